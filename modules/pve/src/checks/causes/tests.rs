@@ -84,13 +84,29 @@ fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
     assert_eq!(
         lines(&told, 2),
         [
-            "ERROR pve3 is off, or cut off from the network: No route to host [node-off, seen by all 2 that",
-            "  answer]",
+            "ERROR pve3 is off, or cut off from the network: No route to host [node-off]",
             "  To do: switch on what is off; where it is on, \"journalctl -b -p err\" at its console says more",
             "  Follows from it: ceph-copies, ceph-monitors, ceph-osds, ha-links, ha-manager, links-connected,",
             "    members-complete, views-complete",
         ]
     );
+}
+
+#[test]
+fn warnings_are_only_named_beside_an_error() {
+    let warning = |seen: &mut [Seen]| {
+        let finding = Finding::failed("one link carries all", "add a second");
+        seen[0].checks.push(CheckReport::new("ha-networks", Severity::Warning, finding));
+    };
+    let mut seen = cluster();
+    warning(&mut seen);
+    let shown = ["WARNING one link carries all [ha-networks, seen by pve1]", "  To do: add a second"];
+    assert_eq!(lines(&problems(&seen, &[]), 3), shown);
+    let mut seen = without_last();
+    warning(&mut seen);
+    let shown = lines(&problems(&seen, &[]), 2);
+    assert_eq!(shown.last().unwrap(), "Warnings, shown once no error is left: ha-networks");
+    assert!(!shown.concat().contains("one link carries all"), "{shown:?}");
 }
 
 #[test]

@@ -8,18 +8,21 @@ use crate::formats::verdict::Severity;
 const WIDTH: usize = 100;
 const INDENT: &str = "  ";
 
-/// A few lines for each, of a cluster of which so many nodes answered.
+/// A few lines for each, of a cluster of which so many nodes answered. Beside errors, warnings are only named: whoever repairs a
+/// cluster reads them later.
 pub fn lines(problems: &[Problem], answered: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    for problem in problems {
+    let (errors, others): (Vec<_>, Vec<_>) =
+        problems.iter().partition(|problem| problem.severity == Severity::Error);
+    let (told, named) = if errors.is_empty() { (others, Vec::new()) } else { (errors, others) };
+    for problem in told {
         let word = match problem.severity {
             Severity::Error => "ERROR",
             Severity::Warning => "WARNING",
             Severity::Info => "INFO",
         };
         let seen_by = match problem.seen_by.len() {
-            0 => String::new(),
-            count if count == answered && count > 1 => format!(", seen by all {count} that answer"),
+            count if count == 0 || count == answered => String::new(),
             _ => format!(", seen by {}", problem.seen_by.join(", ")),
         };
         wrap(&mut lines, "", &format!("{word} {} [{}{seen_by}]", problem.finding, problem.id));
@@ -31,6 +34,11 @@ pub fn lines(problems: &[Problem], answered: usize) -> Vec<String> {
             let follows: Vec<&str> = follows.into_iter().collect();
             wrap(&mut lines, INDENT, &format!("Follows from it: {}", follows.join(", ")));
         }
+    }
+    if !named.is_empty() {
+        let named: BTreeSet<&str> = named.iter().map(|problem| problem.id.as_str()).collect();
+        let named: Vec<&str> = named.into_iter().collect();
+        wrap(&mut lines, "", &format!("Warnings, shown once no error is left: {}", named.join(", ")));
     }
     lines
 }
