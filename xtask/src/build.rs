@@ -71,12 +71,12 @@ pub fn build_program(project: &Project, program: &'static str, target: Option<&s
     Ok(binary)
 }
 
-/// Builds the binary of another checkout for this machine, quickly: it serves a test, and may be large and slow. What is never
-/// called, as glibc's look-up of names, stays in it.
-pub fn build_quickly(project: &Project) -> Result<Binary> {
-    let quick = ["opt-level=0", "lto=\"off\"", "codegen-units=16", "strip=true"];
+/// Builds a program for this machine, quickly: it serves a test, and may be large and slow. What is never called, as glibc's
+/// look-up of names, stays in it.
+pub fn build_quickly(project: &Project, program: &'static str) -> Result<Binary> {
+    let quick = ["opt-level=0", "lto=\"off\"", "codegen-units=64", "incremental=true", "strip=true"];
     let quick = quick.map(|setting| format!("profile.release.{setting}"));
-    compile(project, PROGRAMS[0], None, &quick)
+    compile(project, program, None, &quick)
 }
 
 /// With these settings of cargo beside those of the checkout.

@@ -26,7 +26,7 @@ cargo xtask COMMAND
 
   build [--target TRIPLE]   the static binary `pve`, its size and linkage checked
   docs [--check]            documentation files and action stubs from the modules' SPECs
-  stage [--target TRIPLE]…  the installable collection under target/collections
+  stage [--quick | --target TRIPLE…]  the installable collection under target/collections
   package                   wheel and Galaxy tarball under target/packages
   venv                      ansible-core, Molecule and the linters under target/venv
   tidy                      the invariants that a look at the sources can decide

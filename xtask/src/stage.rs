@@ -22,14 +22,21 @@ const LINKED_MACHINE: &str = "x86_64";
 const PAGES: [&str; 5] = ["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "BENCHMARKS.md", "docs"];
 const FILES: [&str; 2] = ["LICENSE", "inventory.example"];
 
-/// The command: `stage [--target TRIPLE]…`, one binary a target.
+/// The command: `stage [--quick | --target TRIPLE…]`, one binary a target.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
+    if matches!(args, [flag] if flag == "--quick") {
+        let programs = build::PROGRAMS.iter();
+        return assemble(
+            project,
+            programs.map(|program| build::build_quickly(project, program)).collect::<Result<_>>()?,
+        );
+    }
     let mut targets = Vec::new();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         match (arg.as_str(), args.next()) {
             ("--target", Some(triple)) => targets.push(Some(triple.as_str())),
-            _ => bail!("usage: cargo xtask stage [--target TRIPLE]…"),
+            _ => bail!("usage: cargo xtask stage [--quick | --target TRIPLE…]"),
         }
     }
     if targets.is_empty() {

@@ -66,7 +66,7 @@ fn checkout(project: &Project, commit: &str) -> Result<PathBuf> {
 pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
     let other = Project::at(sources(project, commit)?);
     if !other.staged().exists() {
-        stage::assemble(&other, vec![build::build_quickly(&other)?])?;
+        stage::assemble(&other, vec![build::build_quickly(&other, build::PROGRAMS[0])?])?;
     }
     Ok(other.collections())
 }
