@@ -1,3 +1,3 @@
 ---
 release_summary: >-
-  The first release: site.yml forms a cluster from the inventory, check.yml shows its state.
+  The first release. CHANGELOG.md lists its features; these are the changes since earlier builds.

@@ -1,9 +1,6 @@
 ---
 minor_changes:
-  - playbooks/ceph.yml, role ceph and modules pve_ceph, pve_ceph_info and pve_ceph_plan - set up Ceph from bare disks to a healthy pool
-    with a storage. No disk that holds anything is touched.
-  - playbooks/ceph.yml, module pve_ceph_leave - replace the disk of an OSD, empty a node, or take all of Ceph away. An OSD is destroyed
-    only when its data is elsewhere.
+  - playbooks/ceph.yml, module pve_ceph_leave - an OSD is destroyed only when its data is elsewhere.
   - playbooks/maintenance.yml and update.yml - Ceph leaves the data of a node where it is until the node is back, and a node that Ceph
     can't do without stays in service.
   - pve_cluster_validate, check.yml - where Ceph is in use, six more checks show its state.
@@ -11,13 +8,13 @@ minor_changes:
     not refused for the storages there any more.
   - playbooks/ceph.yml - pve_ceph_drain also takes a single OSD out for good, as in osd.3. A disk that was swapped in its slot takes the
     place of the dead one without being asked for.
-  - playbooks/remove.yml - Ceph forgets what a node had that is off for good, if it has all data without it.
+  - playbooks/remove.yml - removes the OSDs and daemons of a dead node, if Ceph has all data without it.
 bugfixes:
   - playbooks/ceph.yml - a node that is added gets the release of Ceph that the others have, in place of the default of its Proxmox VE.
   - playbooks/ceph.yml - nodes that replace disks in the same run no longer take each other's OSD numbers, and a run with
     pve_ceph_replace can be repeated before the new disk is there.
   - playbooks/ceph.yml - an OSD that works is destroyed only when the disk that replaces it has its data, where both are in the node.
-  - playbooks/ceph.yml - taking all of Ceph away unmounts its file systems on every node first, and copes with OSDs whose disks have died.
+  - playbooks/ceph.yml - removing all of Ceph unmounts its file systems on every node first, and copes with OSDs whose disks have died.
   - playbooks/ceph.yml - Proxmox VE's firewall, where it is on, lets Ceph in from Ceph's networks.
   - playbooks/ceph.yml - networks are compared as networks, however ceph.conf writes them, and each node needs addresses only for the part of
     Ceph that it has.

@@ -1,3 +1,3 @@
 ---
 bugfixes:
-  - action plugin - a kept binary that was cut short or written over is sent again instead of being run.
+  - action plugin - a kept binary that was truncated or overwritten is sent again instead of being run.

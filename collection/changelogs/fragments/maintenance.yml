@@ -1,7 +1,7 @@
 ---
 minor_changes:
   - pve_maintenance - knows all that keeps a guest from another node, also for guests of high availability - bridges, hook scripts, linked
-    clones, snapshots, devices in lines of LXC, memory - and takes a node back into service from which a guest does not move.
+    clones, snapshots, devices in lines of LXC, memory - and returns the node to service if a guest does not move.
   - pve_cluster_info - the new results ``interfaces``, ``hook_scripts``, ``processor``, ``cpus`` and ``id_ranges`` say what a node has for guests.
   - pve_update - waits for other programs that install packages and names them, refuses another release of Proxmox VE, Debian or Ceph, and
     knows services that run with replaced files without needrestart.
@@ -9,6 +9,6 @@ minor_changes:
 bugfixes:
   - pve_maintenance - a container that does not start on the other node comes back, and runs where it was.
   - all modules - nothing is written below /etc/pve while pve-cluster is down, as on a node that boots. What was written there kept it from
-    starting. recover.yml takes away what earlier releases have left.
+    starting. recover.yml removes what earlier releases have left.
   - pve_maintenance - disks on local storages of guests of high availability are copied with ``local_disks`` only.
   - update.yml - a node with molly-guard is rebooted.

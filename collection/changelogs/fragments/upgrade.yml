@@ -1,7 +1,7 @@
 ---
 bugfixes:
   - playbooks/remove.yml, role leave and module pve_cluster_reset - a node leaves a cluster with shared storages in one run. It loses these
-    storages before it could write to them; the cluster's own list stays as it is. Refused is only what would cost a guest its disk.
+    storages before it could write to them; the cluster's own list stays as it is. It is refused only if a guest would lose its disk.
   - pve_cluster_reset - refuses to separate a node that was renamed while it was a member, whose guests lie below its old name.
   - playbooks/remove.yml - removes what is left of a node that neither the inventory nor the cluster has any more, as after C(pvecm delnode).
   - node_prepare - ``pve_packages`` takes what apt-get takes again - names that other packages provide, versions, releases and
