@@ -6,7 +6,7 @@
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Look at the monitoring hosts
+- name: Check the monitoring hosts
   hosts: "{{ groups.monitoring | default([]) }}"
   strategy: ansible.builtin.linear
   gather_facts: false

@@ -15,7 +15,7 @@
       sddc.pve.pve_cluster_info:
       register: __pve_info
 
-    - name: Read the inventory by what the nodes say
+    - name: Complete the inventory with the facts of the nodes
       ansible.builtin.include_role:
         name: sddc.pve.inventory
         tasks_from: read

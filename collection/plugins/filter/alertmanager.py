@@ -73,7 +73,7 @@ TEXT = (
 )
 BELOW_TITLE = (
     "{{ if gt (len .Alerts) 1 }}" + TEXT + "{{ else }}{{ with index .Alerts 0 }}"
-    '{{ if eq .Status "firing" }}{{ .Annotations.description }}{{ else }}Nothing is to be done.{{ end }}'
+    '{{ if eq .Status "firing" }}{{ .Annotations.description }}{{ else }}No action is needed.{{ end }}'
     "{{ end }}{{ end }}"
 )
 
@@ -197,7 +197,7 @@ def slack(url: SplitResult, _version: tuple[int, int]) -> tuple[str, dict[str, A
     """Return the receiver for an incoming webhook of Slack."""
     if not url.path.startswith("/services/"):
         raise UnusableError(
-            "pve_monitoring_webhook is the URL of a workflow of Slack, which wants fields of its own: make "
+            "pve_monitoring_webhook is the URL of a Slack workflow, which needs its own fields: create "
             "an incoming webhook there, whose URL begins with https://hooks.slack.com/services/"
         )
     return slack_message(url)
@@ -223,7 +223,7 @@ def discord(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, 
     """Return the receiver for a webhook of Discord, also where its form for Slack was asked for."""
     if not re.match(r"/api/(v\d+/)?webhooks/", url.path):
         raise UnusableError(
-            "pve_monitoring_webhook is a URL of Discord, and of no webhook: make one in the settings of the "
+            "pve_monitoring_webhook is a Discord URL, but not a webhook: create one in the settings of the "
             "channel, under Integrations, and copy its URL"
         )
     needs(version, (0, 25), "Discord")
@@ -245,13 +245,13 @@ def teams(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, An
 
 
 def telegram(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for a bot of Telegram."""
+    """Return the receiver for a Telegram bot."""
     needs(version, (0, 24), "Telegram")
     token = re.match(r"/bot(\d+:[\w-]+)", unquote(url.path))
     chat = parse_qs(url.query).get("chat_id", [""])[0]
     if not token or not re.fullmatch(r"-?\d+", chat):
         raise UnusableError(
-            "pve_monitoring_webhook is of Telegram, without the bot's token or the number of the chat: "
+            "pve_monitoring_webhook is a Telegram URL without the bot's token or the chat id: "
             + HOW_TELEGRAM
         )
     return "telegram", {
@@ -295,10 +295,10 @@ def chat(wanted: dict[str, Any], version: tuple[int, int]) -> tuple[str, dict[st
     """Return the receiver for a URL: of a chat, or of a program that takes what Alertmanager sends."""
     written = str(wanted["webhook"]).strip(" \t\r\n<>\"'")
     if re.fullmatch(r"(bot)?\d{6,}:[\w-]{30,}.*", written):
-        raise UnusableError("pve_monitoring_webhook is the token of a bot of Telegram: " + HOW_TELEGRAM)
+        raise UnusableError("pve_monitoring_webhook is the token of a Telegram bot: " + HOW_TELEGRAM)
     parts = re.fullmatch(r"((?i:https?)://)?([^\s{}\"'<>/?]+)([/?][^\s{}\"'<>]*)?", written)
     if not parts:
-        raise UnusableError("pve_monitoring_webhook is no URL: give one as in https://example.org/alerts")
+        raise UnusableError("pve_monitoring_webhook is not a URL: give one as in https://example.org/alerts")
     scheme, host, path = (parts[1] or "").lower(), parts[2], parts[3] or ""
     # Names of hosts are the same in capitals. What is before an @ is a login.
     place = host.lower() + path if "@" not in host else host + path
@@ -315,7 +315,7 @@ def chat(wanted: dict[str, Any], version: tuple[int, int]) -> tuple[str, dict[st
 
 
 def route(ignored: list[str]) -> dict[str, Any]:
-    """Return who is told when: at once of what is urgent, and of the rest in few messages."""
+    """Return the routes: urgent alerts are sent at once, and the rest in few messages."""
     routes: list[dict[str, Any]] = [
         {"receiver": "test", "matchers": ['alertname="PveTest"'], "group_by": ["run"], "group_wait": "0s"},
     ]
@@ -370,7 +370,7 @@ def alertmanager(wanted: dict[str, Any]) -> dict[str, Any]:
             "pve_monitoring_webhook"
         )
 
-    def told(*, also_of_the_end: bool) -> dict[str, Any]:
+    def integrations(*, also_of_the_end: bool) -> dict[str, Any]:
         return {
             f"{way}_configs": [{**settings, "send_resolved": also_of_the_end}]
             for way, settings in receivers.items()
@@ -379,8 +379,8 @@ def alertmanager(wanted: dict[str, Any]) -> dict[str, Any]:
     config = {
         "route": route(ignored),
         "receivers": [
-            {"name": "told", **told(also_of_the_end=True)},
-            {"name": "test", **told(also_of_the_end=False)},
+            {"name": "told", **integrations(also_of_the_end=True)},
+            {"name": "test", **integrations(also_of_the_end=False)},
             {"name": "nobody"},
         ],
     }

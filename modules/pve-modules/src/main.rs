@@ -48,8 +48,8 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
         [_, command] if command == password::COMMAND => match password::restore_as_unit(&Node::real()) {
-            Ok(told) => {
-                println!("{told}");
+            Ok(text) => {
+                println!("{text}");
                 ExitCode::SUCCESS
             }
             Err(error) => {
@@ -58,8 +58,8 @@ fn main() -> ExitCode {
             }
         },
         [_, command] if command == disarm::COMMAND => match disarm::arm_as_unit(&Node::real()) {
-            Ok(told) => {
-                println!("{told}");
+            Ok(text) => {
+                println!("{text}");
                 ExitCode::SUCCESS
             }
             Err(error) => {
@@ -68,8 +68,8 @@ fn main() -> ExitCode {
             }
         },
         [_, command] if command == trial::COMMAND => match trial::undo_as_unit(&Node::real()) {
-            Ok(told) => {
-                println!("{told}");
+            Ok(text) => {
+                println!("{text}");
                 ExitCode::SUCCESS
             }
             Err(error) => {
@@ -114,7 +114,7 @@ fn replied(reply: &question::Reply) -> ExitCode {
 /// Tells pvecm what it asked for, or lets rsync do so.
 fn serve(served: Result<Served, impl std::fmt::Display>) -> ExitCode {
     let error = match served {
-        Ok(Served::Said(text)) => {
+        Ok(Served::Output(text)) => {
             print!("{text}");
             return ExitCode::SUCCESS;
         }

@@ -61,8 +61,8 @@ fn fault(key: &str, value: &Value) -> Option<String> {
         }
         Value::Array(values) => values.iter().find_map(|value| fault(key, value)),
         Value::Object(map) => {
-            let told = map.iter().filter(|(key, _)| !RETURNED.contains(&key.as_str()));
-            told.into_iter().find_map(|(key, value)| fault(key, value))
+            let shown = map.iter().filter(|(key, _)| !RETURNED.contains(&key.as_str()));
+            shown.into_iter().find_map(|(key, value)| fault(key, value))
         }
         _ => None,
     }

@@ -3,16 +3,16 @@ argument_specs:
   main:
     short_description: Set up Ceph on the nodes of a Proxmox VE cluster
     description:
-      - Looks at all nodes, plans, and refuses before anything changes on any of them, by M(sddc.pve.pve_ceph_plan).
-      - Then installs Ceph's packages, makes monitors, managers and metadata servers one after the other, OSDs on all nodes side by
-        side, pools and a CephFS, by M(sddc.pve.pve_ceph), and ends when the cluster is healthy.
-      - What is there stays as it is. No disk is wiped.
+      - Checks all nodes, plans, and refuses before anything changes on any of them, with M(sddc.pve.pve_ceph_plan).
+      - Then installs Ceph's packages, creates monitors, managers and metadata servers one after the other, OSDs on all nodes in parallel,
+        pools and a CephFS, by M(sddc.pve.pve_ceph), and waits until the cluster is healthy.
+      - Existing daemons, OSDs and pools are kept. No disk is wiped.
     options:
       pve_ceph_osds:
         type: raw
         default: []
         description:
-          - Disks that are to carry OSDs, as a list for a host, or for the group as a mapping of each node's name to its list.
+          - Disks to use for OSDs, as a list for a host, or for the group as a mapping of each node's name to its list.
           - Each is a name below C(/dev/disk/by-id) or C(by-path), or a mapping of C(device) and any of C(class), C(db_device),
             C(db_size), C(encrypted) and C(osds), see M(sddc.pve.pve_ceph).
           - C(--check) shows the disks that could be used as such a mapping, ready to be copied into the group's variables.
@@ -42,7 +42,7 @@ argument_specs:
         description: >-
           Pools. Default is one, C(ceph-vm), where Ceph has no other. Each is a name, or a mapping of C(name) and any of C(size) (3),
           C(min_size) (2), C(autoscale) (V(on)), C(pg_num) (32), C(rule), C(target_ratio) and C(storage) (V(true)), see
-          M(sddc.pve.pve_ceph). The values in brackets are those of a new pool: what you do not write of one that is there stays as it is.
+          M(sddc.pve.pve_ceph). The values in brackets are those of a new pool: an existing pool keeps the settings that you leave out.
       pve_ceph_filesystem:
         type: str
         description: Name of a CephFS, for which Proxmox VE gets a storage.
@@ -62,7 +62,7 @@ argument_specs:
       pve_ceph_destroy:
         type: str
         default: ""
-        description: Id of the cluster's Ceph, as C(ceph fsid) prints it. Takes all of Ceph away, B(with its data).
+        description: Id of the cluster's Ceph, as C(ceph fsid) prints it. Removes all of Ceph, B(with its data).
       pve_ceph_repository:
         type: str
         choices: [auto, enterprise, no-subscription, test, manual]
@@ -91,4 +91,4 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.

@@ -9,7 +9,7 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Check whether anything prevents it
+- name: Check whether Ceph can be removed
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"
     fsid: "{{ pve_ceph_destroy }}"
@@ -18,7 +18,7 @@
   register: __pve_ceph_end
   any_errors_fatal: true
 
-- name: Stop using what is on Ceph
+- name: Stop using the Ceph storages
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"
     fsid: "{{ pve_ceph_destroy }}"

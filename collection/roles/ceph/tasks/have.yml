@@ -2,7 +2,7 @@
 - name: Make a plan
   ansible.builtin.import_tasks: plan.yml
 
-- name: Check whether what is to leave Ceph can leave
+- name: Check whether the OSDs and daemons can be removed
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"
     osds: "{{ __pve_ceph_leaving.osds }}"
@@ -45,7 +45,7 @@
   any_errors_fatal: true
 
 # The others have their monitors and managers by now.
-- name: Take out what leaves Ceph
+- name: Drain nodes and OSDs
   ansible.builtin.include_tasks: leave.yml
   loop: "{{ __pve_ceph_drained }}"
   loop_control:
@@ -66,16 +66,16 @@
   when: not ansible_check_mode
   any_errors_fatal: true
 
-- name: Say that data is still on its way
+- name: Report that Ceph is still copying data
   ansible.builtin.debug:
     msg: Ceph is still copying data. You can use it meanwhile; "ceph -s" shows the progress
   run_once: true
   when: not ansible_check_mode and __pve_ceph_only_fills
 
-- name: Say what is to be done next
+- name: Show the next step
   ansible.builtin.debug:
     msg: >-
-      The place of {{ __pve_ceph_waiting | join(', ') }} is kept. Put the new disk in, name it in pve_ceph_osds instead of the old one,
-      and run this again without pve_ceph_replace. If none comes, -e pve_ceph_drain={{ __pve_ceph_waiting | first }} gives the place up
+      The CRUSH position of {{ __pve_ceph_waiting | join(', ') }} is kept. Put the new disk in, name it in pve_ceph_osds instead of the old one,
+      and run this again without pve_ceph_replace. Without a new disk, -e pve_ceph_drain={{ __pve_ceph_waiting | first }} removes it
   run_once: true
   when: __pve_ceph_waiting | length > 0 and not ansible_check_mode

@@ -10,7 +10,7 @@
   when: __pve_name == __pve_ceph_leaver
   any_errors_fatal: true
 
-- name: Say how far it is
+- name: Show the progress
   ansible.builtin.debug:
     msg: "{{ __pve_ceph_left.msg }}"
   when:

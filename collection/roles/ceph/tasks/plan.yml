@@ -45,7 +45,7 @@
   when: __pve_ceph_plan.refusals | length > 0
   any_errors_fatal: true
 
-- name: Stop where no disk is named
+- name: Stop if no disk is named
   ansible.builtin.fail:
     msg: >-
       Nothing has changed: pve_ceph_osds is empty. Choose from the disks above

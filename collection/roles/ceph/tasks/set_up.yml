@@ -9,7 +9,7 @@
   when: __pve_name in __pve_ceph_plan.install
   any_errors_fatal: true
 
-- name: Make the first monitor
+- name: Create the first monitor
   sddc.pve.pve_ceph: &services
     cluster_name: "{{ cluster_name }}"
     network: "{{ __pve_ceph_plan.network }}"
@@ -20,14 +20,14 @@
   when: __pve_ceph_is_first
   any_errors_fatal: true
 
-- name: Make the other monitors, managers and metadata servers
+- name: Create the other monitors, managers and metadata servers
   sddc.pve.pve_ceph: *services
   when: __pve_ceph_services | length > 0 and not __pve_ceph_is_first
   # Monitors that are made at the same time fail on the lock of ceph.conf.
   throttle: 1
   any_errors_fatal: true
 
-- name: Make OSDs of the disks that were named
+- name: Create OSDs on the named disks
   sddc.pve.pve_ceph:
     cluster_name: "{{ cluster_name }}"
     osds: "{{ __pve_ceph_plan.osds[__pve_name] }}"

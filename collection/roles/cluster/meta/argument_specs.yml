@@ -99,7 +99,7 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.
       pve_preflight_skip:
         type: list
         elements: str
@@ -180,7 +180,7 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.
       pve_trust_renew_days:
         type: int
         default: 30

@@ -4,7 +4,7 @@
   vars:
     __pve_way: "{{ __pve_credential_ways[pve_join_method] }}"
     # There is no member yet that could issue anything.
-    __pve_is_foretold: "{{ ansible_check_mode and __pve_is_creating }}"
+    __pve_is_predicted: "{{ ansible_check_mode and __pve_is_creating }}"
   block:
     - name: Read what the member's API and sshd show
       sddc.pve.pve_cluster_info:
@@ -32,7 +32,7 @@
       register: __pve_credential
       when:
         - __pve_way.is_issued | default(true)
-        - not __pve_is_foretold
+        - not __pve_is_predicted
 
     - name: Join the cluster
       sddc.pve.pve_cluster_join:
@@ -50,7 +50,7 @@
         credential: "{{ __pve_credential.credential | default(omit) }}"
         timeout: "{{ pve_join_timeout }}"
       # The dedicated user's key would be tried on the member, which is none yet.
-      when: __pve_way.is_issued | default(true) or not __pve_is_foretold
+      when: __pve_way.is_issued | default(true) or not __pve_is_predicted
   rescue:
     - name: Undo the failed join
       ansible.builtin.include_tasks: withdraw.yml

@@ -212,13 +212,13 @@ __pve_failed_of_wave: >-
   {{ failed }}
 # What came of taking this node's wave back: told by the one that asked for it.
 __pve_withdrawn: >-
-  {%- set told = [] -%}
+  {%- set messages = [] -%}
   {%- for wave in __pve_plan.waves if __pve_name in wave -%}
   {%-   for name in wave if hostvars[__pve_host_of[name]].__pve_withdrawal.msg is defined -%}
-  {%-     set _ = told.append(hostvars[__pve_host_of[name]].__pve_withdrawal.msg) -%}
+  {%-     set _ = messages.append(hostvars[__pve_host_of[name]].__pve_withdrawal.msg) -%}
   {%-   endfor -%}
   {%- endfor -%}
-  {{ told | unique | join('; ') | default('not tried', true) }}
+  {{ messages | unique | join('; ') | default('not tried', true) }}
 __pve_expected: >-
   {{ (__pve_plan.members + __pve_plan.plan.keys() | list + __pve_plan.absent) | unique
   | difference(lookup('ansible.builtin.vars', '__pve_failed_joins') if __pve_plan.joins else []) }}

@@ -25,7 +25,7 @@ argument_specs:
       pve_maintenance_local_disks:
         type: bool
         default: false
-        description: Whether disks on local storages may be copied to another node. That takes its time, and room there.
+        description: Whether disks on local storages may be copied to another node. That takes time, and space on that node.
       pve_maintenance_return:
         type: bool
         default: true
@@ -52,4 +52,4 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.

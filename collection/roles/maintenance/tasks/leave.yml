@@ -13,7 +13,7 @@
   when: __pve_name == __pve_serviced
   any_errors_fatal: true
 
-- name: Show what became of the guests
+- name: Show what happened to the guests
   ansible.builtin.debug:
     msg: "{{ __pve_left.report }}"
   when:

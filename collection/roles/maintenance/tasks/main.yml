@@ -1,5 +1,5 @@
 ---
-- name: Check that a node is named, and nobody left out
+- name: Check that a node is named, and that no node is excluded
   ansible.builtin.assert:
     that:
       - pve_maintenance | length > 0
@@ -16,7 +16,7 @@
   register: __pve_info
   ignore_unreachable: true
 
-- name: Read the inventory by what the nodes say
+- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: read
@@ -37,6 +37,6 @@
   ansible.builtin.include_tasks: leave.yml
   when: pve_maintenance_state == 'present'
 
-- name: Take the node back into service
+- name: Return the node to service
   ansible.builtin.include_tasks: return.yml
   when: pve_maintenance_state == 'absent'

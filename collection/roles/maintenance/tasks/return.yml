@@ -1,5 +1,5 @@
 ---
-- name: Take the node back into service
+- name: Return the node to service
   sddc.pve.pve_maintenance: &absent
     cluster_name: "{{ cluster_name }}"
     node: "{{ __pve_serviced }}"

@@ -44,10 +44,10 @@ tests:
             exp_annotations:
               summary: pve2 is off, or cut off from the other nodes
               description: >-
-                Look at its power, its console and its network. One more failure will cost quorum. "ansible-playbook -i hosts.ini
+                Check its power, its console and its network. One more failure will cost quorum. "ansible-playbook -i hosts.ini
                 sddc.pve.recover" says more.
 
-  - name: a node in maintenance reboots, and nobody is told
+  - name: a node in maintenance reboots, and no alert is sent
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -104,7 +104,7 @@ tests:
               summary: "No quorum: nothing can be started or changed on a, b"
               description: *no_quorum
 
-  - name: a link that is cut is told once, by whose it is
+  - name: a link that is cut is reported once, by whose it is
     interval: 10s
     input_series:
       - {series: 'sddc_pve_peer_online{node="pve1", peer="pve2", cluster="c"}', values: 1x60}
@@ -131,14 +131,14 @@ tests:
             exp_annotations:
               summary: Link 1 of corosync is down on pve3
               description: &link >-
-                Look at its cable, card and switch. The other links carry the cluster meanwhile. "ansible-playbook -i hosts.ini
+                Check its cable, card and switch. The other links carry the cluster meanwhile. "ansible-playbook -i hosts.ini
                 sddc.pve.report -e pve_report_probe=true" measures them all.
           - exp_labels: {severity: warning, check: links-connected, link: "2", cluster: other}
             exp_annotations:
               summary: Link 2 of corosync is down between a and b
               description: *link
 
-  - name: what several nodes say of one check is told once, and how the cluster was built is no fault
+  - name: what several nodes say of one check is reported once, and how the cluster was built is no fault
     interval: 10s
     input_series:
       - {series: 'sddc_pve_check_failed{node="pve1", check="services-enabled", severity="error", cluster="c"}', values: 1x60}
@@ -188,16 +188,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: sddc_pve, node: pve1, cluster: c}
             exp_annotations:
-              summary: "No metrics from pve1: nobody watches it"
+              summary: "No metrics from pve1: it is not monitored"
               description: &silent >-
                 See "systemctl status prometheus-node-exporter sddc-pve-metrics.timer" there. "ansible-playbook -i hosts.ini
                 sddc.pve.monitoring" sets it up again.
           - exp_labels: {severity: warning, job: sddc_pve, node: pve2, cluster: c}
             exp_annotations:
-              summary: "No metrics from pve2: nobody watches it"
+              summary: "No metrics from pve2: it is not monitored"
               description: *silent
 
-  - name: a cluster of which no node answers is told once
+  - name: a cluster of which no node answers is reported once
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 0x60}
@@ -232,7 +232,7 @@ tests:
               description: >-
                 "ansible-playbook -i hosts.ini sddc.pve.check" says more. To accept it as it is, add certificates to pve_validate_ignore.
 
-  - name: of two nodes with a quorum device that lose each other, only the one without quorum is told, whoever notices first
+  - name: of two nodes with a quorum device that lose each other, only the one without quorum is reported, whoever notices first
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -313,7 +313,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PveNodeMissing", node="pve2", cluster="c"}', value: 1}
 
-  - name: clusters of one and of two nodes restart in maintenance, and nobody is told
+  - name: clusters of one and of two nodes restart in maintenance, and no alert is sent
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="a", cluster="one"}', values: 1x20 0x30 1x70}
@@ -348,7 +348,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: a certificate that Proxmox VE will renew by itself is not told, and the authority that all nodes have once
+  - name: a certificate that Proxmox VE will renew by itself is not reported, and the authority that all nodes have once
     interval: 10s
     input_series:
       - {series: 'sddc_pve_certificate_end_timestamp_seconds{job="sddc_pve", node="pve3", cluster="c", file="pve-ssl.pem"}', values: 1300000x120}
@@ -371,7 +371,7 @@ tests:
                 It is the cluster's own authority, which all nodes' certificates depend on: see "Certificate Management" in the manual of
                 Proxmox VE.
 
-  - name: a full disk and a bond without a cable are told where there is no Ceph, too
+  - name: a full disk and a bond without a cable are reported where there is no Ceph, too
     interval: 10s
     input_series:
       - {series: 'node_filesystem_avail_bytes{job="sddc_pve", node="pve1", cluster="c", mountpoint="/"}', values: 3x120}

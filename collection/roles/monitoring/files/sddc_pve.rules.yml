@@ -1,6 +1,6 @@
 ---
 # Alerts of sddc.pve, each with what helps. For any Prometheus that asks the nodes' exporters, with the labels `node` and `cluster`.
-# A cause is told once: what follows from it is left out here.
+# A cause is reported once: what follows from it is left out here.
 groups:
   - name: sddc_pve
     rules:
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is off, or cut off from the other nodes"
           description: >-
-            Look at its power, its console and its network.
+            Check its power, its console and its network.
             {{ with query (printf "min(sddc_pve_votes_spare{cluster=%q}) < 1" $labels.cluster) }}One more failure will cost quorum.
             {{ end }}"ansible-playbook -i hosts.ini sddc.pve.recover" says more.
 
@@ -79,7 +79,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No node of {{ $labels.cluster }} answers"
-          description: Look at their power, and at the network between them and the monitoring host.
+          description: Check their power, and the network between them and the monitoring host.
 
       - alert: PveLinkDown
         # Without any link it is the node that is missing.
@@ -99,7 +99,7 @@ groups:
             {{- else }}{{ with query (printf "sddc_pve_link_up{%s} == 0" $of) | sortByLabel "node" }} between {{ (first .).Labels.node }} and
             {{- " " }}{{ (first .).Labels.peer }}{{ end }}{{ end }}
           description: >-
-            Look at its cable, card and switch. The other links carry the cluster meanwhile. "ansible-playbook -i hosts.ini sddc.pve.report
+            Check its cable, card and switch. The other links carry the cluster meanwhile. "ansible-playbook -i hosts.ini sddc.pve.report
             -e pve_report_probe=true" measures them all.
 
       - alert: PveNodeSilent
@@ -111,7 +111,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "No metrics from {{ $labels.node }}: nobody watches it"
+          summary: "No metrics from {{ $labels.node }}: it is not monitored"
           description: >-
             See "systemctl status prometheus-node-exporter sddc-pve-metrics.timer" there. "ansible-playbook -i hosts.ini
             sddc.pve.monitoring" sets it up again.
@@ -130,7 +130,7 @@ groups:
             {{- else }}two days{{ end }}{{ else }} has expired{{ end }}
           description: >-
             {{ if eq $labels.file "pve-ssl.pem" }}Run "ansible-playbook -i hosts.ini sddc.pve.trust", which renews it.
-            {{- else if eq $labels.file "pveproxy-ssl.pem" }}Upload a new one in the web interface, under Certificates of the node. One of ACME is
+            {{- else if eq $labels.file "pveproxy-ssl.pem" }}Upload a new one in the web interface, under Certificates of the node. An ACME certificate is
             renewed by "pvenode acme cert renew" there.
             {{- else }}It is the cluster's own authority, which all nodes' certificates depend on: see "Certificate Management" in the manual of
             Proxmox VE.{{ end }}
@@ -180,12 +180,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The root file system of {{ $labels.node }} is almost full: {{ $value | humanizePercentage }} is left"
-          description: Make room, as in /var/log, /var/lib/vz and with "apt-get clean". A node whose disk is full falls out of its cluster.
+          description: Free up space, for example in /var/log, /var/lib/vz and with "apt-get clean". A node whose disk is full drops out of its cluster.
 
       - alert: PveBondDegraded
         expr: node_bonding_slaves{job="sddc_pve"} - node_bonding_active > 0 unless on (cluster, node) sddc_pve:node_away
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.master }} of {{ $labels.node }} lacks a card or cable"
+          summary: "{{ $labels.master }} on {{ $labels.node }} is degraded, a NIC or cable is down"
           description: See "cat /proc/net/bonding/{{ $labels.master }}" there.

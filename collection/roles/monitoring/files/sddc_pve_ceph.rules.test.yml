@@ -44,7 +44,7 @@ tests:
         eval_time: 50m
         exp_samples: [{labels: '{alertname="PveNodeMissing"}', value: 1}]
 
-  - name: a broken disk is told once, and goes on while a node is away
+  - name: a broken disk is reported once, and goes on while a node is away
     interval: 30s
     input_series:
       - {series: 'up{job="ceph", instance="a"}', values: 1x200}
@@ -121,7 +121,7 @@ tests:
             value: 1
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 110m, exp_samples: []}
 
-  - name: while a node stays off, a disk and a monitor that fail elsewhere are told, and disks that fill up
+  - name: while a node stays off, a disk and a monitor that fail elsewhere are reported, and disks that fill up
     interval: 30s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -162,7 +162,7 @@ tests:
           - {labels: '{alertname="CephOSDNearFull"}', value: 1}
           - {labels: '{alertname="CephMonDownQuorumAtRisk"}', value: 1}
 
-  - name: data that nobody has any more is told beside the disk that is down
+  - name: data that nobody has any more is reported beside the disk that is down
     interval: 30s
     input_series:
       - {series: 'ceph_health_status', values: 2x40}
@@ -189,7 +189,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PveNodeMissing"}', value: 1}
 
-  - name: a manager that fails while another node is off is told
+  - name: a manager that fails while another node is off is reported
     interval: 30s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c", instance="10.0.0.1:9100"}', values: 1x60}

@@ -1,7 +1,7 @@
 ---
 # Alerts of Ceph on Proxmox VE, under the names that Ceph's own rules have (package ceph-prometheus-alerts): load one or the other. For a
 # Prometheus that asks the managers as job `ceph`, and the nodes as sddc_pve.rules.yml wants it.
-# Ceph's own tell of managers on standby, of disks that differ in size and of nodes that reboot. Here each cause is told once.
+# Ceph's own tell of managers on standby, of disks that differ in size and of nodes that reboot. Here each cause is reported once.
 # The label `check` is for pve_validate_ignore: who accepts a finding of check.yml has accepted its alert.
 groups:
   - name: sddc_pve_ceph
@@ -26,7 +26,7 @@ groups:
           label_replace(max by (ceph_daemon) (last_over_time(ceph_mon_quorum_status[2m])) == 0, "node", "$1", "ceph_daemon", "mon.(.*)")
           unless on (node) sddc_pve:node_away
 
-      # Without what follows from a node that is away, a disk that is down or one that is full. What was told before goes on.
+      # Without what follows from a node that is away, a disk that is down or one that is full. What was reported before goes on.
       - record: sddc_pve:ceph_fault
         expr: >-
           sddc_pve:ceph_health and on (name) (ALERTS{alertname=~"Ceph.+", alertstate="firing"}
@@ -47,7 +47,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "No metrics from Ceph: nobody watches it"
+          summary: "No metrics from Ceph: it is not monitored"
           description: &look >-
             Run "ceph -s" and "ceph health detail" on a node.
 
@@ -71,7 +71,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Disks of Ceph are down on {{ $value }} nodes: data is at risk"
+          summary: "Ceph OSDs are down on {{ $value }} nodes: data is at risk"
           description: *look
 
       - alert: CephMonDownQuorumAtRisk
@@ -81,7 +81,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "A monitor of Ceph is down: when one more fails, Ceph stops"
+          summary: "A Ceph monitor is down: when one more fails, Ceph stops"
           description: &monitor >-
             "ceph health detail" on a node names it. See "journalctl -u ceph-mon@NODE" on its node.
 
@@ -92,7 +92,7 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-monitors}
         annotations:
-          summary: A monitor of Ceph is down
+          summary: A Ceph monitor is down
           description: *monitor
 
       - alert: CephMonDiskspaceCritical
@@ -100,7 +100,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of a monitor of Ceph is almost full: Ceph stops when it is"
+          summary: "The disk of a Ceph monitor is almost full: Ceph stops when it is full"
           description: *look
 
       - alert: CephMonDiskspaceLow
@@ -108,7 +108,7 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-space}
         annotations:
-          summary: The disk of a monitor of Ceph fills up
+          summary: The disk of a Ceph monitor is filling up
           description: *look
 
       - alert: CephMonClockSkew
@@ -124,7 +124,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A disk of Ceph is full: guests can't write any more"
+          summary: "A Ceph disk is full: guests can't write any more"
           description: *look
 
       - alert: CephOSDBackfillFull
@@ -132,7 +132,7 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-space}
         annotations:
-          summary: A disk of Ceph is too full to take copies of others
+          summary: A Ceph disk is too full for backfill
           description: *look
 
       - alert: CephOSDNearFull
@@ -140,7 +140,7 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-space}
         annotations:
-          summary: A disk of Ceph is nearly full
+          summary: A Ceph disk is nearly full
           description: *look
 
       - alert: CephOSDTooManyRepairs
@@ -148,7 +148,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A disk of Ceph had many read errors, and may fail soon
+          summary: A Ceph disk had many read errors, and may fail soon
           description: *look
 
       - alert: CephOSDReadErrors
@@ -156,7 +156,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A disk of Ceph has read errors that went away when it was read again
+          summary: A Ceph disk has read errors that went away when it was read again
           description: *look
 
       - alert: CephDeviceFailurePredicted
@@ -164,7 +164,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A disk of Ceph is about to fail
+          summary: A Ceph disk is about to fail
           description: *look
 
       - alert: CephOSDTimeoutsPublicNetwork
@@ -188,7 +188,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A pool of Ceph is full: guests can't write there any more"
+          summary: "A Ceph pool is full: guests can't write there any more"
           description: *look
 
       - alert: CephPoolNearFull
@@ -196,7 +196,7 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-space}
         annotations:
-          summary: A pool of Ceph is nearly full
+          summary: A Ceph pool is nearly full
           description: *look
 
       - alert: CephPGUnavilableBlockingIO
@@ -236,7 +236,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "CephFS is off: none of its metadata servers runs"
+          summary: "CephFS is offline: none of its metadata servers runs"
           description: *look
 
       - alert: CephFilesystemDegraded
@@ -252,7 +252,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: CephFS can only be read
+          summary: CephFS is read-only
           description: *look
 
       - alert: CephSlowOps
@@ -268,15 +268,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A daemon of Ceph has crashed
-          description: '"ceph crash ls" on a node names it, "ceph crash archive-all" ends this message.'
+          summary: A Ceph daemon has crashed
+          description: '"ceph crash ls" on a node names it, "ceph crash archive-all" clears this alert.'
 
       - alert: CephPGNotScrubbed
         expr: sddc_pve:ceph_fault{name="PG_NOT_SCRUBBED"}
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Ceph is behind with checking its data
+          summary: Ceph is behind with scrubbing
           description: *look
 
       - alert: CephPGNotDeepScrubbed
@@ -284,7 +284,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Ceph is behind with reading its data for errors
+          summary: Ceph is behind with deep scrubbing
           description: *look
 
       # All else that Ceph warns of, under its own id.

@@ -3,12 +3,12 @@ argument_specs:
   main: &main
     short_description: Monitor a Proxmox VE cluster with Debian's Prometheus
     description:
-      - Installs Debian's node exporter on every node, and has each node write what it knows of the cluster for it, by
+      - Installs Debian's node exporter on every node, and a timer that writes the node's cluster metrics for it, with
         M(sddc.pve.pve_metrics).
       - On the hosts of the group C(monitoring) it sets up Prometheus and Alertmanager, with alerts that name the playbook which helps,
-        and ends when every node was asked and a test message has arrived. No alert is sent for what follows from a cause, nor for what
+        and waits until every node is scraped and a test message has arrived. No alert is sent for the consequences of another alert, nor for what
         happens to a node in maintenance.
-      - Who has a Prometheus already names its address in O(pve_monitoring_from). Alert rules and a dashboard for Grafana lie in the
+      - If you already run Prometheus, give its address in O(pve_monitoring_from). Alert rules and a dashboard for Grafana are in the
         role's C(files).
     options:
       pve_monitoring_state:
@@ -20,7 +20,7 @@ argument_specs:
         type: list
         elements: str
         description: >-
-          Addresses or networks that may ask the nodes, beside the hosts of the group C(monitoring). Nobody else may.
+          Addresses or networks that may scrape the nodes, besides the hosts of the group C(monitoring). Nobody else may.
       pve_monitoring_mail:
         type: str
         default: ""
@@ -63,21 +63,21 @@ argument_specs:
         default: []
         description: >-
           Warnings that are accepted, and no longer sent: ids of checks, as V(ha-memory), of Ceph's warnings, as V(POOL_NO_REDUNDANCY), or
-          names of alerts, as V(PveBondDegraded). Critical ones are sent all the same.
+          names of alerts, as V(PveBondDegraded). Critical ones are sent anyway.
       pve_monitoring_interval:
         type: int
         default: 30
         description: >-
-          Seconds from one look of a node at its cluster to the next, 10 to 120. Prometheus asks four times as often. A node that fails
-          is reported within two of them.
+          Seconds between two updates of a node's metrics, 10 to 120. Prometheus scrapes four times as often. A node that fails
+          is reported within two intervals.
       pve_monitoring_retention:
         type: str
         default: 30d
-        description: How long Prometheus keeps what it has seen.
+        description: How long Prometheus keeps its data.
       pve_monitoring_listen:
         type: str
         default: 127.0.0.1
         description: >-
-          Address at which Prometheus and Alertmanager show their pages. They ask nobody for a password.
+          Address at which Prometheus and Alertmanager serve their web interfaces, which have no authentication.
   server: *main
   check: *main

@@ -3,10 +3,10 @@
   sddc.pve.pve_metrics:
     state: absent
 
-- name: Look for the limit that this collection sets
+- name: Look for the exporter's access restriction
   ansible.builtin.include_tasks: limit.yml
 
-- name: Remove the exporter, or only its limit where it was there before
+- name: Remove the exporter, or only its access restriction if it was installed before
   when: __pve_has_limit
   block:
     - name: Remove Debian's node exporter
@@ -16,12 +16,12 @@
         purge: true
       when: not __pve_exporter_is_foreign
 
-    - name: Remove the limit
+    - name: Remove the access restriction
       ansible.builtin.file:
         path: "{{ __pve_exporter_limit }}"
         state: absent
 
-    - name: Remove its folder, unless somebody else has something there
+    - name: Remove its directory if it is empty
       ansible.builtin.command:
         argv: [find, "{{ __pve_exporter_limit | dirname }}", -maxdepth, "0", -empty, -print, -delete]
       register: __pve_emptied

@@ -1,6 +1,6 @@
 ---
 # Newer ones know more chats. One that was installed stays. A container that was just made has no lists of packages yet.
-- name: Look which Alertmanager it has, or would get, and what the host calls itself
+- name: Read the Alertmanager version and the host name
   ansible.builtin.command:
     argv:
       - sh
@@ -18,8 +18,8 @@
 
 - name: Check that alerts can be sent
   ansible.builtin.assert:
-    that: __pve_telling.faults | length == 0
-    fail_msg: "{{ __pve_telling.faults | join('. ') }}"
+    that: __pve_alerting.faults | length == 0
+    fail_msg: "{{ __pve_alerting.faults | join('. ') }}"
     quiet: true
   any_errors_fatal: true
 
@@ -35,7 +35,7 @@
     quiet: true
   any_errors_fatal: true
 
-- name: Look at the configuration that is there
+- name: Read the existing configuration
   ansible.builtin.command:
     argv:
       - sh
@@ -58,22 +58,20 @@
   changed_when: false
   check_mode: false
 
-- name: Check that nobody else's configuration is replaced
+- name: Check that no foreign configuration is replaced
   ansible.builtin.assert:
     that: __pve_foreign.stdout_lines | length == 0
     fail_msg: >-
-      {{ __pve_foreign.stdout_lines | join(' and ') }} of {{ inventory_hostname }} was written by somebody, or for another cluster, and
-      nothing has changed: each cluster has a monitoring host of its own. To go on with a Prometheus that is there, take the host out of
-      the group monitoring and name its address with pve_monitoring_from; the alert rules and a dashboard for Grafana are in
-      {{ role_path }}/files
+      {{ __pve_foreign.stdout_lines | join(' and ') }} of {{ inventory_hostname }} was written by hand or for another cluster, and
+      nothing has changed. To keep that Prometheus, remove the host from
+      the group monitoring and set pve_monitoring_from to its address
     quiet: true
   any_errors_fatal: true
 
-- name: Check that Prometheus and Alertmanager can have their ports
+- name: Check that the ports of Prometheus and Alertmanager are free
   ansible.builtin.include_tasks: ports.yml
   vars:
     __pve_at: "{{ __pve_listen }}"
     __pve_ports: {prometheus: 9090, prometheus-alertmanager: 9093}
     __pve_ports_remedy: >-
-      Take another host; or, to go on with a Prometheus that is there, take this one out of the group monitoring and name its address with
-      pve_monitoring_from. The alert rules and a dashboard for Grafana are in {{ role_path }}/files
+      Use another host. To keep an existing Prometheus, remove this host from the group monitoring and set pve_monitoring_from to its address

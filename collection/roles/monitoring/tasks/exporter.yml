@@ -1,5 +1,5 @@
 ---
-- name: Check that it is known who may ask
+- name: Check that the monitoring addresses are known
   ansible.builtin.assert:
     that: __pve_scrapers | length > 0 and __pve_scrapers | reject('match', '^[0-9a-fA-F.:]+(/[0-9]+)?$') | length == 0
     fail_msg: >-
@@ -11,21 +11,21 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Check that Debian's node exporter can have its port
+- name: Check that the port of the node exporter is free
   ansible.builtin.include_tasks: ports.yml
   vars:
     __pve_at: 0.0.0.0
     __pve_ports: {prometheus-node-exporter: 9100}
     __pve_ports_remedy: >-
-      Stop that exporter for good, as with "systemctl disable --now node_exporter", and run this again: Debian's replaces it, with the
-      same metrics and those of the cluster. Name the hosts that ask it today in pve_monitoring_from
+      Disable that exporter ("systemctl disable --now node_exporter") and run this again: Debian's replaces it. List
+      the hosts that scrape it in pve_monitoring_from
 
-- name: Look for an exporter that was there before
+- name: Look for an existing exporter
   ansible.builtin.stat:
     path: /usr/bin/prometheus-node-exporter
   register: __pve_exporter
 
-- name: Look for the limit that this collection sets
+- name: Look for the exporter's access restriction
   ansible.builtin.include_tasks: limit.yml
 
 # Debian starts the exporter as soon as it is installed, for everybody: the limit is there first. Somebody may ask an exporter that was
@@ -33,13 +33,13 @@
 - name: Let the exporter answer only the monitoring hosts
   when: not __pve_exporter.stat.exists or __pve_has_limit or pve_monitoring_from is defined
   block:
-    - name: Make the folder of the limit
+    - name: Create the directory for the access restriction
       ansible.builtin.file:
         path: "{{ __pve_exporter_limit | dirname }}"
         state: directory
         mode: "0755"
 
-    - name: Write the limit
+    - name: Write the access restriction
       ansible.builtin.template:
         src: exporter.conf.j2
         dest: "{{ __pve_exporter_limit }}"

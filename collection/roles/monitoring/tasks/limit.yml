@@ -1,5 +1,5 @@
 ---
-- name: Read the limit
+- name: Read the access restriction
   ansible.builtin.command:
     argv: [cat, "{{ __pve_exporter_limit }}"]
   register: __pve_limit

@@ -1,7 +1,7 @@
 ---
 # For __pve_ports: units and the TCP ports that each needs, at __pve_at. A unit that can't have its port fails, and whoever has it answers
 # in its place.
-- name: Look who has the ports
+- name: Find the processes that listen on the ports
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', __pve_look, 'look', __pve_at] + __pve_ports | dictsort | map('join', '=') | list }}"
   vars:
@@ -30,7 +30,7 @@
   changed_when: false
   check_mode: false
 
-- name: Check that nobody else has them
+- name: Check that the ports are free
   ansible.builtin.assert:
     that: __pve_taken.stdout_lines | length == 0
     fail_msg: >-

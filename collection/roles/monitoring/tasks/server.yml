@@ -1,5 +1,5 @@
 ---
-- name: Check first
+- name: Check the monitoring host
   ansible.builtin.include_tasks: check.yml
 
 - name: Remove what this collection has set up

@@ -1,5 +1,5 @@
 ---
-- name: Look whose configuration it is
+- name: Check who wrote the configuration
   ansible.builtin.command:
     argv: [grep, -qsxF, -e, "{{ __pve_mark }}", -e, "{{ __pve_mark_of_cluster }}", /etc/prometheus/prometheus.yml]
   register: __pve_is_ours
@@ -30,7 +30,7 @@
     - /etc/default/prometheus-alertmanager
   when: __pve_is_ours.rc == 0
 
-- name: Remove their folders where nothing else is in them
+- name: Remove their directories if they are empty
   ansible.builtin.command:
     argv: [find, /etc, /var/lib, -maxdepth, "1", -type, d, -name, prometheus, -empty, -print, -delete]
   register: __pve_emptied

@@ -37,7 +37,7 @@
   when: not ansible_check_mode
   register: __pve_written
 
-- name: Start both with it
+- name: Start Prometheus and Alertmanager
   ansible.builtin.systemd_service:
     name: "{{ item }}"
     state: "{{ 'restarted' if __pve_written.changed or __pve_rules.changed else 'started' }}"
@@ -45,6 +45,6 @@
   loop: [prometheus-alertmanager, prometheus]
   when: not ansible_check_mode
 
-- name: Prove that it works
+- name: Verify the monitoring
   ansible.builtin.include_tasks: prove.yml
   when: not ansible_check_mode

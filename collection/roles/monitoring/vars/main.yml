@@ -45,7 +45,7 @@ __pve_unwatched_reasons: >-
   {{ (__pve_asked_targets.json | default({'data': {'activeTargets': []}}, true)).data.activeTargets
   | rejectattr('lastError', 'equalto', '') | map(attribute='lastError') | unique | join('; ') }}
 # How Alertmanager tells somebody, and what of the variables can't be understood.
-__pve_telling: >-
+__pve_alerting: >-
   {{ {'mail': pve_monitoring_mail, 'smarthost': pve_monitoring_smarthost, 'sender': pve_monitoring_sender, 'login': pve_monitoring_login,
   'password': pve_monitoring_password, 'webhook': pve_monitoring_webhook, 'ignore': pve_validate_ignore,
   'version': __pve_monitoring_host.stdout | default('') | regex_search('(?m)(?<=^version ).*') | default('', true),
@@ -60,11 +60,11 @@ __pve_api: "{{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(__pve_listen, __pve
 
 # Ways by which a message has arrived since the test began: asked of the receiver, and not refused by it. Alertmanager counts a message as
 # told before it tries, and as failed when it gives up, a minute later.
-__pve_told_by: >-
+__pve_sent_by: >-
   {%- set found = [] -%}
-  {%- for way in __pve_telling.ways -%}
+  {%- for way in __pve_alerting.ways -%}
   {%-   set arrived = [] -%}
-  {%-   for text in [__pve_told_before.content, __pve_told.content | default('')] -%}
+  {%-   for text in [__pve_sent_before.content, __pve_sent.content | default('')] -%}
   {%-     set pattern = '(?m)^alertmanager_notification_requests%s_total\\{[^}]*integration="' ~ way ~ '"[^}]*\\} ([0-9.e+]+)$' -%}
   {%-     set asked = text | regex_findall(pattern | replace('%s', '')) | map('float') | sum -%}
   {%-     set _ = arrived.append(asked - text | regex_findall(pattern | replace('%s', '_failed')) | map('float') | sum) -%}
@@ -74,10 +74,10 @@ __pve_told_by: >-
   {{ found }}
 __pve_failed_by: >-
   {%- set found = [] -%}
-  {%- for way in __pve_telling.ways -%}
+  {%- for way in __pve_alerting.ways -%}
   {%-   set pattern = '(?m)^alertmanager_notifications_failed_total\\{[^}]*integration="' ~ way ~ '"[^}]*\\} ([0-9.e+]+)$' -%}
-  {%-   if __pve_told.content | default('') | regex_findall(pattern) | map('float') | sum
-            > __pve_told_before.content | regex_findall(pattern) | map('float') | sum -%}
+  {%-   if __pve_sent.content | default('') | regex_findall(pattern) | map('float') | sum
+            > __pve_sent_before.content | regex_findall(pattern) | map('float') | sum -%}
   {%-     set _ = found.append(way) -%}
   {%-   endif -%}
   {%- endfor -%}
@@ -87,9 +87,9 @@ __pve_failed_by: >-
 __pve_ceph_managers: >-
   {%- set found = [] -%}
   {%- for node in __pve_targets -%}
-  {%-   set told = hostvars[__pve_read.host_of[node.name]].__pve_metrics | default({}, true) -%}
-  {%-   if told.ceph_port | default(none) -%}
-  {%-     set _ = found.append((('[' ~ node.address ~ ']') if ':' in node.address else node.address) ~ ':' ~ told.ceph_port) -%}
+  {%-   set metrics = hostvars[__pve_read.host_of[node.name]].__pve_metrics | default({}, true) -%}
+  {%-   if metrics.ceph_port | default(none) -%}
+  {%-     set _ = found.append((('[' ~ node.address ~ ']') if ':' in node.address else node.address) ~ ':' ~ metrics.ceph_port) -%}
   {%-   endif -%}
   {%- endfor -%}
   {{ found }}

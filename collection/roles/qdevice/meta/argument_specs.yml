@@ -41,7 +41,7 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.
       pve_validate_timeout:
         type: int
         default: 60

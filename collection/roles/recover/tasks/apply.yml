@@ -55,7 +55,7 @@
         cluster_name: "{{ cluster_name }}"
         audit: "{{ pve_audit }}"
         nodes: "{{ __pve_nodes_with_keys }}"
-      register: __pve_mending
+      register: __pve_repair
       when:
         - __pve_name in __pve_diagnosis.mend
         - inventory_hostname in __pve_recover_reached

@@ -4,7 +4,7 @@
   register: __pve_info
   ignore_unreachable: true
 
-- name: Read the inventory by what the nodes say
+- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: read

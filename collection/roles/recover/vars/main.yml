@@ -9,15 +9,15 @@ __pve_recover_reached: >-
 
 # Why a remedy was not carried out.
 __pve_recover_refused: >-
-  {%- set told = [] -%}
+  {%- set messages = [] -%}
   {%- for host in ansible_play_hosts_all -%}
   {%-   set of = hostvars[host] -%}
-  {%-   set results = [of.__pve_remedy | default({}), of.__pve_withdrawal | default({}), of.__pve_mending | default({})] -%}
+  {%-   set results = [of.__pve_remedy | default({}), of.__pve_withdrawal | default({}), of.__pve_repair | default({})] -%}
   {%-   for result in results if result.failed | default(false) -%}
-  {%-     set _ = told.append(result.msg) -%}
+  {%-     set _ = messages.append(result.msg) -%}
   {%-   endfor -%}
   {%- endfor -%}
-  {{ told | unique }}
+  {{ messages | unique }}
 
 # Commands are printed to be carried out as they stand: YAML would fold the lines of a list, and keeps those of a text.
 __pve_recover_report: "{{ __pve_diagnosis.report | join('\n') if __pve_is_yaml else __pve_diagnosis.report }}"

@@ -5,7 +5,7 @@ argument_specs:
     description:
       - Each node goes out of service, is updated, rebooted where a new kernel, a package or a service asks for it, and comes back with
         its guests. The cluster must be healthy before a node goes, and again before the next one does.
-      - Stops at the first doubt. Run again, it continues with the node at which it stopped.
+      - Stops at the first problem. Run again, it continues with the node at which it stopped.
       - Runs on the whole group, and only while every node can be reached.
     options:
       pve_update_reboot:
@@ -33,7 +33,7 @@ argument_specs:
       pve_validate_stable_for:
         type: int
         default: 6
-        description: Seconds for which it must then stay so.
+        description: Seconds for which it must then stay healthy.
       pve_maintenance_shutdown:
         type: list
         elements: int
@@ -43,7 +43,7 @@ argument_specs:
       pve_maintenance_local_disks:
         type: bool
         default: false
-        description: Whether disks on local storages may be copied to another node. That takes its time, and room there.
+        description: Whether disks on local storages may be copied to another node. That takes time, and space on that node.
       pve_maintenance_return:
         type: bool
         default: true
@@ -66,4 +66,4 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.

@@ -4,7 +4,7 @@
   register: __pve_info
   any_errors_fatal: true
 
-- name: Read the inventory by what the nodes say
+- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: read
@@ -14,7 +14,7 @@
     that: groups[pve_group] | difference(ansible_play_hosts) | length == 0
     fail_msg: >-
       {{ groups[pve_group] | difference(ansible_play_hosts) | join(', ') }} can't be reached or is outside of --limit, and nothing has
-      changed: no node goes while another is away
+      changed: no node is updated while another is missing
     quiet: true
   run_once: true
   any_errors_fatal: true
@@ -55,7 +55,7 @@
     - (__pve_updates.reboot | default([]) + __pve_updates.reboot_after | default([])) | length > 0
   any_errors_fatal: true
 
-- name: Show what is to be done
+- name: Show the pending updates
   ansible.builtin.debug:
     msg: "{{ __pve_update_table | join('\n') if __pve_is_yaml else __pve_update_table }}"
   run_once: true

@@ -1,5 +1,5 @@
 ---
-- name: Say where the update stands
+- name: Show the progress of the update
   ansible.builtin.debug:
     msg: "{{ __pve_updating }} is next, node {{ __pve_due_nodes.index(__pve_updating) + 1 }} of {{ __pve_due_nodes | length }}"
   run_once: true
@@ -28,13 +28,13 @@
     - __pve_reboot_reasons | length > 0
     - pve_update_reboot == 'auto'
 
-- name: Take the node back into service
+- name: Return the node to service
   ansible.builtin.include_role:
     name: sddc.pve.maintenance
     tasks_from: return
   vars: *serviced
 
-- name: Validate the cluster before the next node goes
+- name: Validate the cluster before the next node
   ansible.builtin.include_tasks: validate.yml
   vars:
     __pve_settles: true

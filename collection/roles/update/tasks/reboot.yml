@@ -5,7 +5,7 @@
   vars:
     __pve_settles: true
 
-- name: Check that no guest has come meanwhile
+- name: Check that no guest has arrived in the meantime
   ansible.builtin.include_role:
     name: sddc.pve.maintenance
     tasks_from: leave
@@ -26,7 +26,7 @@
   ignore_errors: true
   ignore_unreachable: true
 
-- name: Stop where the node did not come back
+- name: Stop if the node did not come back
   ansible.builtin.assert:
     # It also says "rebooted" of a node that went down and stays there.
     that:
@@ -35,8 +35,7 @@
     fail_msg: >-
       {{ __pve_updating }} {{ 'did not come back from its reboot within %s seconds' | format(pve_update_boot_timeout)
       if __pve_reboot.rebooted | default(true) else 'does not reboot (%s)' | format(__pve_reboot.msg | default('no reason given')) }}. Its
-      guests run on the other nodes, which have not been touched since. Look at its console; when it is up, run this again to continue
-      with it
+      guests run on the other nodes. Check its console; when it is up, run this again to continue
     quiet: true
   vars:
     __pve_reboot: "{{ hostvars[__pve_host_of[__pve_updating]].__pve_rebooted }}"

@@ -57,8 +57,8 @@ const TABLE: Spec = Spec {
         .elements(Kind::Int)
         .default("[]"),
         Opt::new("pools", Kind::List, &[
-            "Pools that the cluster should have. Any node can make them. Settings of an existing pool that are not \
-             given stay as they are.",
+            "Pools that the cluster should have. Any node can create them. Settings of an existing pool that are not given \
+             stay as they are.",
         ])
             .elements(Kind::Dict)
             .options(POOL)
@@ -82,9 +82,9 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Only what is missing is created, and nothing is removed. What counts is what Ceph shows afterwards, not how \
-         C(pveceph) ended.",
-        "Monitors are made one after the other: give the task C(throttle: 1).",
+        "Only what is missing is created, and nothing is removed. What counts is what Ceph shows afterwards, not the exit \
+         status of C(pveceph).",
+        "Monitors are created one after the other: give the task C(throttle: 1).",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_ceph_plan", "Finds what prevents it, on all nodes, before anything is changed."),
@@ -95,7 +95,7 @@ const TABLE: Spec = Spec {
     ..Spec::new(
         "pve_ceph",
         "Set up Ceph on a Proxmox VE node",
-        &["Installs Ceph's packages, makes monitors, managers, metadata servers, OSDs, pools and a CephFS, each where it is missing."],
+        &["Installs Ceph's packages, creates monitors, managers, metadata servers, OSDs, pools and a CephFS, each where it is missing."],
     )
 };
 

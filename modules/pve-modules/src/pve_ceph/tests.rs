@@ -31,7 +31,7 @@ impl Ceph {
     fn run(&mut self, machine: &mut pve::fake::Machine, line: &str) -> Option<Output> {
         let words: Vec<&str> = line.split(' ').collect();
         let option = |name: &str| words.iter().position(|word| *word == name).map(|at| words[at + 1]);
-        let said =
+        let respond =
             |value: Value| Some(Output { code: Some(0), stdout: value.to_string(), stderr: String::new() });
         let host = |ids: &[&str]| if ids.is_empty() { json!({}) } else { json!({"pve1": ids}) };
         let osds = || if self.osds.is_empty() { json!({}) } else { json!({"pve1": self.osds}) };
@@ -42,21 +42,23 @@ impl Ceph {
             }
             machine.write(STATUS, status);
         } else if line.contains(" quorum_status ") {
-            return said(json!({"quorum_names": self.mon}));
+            return respond(json!({"quorum_names": self.mon}));
         } else if line.contains(" node ls ") {
-            return said(json!({"mon": host(&self.mon), "mgr": host(&self.mgr), "mds": {}, "osd": osds()}));
+            return respond(
+                json!({"mon": host(&self.mon), "mgr": host(&self.mgr), "mds": {}, "osd": osds()}),
+            );
         } else if line.contains(" config-key ls ") {
-            return said(json!([]));
+            return respond(json!([]));
         } else if line.contains(" config-key set ") {
-            return said(json!({}));
+            return respond(json!({}));
         } else if line.contains(" osd tree ") {
             let osd =
                 |class| json!({"id": 0, "type": "osd", "status": "up", "reweight": 1, "device_class": class});
-            return said(json!({"nodes": self.class.iter().map(osd).collect::<Vec<_>>()}));
+            return respond(json!({"nodes": self.class.iter().map(osd).collect::<Vec<_>>()}));
         } else if line.contains(" osd crush rule dump ") {
-            return said(json!([{"rule_id": 0, "steps": [{"op": "take", "item_name": "default~fast"}]}]));
+            return respond(json!([{"rule_id": 0, "steps": [{"op": "take", "item_name": "default~fast"}]}]));
         } else if line.contains(" osd pool ls detail ") {
-            return said(json!(self.pools));
+            return respond(json!(self.pools));
         } else if line.starts_with("pveceph init ") {
             let text = format!("[global]\n\tfsid = 1\n\tpublic_network = {}\n", option("--network").unwrap());
             machine.write("/etc/pve/ceph.conf", text);
@@ -69,7 +71,7 @@ impl Ceph {
         } else if line.starts_with("pveceph osd create ") {
             self.osds.push(u32::try_from(self.osds.len()).unwrap());
         } else if line.starts_with("pvesh get /nodes/pve1/disks/list ") {
-            return said(
+            return respond(
                 json!([{"devpath": "/dev/sdb", "size": 1 << 20, "osdid-list": self.osds, "osdid": -1}]),
             );
         } else if line.starts_with("pveceph pool create ") && !self.refuses_pools {
@@ -150,8 +152,8 @@ fn a_pool_that_was_not_made_is_told_whatever_pveceph_says() {
     let mut larger = all();
     larger["pools"][0]["size"] = json!(2);
     larger["pools"][0]["min_size"] = json!(2);
-    let told = fields(run(&fake.node(), &checked(invocation(&MODULE, larger), true)));
-    assert_eq!(told["did"], json!(["set size 2, min_size 2 of pool vm"]));
+    let result = fields(run(&fake.node(), &checked(invocation(&MODULE, larger), true)));
+    assert_eq!(result["did"], json!(["set size 2, min_size 2 of pool vm"]));
     // It has one copy, and nobody asks for another number.
     let mut silent = all();
     silent["pools"] = json!([{"name": "vm"}]);

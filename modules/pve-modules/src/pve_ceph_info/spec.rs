@@ -30,8 +30,8 @@ const TABLE: Spec = Spec {
             &[
                 "What M(sddc.pve.pve_ceph_plan) takes: C(version), C(missing) packages, C(conf), C(daemons), C(addresses), \
                  C(clock_offset), C(memory), C(disks), C(status) and C(pools).",
-                "A disk has C(path), the name that stays, C(device), C(size), C(kind), C(model), its C(osds), and C(fault): why nothing \
-                 may be put on it. C(null) means that it is empty.",
+                "A disk has C(path), its persistent name, C(device), C(size), C(kind), C(model), its C(osds), and C(fault): \
+                 why nothing may be put on it. C(null) means that it is empty.",
             ],
         ),
         STEPS,

@@ -48,7 +48,7 @@ fn begin<'n>(
 }
 
 fn refuse(session: &mut Session<'_>, own: &str, faults: &[String]) -> Failure {
-    let what = format!("nothing was changed: what {own} has of Ceph can't be removed");
+    let what = format!("nothing was changed: Ceph can't be removed from {own}");
     session.refusal(&what, faults).with("refusals", faults)
 }
 
@@ -67,7 +67,7 @@ fn leave(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure>
         ..Request::default()
     };
     if !session.look("look for Ceph", end::is_there)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("{own} has no part of Ceph"));
+        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
     let map = session.look("look at the OSDs", Map::look)?;
@@ -95,7 +95,7 @@ fn leave(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure>
     }
     if call.check_mode {
         return Ok(session
-            .outcome(true, format!("{own} would lose {}", names.join(", ")))
+            .outcome(true, format!("would remove from {own}: {}", names.join(", ")))
             .with("is_done", false)
             .with("did", did));
     }
@@ -144,18 +144,18 @@ fn forget(node: &Node, call: &Invocation, args: Args, lost: String) -> Result<Ou
     }
     let faults = session.look("check whether it is gone", |node| lost::faults(node, &lost))?;
     if !faults.is_empty() {
-        let what = format!("nothing was changed: Ceph can't forget {lost} yet");
+        let what = format!("nothing was changed: {lost} can't be removed from Ceph yet");
         return Err(session.refusal(&what, &faults).with("refusals", &faults));
     }
     let names = remains.names().join(", ");
     if call.check_mode {
-        let outcome = session.outcome(true, format!("Ceph would forget {names} of {lost}"));
+        let outcome = session.outcome(true, format!("would remove {names} of {lost} from Ceph"));
         return Ok(outcome.with("is_done", false).with("did", json!([])));
     }
     let own = session.facts.node.clone();
     let request = lost::Request { cluster_name: args.cluster_name, own, lost: lost.clone() };
     let result = session.perform(Work::Ceph(Change::Forget(request)))?;
-    let outcome = session.outcome(true, format!("Ceph forgot {names} of {lost}"));
+    let outcome = session.outcome(true, format!("removed {names} of {lost} from Ceph"));
     Ok(outcome.with("is_done", true).with("did", &result["did"]))
 }
 
@@ -166,7 +166,7 @@ fn take_all(node: &Node, call: &Invocation, args: Args, fsid: String) -> Result<
     }
     let own = session.facts.node.clone();
     if !session.look("look for Ceph", end::is_there)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("{own} has no part of Ceph"));
+        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
     let mut request = end::Request {
@@ -181,7 +181,7 @@ fn take_all(node: &Node, call: &Invocation, args: Args, fsid: String) -> Result<
         return Err(refuse(&mut session, &own, &faults));
     }
     if call.check_mode {
-        let text = format!("{own} would lose all of Ceph, with its data");
+        let text = format!("would remove Ceph from {own}, with its data");
         return Ok(session.outcome(true, text).with("is_done", false).with("did", json!([])));
     }
     if !args.unmount {
@@ -193,7 +193,7 @@ fn take_all(node: &Node, call: &Invocation, args: Args, fsid: String) -> Result<
         return Ok(outcome.with("is_done", false).with("did", &result["did"]));
     }
     Ok(session
-        .outcome(true, format!("{own} has no part of Ceph any more"))
+        .outcome(true, format!("Ceph was removed from {own}"))
         .with("is_done", true)
         .with("did", &result["did"]))
 }

@@ -38,20 +38,21 @@ const TABLE: Spec = Spec {
             .default("[]"),
         Opt::new("successor", Kind::Str, &[
             "V(none): the OSDs are gone for good, and their disks are empty afterwards.",
-            "V(later) and V(now): another disk takes the place of the OSD. Its number, class and weight stay in Ceph's map until \
-             M(sddc.pve.pve_ceph) makes an OSD on the node. With V(now) that disk is in the node already, so an OSD may go although its \
-             copies have no other place, as long as all data can be read without it. With V(later) that is so for one that is down only.",
+            "V(later) and V(now): another disk takes the place of the OSD. Its number, class and weight stay in Ceph's map \
+             until M(sddc.pve.pve_ceph) creates an OSD on the node. With V(now) that disk is in the node already, so an OSD \
+             may go although its copies have no other place, as long as all data can be read without it. With V(later) this \
+             applies only to an OSD that is down.",
             "V(there): the OSD on the other disk is there, and takes over the data. No place is kept.",
         ])
         .default_text("none")
         .choices(&["none", "later", "now", "there"]),
         Opt::new("fsid", Kind::Str, &[
-            "Id of the cluster's Ceph (C(ceph fsid)). Takes all of it from this node, and all storages, file systems and pools of it from \
-             the cluster, B(with their data). Nodes with a monitor come last, one after the other.",
+            "Id of the cluster's Ceph (C(ceph fsid)). Removes Ceph from this node, and all its storages, file systems and \
+             pools from the cluster, B(with their data). Nodes with a monitor come last, one after the other.",
         ]),
         Opt::new("unmount", Kind::Bool, &[
-            "With O(fsid), only removes the storages on it and unmounts its file systems on this node. All nodes do \
-             so before the first one loses anything: what is mounted still would hang.",
+            "With O(fsid), only removes the storages on it and unmounts its file systems on this node. All nodes do so before \
+             the first one loses anything: a remaining mount would hang.",
         ])
         .default("false"),
         Opt::new("lost", Kind::Str, &[
@@ -87,7 +88,7 @@ const TABLE: Spec = Spec {
     notes: &["Ceph itself says whether an OSD may be destroyed (C(ceph osd safe-to-destroy)), and it is asked once more right before."],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_ceph_plan", "Plans which nodes do the work instead."),
-        SeeAlso::Module("sddc.pve.pve_ceph", "Makes an OSD on the next disk."),
+        SeeAlso::Module("sddc.pve.pve_ceph", "Creates an OSD on the next disk."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,

@@ -86,40 +86,41 @@ impl Ceph {
             .strip_prefix("ceph --conf /etc/pve/ceph.conf --connect-timeout 55 ")
             .map_or(line.to_owned(), |rest| format!("ceph {rest}"));
         let words: Vec<&str> = line.split(' ').collect();
-        let said = |code: i32, value: Value| {
+        let respond = |code: i32, value: Value| {
             Some(Output { code: Some(code), stdout: value.to_string(), stderr: String::new() })
         };
         let id = || words.iter().find_map(|word| word.parse::<u32>().ok()).unwrap();
-        let fine = |is_fine: bool| said(if is_fine { 0 } else { 16 }, json!({}));
+        let fine = |is_fine: bool| respond(if is_fine { 0 } else { 16 }, json!({}));
         match words[..] {
-            ["ceph", "osd", "tree", ..] => said(0, self.tree()),
-            ["ceph", "osd", "df", ..] => {
-                said(0, json!({"nodes": [{"id": 0, "kb": 8 << 20, "kb_used": 1}, {"id": 1, "kb": 8 << 20}]}))
-            }
+            ["ceph", "osd", "tree", ..] => respond(0, self.tree()),
+            ["ceph", "osd", "df", ..] => respond(
+                0,
+                json!({"nodes": [{"id": 0, "kb": 8 << 20, "kb_used": 1}, {"id": 1, "kb": 8 << 20}]}),
+            ),
             ["ceph", "osd", "pool", "ls", ..] => {
-                said(0, json!([{"pool_name": "vm", "size": self.size, "crush_rule": 0}]))
+                respond(0, json!([{"pool_name": "vm", "size": self.size, "crush_rule": 0}]))
             }
             ["ceph", "osd", "crush", "rule", ..] => {
-                said(0, json!([{"rule_id": 0, "steps": [{"op": "chooseleaf_firstn", "type": "host"}]}]))
+                respond(0, json!([{"rule_id": 0, "steps": [{"op": "chooseleaf_firstn", "type": "host"}]}]))
             }
-            ["ceph", "osd", "ls", ..] => said(0, json!(self.osds.keys().collect::<Vec<_>>())),
-            ["ceph", "config-key", "ls", ..] => said(0, json!([])),
+            ["ceph", "osd", "ls", ..] => respond(0, json!(self.osds.keys().collect::<Vec<_>>())),
+            ["ceph", "config-key", "ls", ..] => respond(0, json!([])),
             ["ceph", "config-key", ..] => fine(true),
             ["ceph", "quorum_status", ..] => {
                 let is_on = |name: &&&str| self.is_quorate_without != Some(**name);
-                said(0, json!({"quorum_names": self.monitors.iter().filter(is_on).collect::<Vec<_>>()}))
+                respond(0, json!({"quorum_names": self.monitors.iter().filter(is_on).collect::<Vec<_>>()}))
             }
             ["ceph", "node", "ls", ..] => {
                 let hosts: Map<String, Value> =
                     self.monitors.iter().map(|name| ((*name).to_owned(), json!([name]))).collect();
-                said(0, json!({"mon": hosts, "osd": {}, "mgr": {}, "mds": {}}))
+                respond(0, json!({"mon": hosts, "osd": {}, "mgr": {}, "mds": {}}))
             }
-            ["ceph", "status", ..] => said(
+            ["ceph", "status", ..] => respond(
                 0,
                 json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": format!("{} flag(s) set", self.flags)}}}}, "pgmap": {"misplaced_objects": self.objects, "recovering_objects_per_sec": self.speed,
                                                                "pgs_by_state": [{"state_name": "active+undersized", "count": 1}]}}),
             ),
-            ["ceph", "osd", "metadata", ..] => said(
+            ["ceph", "osd", "metadata", ..] => respond(
                 0,
                 json!([{"id": 2, "bluefs_dedicated_db": "1", "bluefs_db_devices": "sdc", "bluefs_db_dev_node": "/dev/dm-3"},
                        {"id": 3, "bluefs_dedicated_db": "0"}]),
@@ -151,7 +152,7 @@ impl Ceph {
             ["ceph", "osd", "crush", ..] | ["ceph", "auth", "rm", "mgr.pve4"] => fine(true),
             ["ceph", "mon", "dump", ..] => {
                 let all: Vec<Value> = self.monitors.iter().map(|name| json!({ "name": name })).collect();
-                said(0, json!({ "mons": all }))
+                respond(0, json!({ "mons": all }))
             }
             ["systemctl", "stop", unit] => {
                 let id = unit.trim_start_matches("ceph-osd@").trim_end_matches(".service").parse().unwrap();
@@ -184,7 +185,7 @@ impl Ceph {
                         json!({"devpath": "/dev/sdc", "size": 3 << 20, "db": u8::from(is_there), "used": used}),
                     );
                 }
-                said(0, Value::from(disks))
+                respond(0, Value::from(disks))
             }
             ["wipefs", ..] => Some(Output { code: Some(0), ..Output::default() }),
             _ => None,
@@ -257,7 +258,7 @@ fn data_that_takes_long_is_told_and_the_next_call_goes_on() {
     let (fake, ceph) = node(Ceph::new(4, 3));
     ceph.lock().unwrap().speed = 0;
     let stuck = call(&fake, json!({"timeout": 60}));
-    assert!(stuck["msg"].as_str().unwrap().contains("Ceph moves nothing"), "{stuck:?}");
+    assert!(stuck["msg"].as_str().unwrap().contains("Ceph is not moving any data"), "{stuck:?}");
 }
 
 #[test]
@@ -265,8 +266,11 @@ fn a_flag_that_keeps_data_where_it_is_is_told_first() {
     let (fake, _) = node(Ceph { flags: "noout,norebalance", ..Ceph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, json!({}));
-    let told = refused["refusals"][0].as_str().unwrap();
-    assert!(told.starts_with("[ceph-flags]") && told.contains("ceph osd unset norebalance"), "{told}");
+    let refusal = refused["refusals"][0].as_str().unwrap();
+    assert!(
+        refusal.starts_with("[ceph-flags]") && refusal.contains("ceph osd unset norebalance"),
+        "{refusal}"
+    );
     assert_unchanged(&fake, &before);
 }
 
@@ -334,8 +338,8 @@ fn what_a_node_had_that_is_gone_is_forgotten() {
     let (fake, ceph) = node(Ceph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..Ceph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, gone.clone());
-    let told = refused["refusals"][0].as_str().unwrap();
-    assert!(told.starts_with("[ceph-node] pve4 is not gone: osd.3, mon.pve4 run there"), "{told}");
+    let refusal = refused["refusals"][0].as_str().unwrap();
+    assert!(refusal.starts_with("[ceph-node] pve4 is not gone: osd.3, mon.pve4 run there"), "{refusal}");
     assert_unchanged(&fake, &before);
 
     ceph.lock().unwrap().osds.get_mut(&3).unwrap().status = "down";
@@ -376,12 +380,12 @@ fn all_of_ceph_goes_only_by_its_id_and_from_under_nobody() {
     );
     let before = state(&fake);
     let refused = call(&fake, json!({"fsid": "2"}));
-    let told = refused["refusals"].as_array().unwrap();
-    assert!(told[0].as_str().unwrap().contains("the Ceph of this cluster is 1, not 2"), "{told:?}");
+    let refusals = refused["refusals"].as_array().unwrap();
+    assert!(refusals[0].as_str().unwrap().contains("the Ceph of this cluster is 1, not 2"), "{refusals:?}");
     assert!(
-        told[1].as_str().unwrap().contains("this Ceph is also on storage7, which are no nodes"),
-        "{told:?}"
+        refusals[1].as_str().unwrap().contains("this Ceph is also on storage7, which are not in"),
+        "{refusals:?}"
     );
-    assert!(told[2].as_str().unwrap().contains("included: 100, 101, 102."), "{told:?}");
+    assert!(refusals[2].as_str().unwrap().contains("included: 100, 101, 102."), "{refusals:?}");
     assert_unchanged(&fake, &before);
 }

@@ -27,7 +27,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         ("refusals".to_owned(), json!(refusals)),
         ("elapsed".to_owned(), json!(steps.elapsed(node))),
     ]));
-    let warn = |told: Vec<String>, outcome: Outcome| told.into_iter().fold(outcome, Outcome::warn);
+    let warn = |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
     if !refusals.is_empty() && fail_on_refuse {
         let msg = format!("nothing was changed: Ceph can't be set up\n{}", refusals.join("\n"));
         return Err(Failure::new(msg).with_fields(fields));

@@ -46,9 +46,9 @@ pub(crate) const OSDS: Opt = Opt::new(
     "osds",
     Kind::List,
     &[
-        "Disks that are to carry OSDs: each the name of a disk below C(/dev/disk/by-id) or C(by-path), or a mapping of C(device) and any \
-         of C(class) (device class), C(db_device) and C(db_size) (disk for the database, and its size in GiB), C(encrypted), and \
-         C(osds) (OSDs on the disk, 1).",
+        "Disks to use for OSDs: each the name of a disk below C(/dev/disk/by-id) or C(by-path), or a mapping of C(device) and \
+         any of C(class) (device class), C(db_device) and C(db_size) (disk for the database, and its size in GiB), \
+         C(encrypted), and C(osds) (OSDs on the disk, 1).",
         "A disk that has OSDs stays as it is. Any other must be empty: nothing here wipes one.",
     ],
 )
@@ -59,13 +59,13 @@ pub(crate) const OSDS: Opt = Opt::new(
 pub(crate) const POOL: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Name of the pool, and of its storage."]).required(),
     Opt::new("size", Kind::Int, &["Copies of each object, on as many nodes. A new pool gets 3 when not given."]),
-    Opt::new("min_size", Kind::Int, &["Copies without which nothing is written. A new pool gets 2 when not given."]),
+    Opt::new("min_size", Kind::Int, &["Minimum number of copies for I/O. A new pool gets 2 when not given."]),
     Opt::new("autoscale", Kind::Str, &[
         "Whether Ceph chooses the number of placement groups. It does for a new pool, V(on), when not given.",
     ])
     .choices(&["on", "warn", "off"]),
     Opt::new("pg_num", Kind::Int, &["Placement groups to begin with. A new pool gets 32 when not given."]),
-    Opt::new("rule", Kind::Str, &["CRUSH rule, which must be there. Ceph's own when not given."]),
+    Opt::new("rule", Kind::Str, &["CRUSH rule, which must exist. Ceph's default when not given."]),
     Opt::new(
         "target_ratio",
         Kind::Float,
@@ -101,7 +101,7 @@ const TABLE: Spec = Spec {
         Opt::new("managers", Kind::List, &["Nodes with a manager. Those with a monitor when not given."]).elements(Kind::Str),
         Opt::new("metadata_servers", Kind::List, &["Nodes with a metadata server. Two where there is O(filesystem), when not given."])
             .elements(Kind::Str),
-        Opt::new("pools", Kind::List, &["Pools. Of one that is there, only what is given counts."]).elements(Kind::Dict).options(POOL).default("[]"),
+        Opt::new("pools", Kind::List, &["Pools. For an existing pool, only the given settings are applied."]).elements(Kind::Dict).options(POOL).default("[]"),
         Opt::new("filesystem", Kind::Str, &["Name of a CephFS."]),
         Opt::new("version", Kind::Str, &[
             "Release of Ceph for nodes that lack its packages, as in V(squid). That of the other nodes when not given, and never another one.",
@@ -131,21 +131,21 @@ const TABLE: Spec = Spec {
         Ret::new("disks", Kind::List, &["Each node's disks that could be used, ready to be copied into the \
                                          inventory, and why the others can't."])
             .elements(Kind::Str),
-        Ret::new("services", Kind::Dict, &["Daemons that each node is to have, apart from OSDs."])
+        Ret::new("services", Kind::Dict, &["Daemons that each node should have, apart from OSDs."])
             .sample(r#"{"node1": ["mon", "mgr"]}"#),
         Ret::new("first", Kind::Str, &["The node that gets the first monitor; C(null) where there is one."]).sample("\"node1\""),
         Ret::new("install", Kind::List, &["Nodes that lack packages."]).elements(Kind::Str).sample("[]"),
         Ret::new("release", Kind::Str, &["Release that they get; C(null) where Proxmox VE chooses, since no node has Ceph yet."])
             .sample("\"squid\""),
-        Ret::new("osds_in_turn", Kind::Bool, &["Whether the nodes have to make their OSDs one after the other, since some replace others."]),
+        Ret::new("osds_in_turn", Kind::Bool, &["Whether the nodes have to create their OSDs one after the other, since some replace others."]),
         Ret::new("osd_hosts", Kind::List, &["Nodes that get OSDs."]).elements(Kind::Str).sample(r#"["node1"]"#),
         Ret::new("osds", Kind::Dict, &["Disks that get OSDs, by node, as M(sddc.pve.pve_ceph) takes them."])
             .sample(r#"{"node1": [{"device": "/dev/disk/by-id/ata-Maker_Disk_S1"}]}"#),
         Ret::new("leaving", Kind::Dict, &["What leaves each node, as M(sddc.pve.pve_ceph_leave) takes it: C(osds), C(services), C(successor)."])
             .sample(r#"{"node4": {"osds": [3], "services": ["mon"], "successor": "none"}}"#),
-        Ret::new("lost", Kind::List, &["Nodes that are gone, of which Ceph still knows something."]).elements(Kind::Str).sample("[]"),
-        Ret::new("unknown", Kind::List, &["Names in O(drain) of what an earlier run has taken away."]).elements(Kind::Str).sample("[]"),
-        Ret::new("let_in", Kind::List, &["Networks that Proxmox VE's firewall, which is on, keeps from Ceph."]).elements(Kind::Str).sample("[]"),
+        Ret::new("lost", Kind::List, &["Lost nodes that still have entries in Ceph."]).elements(Kind::Str).sample("[]"),
+        Ret::new("unknown", Kind::List, &["Names in O(drain) that an earlier run has already removed."]).elements(Kind::Str).sample("[]"),
+        Ret::new("let_in", Kind::List, &["Networks from which Proxmox VE's firewall blocks Ceph."]).elements(Kind::Str).sample("[]"),
         Ret::new("is_without_disks", Kind::Bool, &["There is no OSD, and no disk was named."]),
         Ret::new("network", Kind::Str, &["Network of monitors and clients."]).sample("\"10.10.3.0/24\""),
         Ret::new("cluster_network", Kind::Str, &["Network of the OSDs among themselves."]).sample("\"10.10.4.0/24\""),

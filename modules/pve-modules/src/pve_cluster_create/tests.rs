@@ -63,8 +63,8 @@ fn an_api_that_is_closed_to_its_own_node_is_not_waited_for() {
     let created = call(&fake, args());
     assert_eq!(created["changed"], true, "{created:?}");
     assert_eq!(created["cluster"], "prod");
-    let told = "not asked, since /etc/default/pveproxy does not let this node in";
-    assert!(created["steps"].to_string().contains(told), "{created:?}");
+    let message = "not asked, since /etc/default/pveproxy does not let this node in";
+    assert!(created["steps"].to_string().contains(message), "{created:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod spec;
 use std::time::Duration;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
-use pve::checks::causes::{self, Seen};
+use pve::checks::causes::{self, Observed};
 use pve::checks::validate::{self, Expected, View};
 use pve::formats::facts::NodeFacts;
 use pve::formats::inventory::WantedNode;
@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 
 use crate::pve_inventory;
 use crate::ranges;
-use spec::Told;
+use spec::Reported;
 
 /// The module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call) };
@@ -34,12 +34,12 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     }
     let hosts: Vec<Host> = args.hosts.into_iter().map(Host::from).collect();
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let mut seen: Vec<Seen> =
+    let mut seen: Vec<Observed> =
         hosts.iter().zip(&nodes).map(|(host, node)| seen_on(host, node, args.seen.get(&host.host))).collect();
     let expected = Expected {
         cluster_name: args.cluster_name.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
-        views: Some(args.seen.values().filter_map(|told| told.view.clone()).collect::<Vec<View>>()),
+        views: Some(args.seen.values().filter_map(|report| report.view.clone()).collect::<Vec<View>>()),
         skip: validate::all_checks()
             .map(|(id, ..)| (*id).to_owned())
             .filter(|id| !COMPARED.contains(&id.as_str()))
@@ -70,25 +70,26 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
 }
 
 /// A host as the inventory and its own look have it.
-fn seen_on(host: &Host, node: &WantedNode, told: Option<&Told>) -> Seen {
+fn seen_on(host: &Host, node: &WantedNode, report: Option<&Reported>) -> Observed {
     let facts: Option<NodeFacts> = host.info.as_deref().cloned();
-    let (mut checks, msg) = told.map(|told| (told.checks.clone(), told.msg.clone())).unwrap_or_default();
-    let is_unproven = told.is_some_and(|told| !told.ok) && !checks.iter().any(CheckReport::is_fatal);
+    let (mut checks, msg) =
+        report.map(|report| (report.checks.clone(), report.msg.clone())).unwrap_or_default();
+    let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(CheckReport::is_fatal);
     if facts.is_some() && is_unproven {
         let finding = Finding::failed(msg.clone(), "see \"journalctl -u corosync\" on the node");
         checks.push(CheckReport::new(causes::UNPROVEN, Severity::Error, finding));
     }
-    Seen { node: node.name.clone(), facts, checks, silence: msg }
+    Observed { node: node.name.clone(), facts, checks, silence: msg }
 }
 
 /// Compares on this member what all of them see.
-fn compare(node: &Node, seen: &mut [Seen], expected: &Expected, limit: Duration) -> anyhow::Result<()> {
+fn compare(node: &Node, seen: &mut [Observed], expected: &Expected, limit: Duration) -> anyhow::Result<()> {
     let is_member = |facts: &NodeFacts| {
         facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
     };
     let own = names::own_name(node)?;
     let is_own =
-        |one: &&mut Seen| one.facts.as_ref().is_some_and(|facts| facts.node == own && is_member(facts));
+        |one: &&mut Observed| one.facts.as_ref().is_some_and(|facts| facts.node == own && is_member(facts));
     let is_whole = seen.iter().all(|node| node.facts.is_some());
     let Some(here) = seen.iter_mut().find(is_own) else { return Ok(()) };
     // Nobody waits for a node that is off.
@@ -104,7 +105,7 @@ fn compare(node: &Node, seen: &mut [Seen], expected: &Expected, limit: Duration)
 }
 
 /// `3 nodes, 3 of 3 votes`.
-fn size(seen: &[Seen]) -> String {
+fn size(seen: &[Observed]) -> String {
     let nodes = if seen.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", seen.len()) };
     let votes = seen.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
     match votes {
@@ -113,7 +114,7 @@ fn size(seen: &[Seen]) -> String {
     }
 }
 
-fn checks(seen: &[Seen]) -> Map<String, Value> {
+fn checks(seen: &[Observed]) -> Map<String, Value> {
     seen.iter().map(|node| (node.node.clone(), json!(node.checks))).collect()
 }
 
@@ -146,9 +147,9 @@ mod tests {
         let look = fields(crate::pve_cluster_validate::run(&fake.node(), &call));
         let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": look["info"]})];
         let mut seen = json!({"pve1": {"checks": look["checks"], "view": look["view"], "ok": true}});
-        for (host, told) in others.as_object().unwrap() {
+        for (host, report) in others.as_object().unwrap() {
             hosts.push(json!({"host": host, "reached_at": "10.88.0.12"}));
-            seen[host] = told.clone();
+            seen[host] = report.clone();
         }
         let mut args = json!({"cluster_name": "oracle", "hosts": hosts, "seen": seen, "timeout": 1});
         args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

@@ -15,7 +15,7 @@ use crate::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT, timeout};
 pub(super) struct Args {
     pub(super) cluster_name: String,
     pub(super) hosts: Vec<Written>,
-    pub(super) seen: BTreeMap<String, Told>,
+    pub(super) seen: BTreeMap<String, Reported>,
     pub(super) ignore: Vec<String>,
     pub(super) report_only: bool,
     pub(super) timeout: u64,
@@ -24,7 +24,7 @@ pub(super) struct Args {
 /// What came of looking at a host.
 #[derive(Deserialize, Default)]
 #[serde(default)]
-pub(super) struct Told {
+pub(super) struct Reported {
     pub(super) checks: Vec<CheckReport>,
     pub(super) view: Option<View>,
     pub(super) ok: bool,

@@ -81,11 +81,11 @@ mod tests {
             return;
         }
         let value = value.get(0).unwrap_or(value);
-        let mut told: Vec<&str> = value.as_object().unwrap().keys().map(String::as_str).collect();
+        let mut keys: Vec<&str> = value.as_object().unwrap().keys().map(String::as_str).collect();
         let mut documented: Vec<&str> = ret.contains.iter().map(|ret| ret.name).collect();
-        told.sort_unstable();
+        keys.sort_unstable();
         documented.sort_unstable();
-        assert_eq!(told, documented, "{path}");
+        assert_eq!(keys, documented, "{path}");
         for ret in ret.contains {
             assert_documented(&format!("{path}.{}", ret.name), &value[ret.name], ret);
         }
@@ -101,15 +101,18 @@ mod tests {
         ] {
             fake.answer(tool, 0, &golden::stdout(&format!("{dual}/{leaf}")));
         }
-        let told = |args: serde_json::Value| {
+        let fields_of = |args: serde_json::Value| {
             let result = fields(run(&fake.node(), &invocation(&MODULE, args)));
             let of =
                 |link: usize, peer: usize| result["info"]["links"][link]["peers"][peer]["latency"].clone();
             [of(0, 0), of(1, 0), of(0, 1), of(1, 1)]
         };
         // The last path is down; knet goes on telling what it measured while it was up.
-        assert_eq!(told(json!({"link_latency": true})), [json!(389), json!(257), json!(343), json!(null)]);
-        assert_eq!(told(json!({})), [json!(null), json!(null), json!(null), json!(null)]);
+        assert_eq!(
+            fields_of(json!({"link_latency": true})),
+            [json!(389), json!(257), json!(343), json!(null)]
+        );
+        assert_eq!(fields_of(json!({})), [json!(null), json!(null), json!(null), json!(null)]);
     }
 
     #[test]

@@ -84,8 +84,8 @@ fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> 
         .map_err(|faults| session.refusal(&what, &faults))?;
     if plan == Plan::Keep {
         let msg = format!("node {name:?} is a member of cluster {cluster:?}");
-        let seen = seen(&session);
-        return Ok(with_proof(session.outcome(session.attached.is_some(), msg), &seen));
+        let observed = seen(&session);
+        return Ok(with_proof(session.outcome(session.attached.is_some(), msg), &observed));
     }
     let (how, forecast) = match plan {
         Plan::Finish => (Some(How::Finish), entry::Forecast::default()),

@@ -354,8 +354,8 @@ fn a_refused_join_is_in_the_audit_log_and_one_that_is_only_tried_is_not() {
     call(&fake, args);
     let log = fake.machine().read(pve::operation::audit::LOG);
     let line: Value = serde_json::from_str(&log).unwrap();
-    let told = ["operation", "cluster", "method", "result", "node"].map(|key| line[key].as_str().unwrap());
-    assert_eq!(told, ["join", "oracle", "api", "refused", "pve2"]);
+    let values = ["operation", "cluster", "method", "result", "node"].map(|key| line[key].as_str().unwrap());
+    assert_eq!(values, ["join", "oracle", "api", "refused", "pve2"]);
     assert_eq!((&line["subjects"], &line["id"]), (&json!(["pve2"]), &json!(null)));
     assert!(!log.contains("wrong"), "{log}");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Outcome};
-use pve::cluster::removal::{self, Fault, Leftovers, Sight};
+use pve::cluster::removal::{self, Facts, Fault, Leftovers};
 use pve::cluster::withdrawal;
 use pve::cluster::work::Work;
 use pve::formats::corosync_conf::CorosyncConf;
@@ -59,9 +59,9 @@ pub(super) fn remove(node: &Node, call: &Invocation, args: &Args) -> Result<Outc
 
     let reserve = if call.check_mode { Duration::ZERO } else { REMOVAL };
     let deadline = Deadline::after(node, session.deadline().left(node).saturating_sub(reserve));
-    let seen =
+    let observed =
         session.look("check whether they may go", |node| look_patiently(node, args, &own, deadline))?;
-    let Seen { steps, faults, notes, diffs, mut removed, clean, .. } = seen;
+    let Observed { steps, faults, notes, diffs, mut removed, clean, .. } = observed;
     if !faults.is_empty() {
         let texts: Vec<String> = faults.iter().map(Fault::to_string).collect();
         let ids: Vec<&str> = faults.iter().map(|fault| fault.id).collect();
@@ -106,7 +106,7 @@ pub(super) fn remove(node: &Node, call: &Invocation, args: &Args) -> Result<Outc
 
 /// What was found of all nodes together.
 #[derive(Default)]
-struct Seen {
+struct Observed {
     steps: Vec<Step>,
     faults: Vec<Fault>,
     notes: Vec<String>,
@@ -120,28 +120,28 @@ struct Seen {
 
 /// A node that was switched off a moment ago is still a member, and its HA resources are still there: what ends by itself is
 /// waited for. Whatever else speaks against it is told at once.
-fn look_patiently(node: &Node, args: &Args, own: &str, deadline: Deadline) -> anyhow::Result<Seen> {
+fn look_patiently(node: &Node, args: &Args, own: &str, deadline: Deadline) -> anyhow::Result<Observed> {
     let mut services = BTreeMap::new();
     for asked in args.nodes.iter().filter(|_| !args.only_pending) {
         services.insert(asked.name.as_str(), ceph::on(node, &asked.name)?);
     }
     let began = node.monotonic();
     let look = || look_at_all(node, args, own, &services, node.monotonic().saturating_sub(began));
-    let mut seen = look()?;
-    if seen.late.is_empty() {
-        return Ok(seen);
+    let mut observed = look()?;
+    if observed.late.is_empty() {
+        return Ok(observed);
     }
     let waited = deadline.wait(node, "the cluster to notice that they are off", LOOK, || {
-        seen = look()?;
-        Ok(match seen.late.is_empty() {
+        observed = look()?;
+        Ok(match observed.late.is_empty() {
             true => Progress::Done(()),
-            false => Progress::Pending(seen.late.join(", ")),
+            false => Progress::Pending(observed.late.join(", ")),
         })
     });
     match waited {
         // The reasons say what was seen last.
         Err(error) if !error.is::<Expired>() => Err(error),
-        _ => Ok(seen),
+        _ => Ok(observed),
     }
 }
 
@@ -151,56 +151,56 @@ fn look_at_all(
     own: &str,
     services: &BTreeMap<&str, Vec<String>>,
     waited: Duration,
-) -> anyhow::Result<Seen> {
-    let (mut seen, mut with_osds, mut is_final) = (Seen::default(), Vec::new(), false);
+) -> anyhow::Result<Observed> {
+    let (mut observed, mut with_osds, mut is_final) = (Observed::default(), Vec::new(), false);
     for asked in &args.nodes {
         let request = removal_request(args, own, asked);
-        let mut sight = removal::look(node, &request)?;
-        if sight.is_half {
+        let mut facts = removal::look(node, &request)?;
+        if facts.is_half {
             let request = withdrawal_request(args, own, asked);
             withdrawal::decide(node, &request)?;
-            seen.steps.push(Step::Withdraw(request));
-            seen.removed.push(asked.name.clone());
+            observed.steps.push(Step::Withdraw(request));
+            observed.removed.push(asked.name.clone());
             continue;
         }
         if args.only_pending {
-            seen.faults.extend(was_member(&sight, &asked.name));
+            observed.faults.extend(was_member(&facts, &asked.name));
             continue;
         }
-        seen.notes.extend(sight.leftovers.notes.iter().cloned());
-        if sight.listed.is_some() {
-            seen.removed.push(asked.name.clone());
-            sight.ceph = services.get(asked.name.as_str()).cloned().unwrap_or_default();
-        } else if sight.leftovers.is_clean() {
-            seen.clean.push(asked.name.clone());
+        observed.notes.extend(facts.leftovers.notes.iter().cloned());
+        if facts.listed.is_some() {
+            observed.removed.push(asked.name.clone());
+            facts.ceph = services.get(asked.name.as_str()).cloned().unwrap_or_default();
+        } else if facts.leftovers.is_clean() {
+            observed.clean.push(asked.name.clone());
             continue;
         }
-        if ceph::has_osd(&sight.ceph) {
+        if ceph::has_osd(&facts.ceph) {
             with_osds.push(asked.name.as_str());
         }
-        let faults = removal::refusals(&sight, &request);
-        match removal::will_end(&sight, &request, &faults, waited) {
-            true => seen.late.push(asked.name.clone()),
+        let faults = removal::refusals(&facts, &request);
+        match removal::will_end(&facts, &request, &faults, waited) {
+            true => observed.late.push(asked.name.clone()),
             false => is_final |= !faults.is_empty(),
         }
-        seen.faults.extend(faults);
-        seen.diffs.extend(leftover_diffs(&sight.leftovers));
-        seen.steps.push(Step::Remove(request));
+        observed.faults.extend(faults);
+        observed.diffs.extend(leftover_diffs(&facts.leftovers));
+        observed.steps.push(Step::Remove(request));
     }
     if with_osds.len() > 1 {
         is_final = true;
-        seen.faults.retain(|fault| fault.id != CEPH);
+        observed.faults.retain(|fault| fault.id != CEPH);
         let text = format!(
             "{} have OSDs, and a pool may have its copies on just these: remove one node, wait until \"ceph -s\" \
              says HEALTH_OK, then the next",
             with_osds.join(" and ")
         );
-        seen.faults.push(Fault { id: CEPH, text });
+        observed.faults.push(Fault { id: CEPH, text });
     }
     if is_final {
-        seen.late.clear();
+        observed.late.clear();
     }
-    Ok(seen)
+    Ok(observed)
 }
 
 /// Whether an operation is about one of the nodes.
@@ -209,9 +209,9 @@ fn is_of(journal: &Journal, args: &Args) -> bool {
         && args.nodes.iter().any(|asked| removal_request(args, "", asked).target() == journal.target)
 }
 
-fn was_member(sight: &Sight, name: &str) -> Option<Fault> {
-    sight.listed.as_ref()?;
-    let text = match sight.standing.online.contains(name) {
+fn was_member(facts: &Facts, name: &str) -> Option<Fault> {
+    facts.listed.as_ref()?;
+    let text = match facts.standing.online.contains(name) {
         true => format!("node {name:?} is online, so it is a member"),
         false => format!(
             "node {name:?} has been a member (/etc/pve/nodes/{name}/pve-ssl.pem exists): run playbooks/remove.yml -e \

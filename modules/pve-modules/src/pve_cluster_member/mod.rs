@@ -54,7 +54,7 @@ fn admit(node: &Node, call: &Invocation, args: &Args) -> Result<Outcome, Failure
         let msg = sentence(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
         let outcome = session.outcome(is_needed, msg);
         let outcome = if is_needed { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
-        return Ok(told(outcome, &decision, Map::new()));
+        return Ok(with_decision(outcome, &decision, Map::new()));
     }
     if is_needed {
         session.perform(Work::Admit(request))?;
@@ -75,14 +75,14 @@ fn admit(node: &Node, call: &Invocation, args: &Args) -> Result<Outcome, Failure
         let after = after.map(|conf| conf.render()).unwrap_or_default();
         outcome = outcome.diff(conf_diff(plan.before, after));
     }
-    Ok(told(outcome, &decision, material).with("config_version", version))
+    Ok(with_decision(outcome, &decision, material).with("config_version", version))
 }
 
 fn conf_diff(before: String, after: String) -> Diff {
     Diff::text("/etc/pve/corosync.conf", before, after)
 }
 
-fn told(outcome: Outcome, decision: &admission::Decision, material: Map<String, Value>) -> Outcome {
+fn with_decision(outcome: Outcome, decision: &admission::Decision, material: Map<String, Value>) -> Outcome {
     let admitted: Vec<&String> = decision.admit.iter().map(|newcomer| &newcomer.name).collect();
     outcome
         .with("admitted", admitted)

@@ -25,13 +25,16 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let args: Args = ranges::args(call)?;
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let seen = recovery::diagnose(&args.cluster_name, &args.nodes);
+    let diagnosis = recovery::diagnose(&args.cluster_name, &args.nodes);
     let (mut applied, mut failed) = (Vec::new(), Vec::new());
     if args.apply {
         names::is_root(node)?;
         let own = names::own_name(node)?;
-        let mine: Vec<&Diagnosis> =
-            seen.diagnoses.iter().filter(|found| found.node == own && OWN.contains(&found.action)).collect();
+        let mine: Vec<&Diagnosis> = diagnosis
+            .diagnoses
+            .iter()
+            .filter(|found| found.node == own && OWN.contains(&found.action))
+            .collect();
         if !mine.is_empty() && !call.check_mode {
             args.audit.ensure_writable(node)?;
         }
@@ -40,8 +43,9 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
                 applied.push(format!("{own} [{}]: {} (would be done)", found.id, found.remedy));
                 continue;
             }
-            let done = steps
-                .attempt(node, found.id, || recovery::apply(node, found, seen.newest.as_deref(), deadline));
+            let done = steps.attempt(node, found.id, || {
+                recovery::apply(node, found, diagnosis.newest.as_deref(), deadline)
+            });
             let entry = Entry {
                 cluster: args.cluster_name.clone(),
                 operation: "recover".to_owned(),
@@ -57,18 +61,18 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             }
         }
     }
-    let msg = match (seen.diagnoses.len(), applied.as_slice(), failed.as_slice()) {
+    let msg = match (diagnosis.diagnoses.len(), applied.as_slice(), failed.as_slice()) {
         (_, _, [_, ..]) => failed.join("\n"),
         (_, [_, ..], _) => applied.join("; "),
         (0, ..) => format!("nothing is wrong with {:?}", args.cluster_name),
         (count, ..) => format!("{count} things are wrong with {:?}", args.cluster_name),
     };
     let fields = serde_json::json!({
-        "diagnoses": seen.diagnoses,
-        "report": report(&args.nodes, &seen),
-        "withdraw": seen.nodes(Action::Withdraw),
-        "mend": seen.nodes(Action::Mend),
-        "member": seen.member,
+        "diagnoses": diagnosis.diagnoses,
+        "report": report(&args.nodes, &diagnosis),
+        "withdraw": diagnosis.nodes(Action::Withdraw),
+        "mend": diagnosis.nodes(Action::Repair),
+        "member": diagnosis.member,
         "applied": applied,
     });
     let ended = match failed.is_empty() {
@@ -79,7 +83,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
 }
 
 /// Who sees whom, then what is wrong, with its remedy.
-fn report(nodes: &[WantedNode], seen: &Picture) -> Vec<String> {
+fn report(nodes: &[WantedNode], diagnosis: &Picture) -> Vec<String> {
     let mut lines = vec![format!("{:16} {:12} {:7} {:9} {}", "NODE", "STATE", "CONFIG", "VOTES", "SEES")];
     for node in nodes {
         let Some(facts) = node.facts() else {
@@ -103,7 +107,7 @@ fn report(nodes: &[WantedNode], seen: &Picture) -> Vec<String> {
             if online.is_empty() { "-".to_owned() } else { online.join(" ") }
         ));
     }
-    for found in &seen.diagnoses {
+    for found in &diagnosis.diagnoses {
         let by = if found.action == Action::Person { "by hand" } else { "safe to apply" };
         let node = if found.node.is_empty() { "cluster" } else { &found.node };
         lines.push(format!("{node} [{}] {}", found.id, found.finding));

@@ -53,10 +53,10 @@ fn without_apply_it_only_tells_and_check_mode_foretells() {
     let (fake, newest) = stuck();
     let asked = args(&fake, &newest, true);
     let before = state(&fake);
-    let told = call(&fake, &newest, false);
-    assert_eq!((&told["changed"], &told["applied"]), (&json!(false), &json!([])), "{told:?}");
-    assert_eq!(told["diagnoses"][0]["id"], "older-configuration");
-    let report: Vec<&str> = told["report"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
+    let result = call(&fake, &newest, false);
+    assert_eq!((&result["changed"], &result["applied"]), (&json!(false), &json!([])), "{result:?}");
+    assert_eq!(result["diagnoses"][0]["id"], "older-configuration");
+    let report: Vec<&str> = result["report"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
     assert_eq!(report[1], "pve1             member       4       2/3       pve1 pve2");
     assert!(
         report[4].starts_with(
@@ -137,8 +137,8 @@ fn a_corosync_that_did_not_read_the_file_reads_it_again() {
     let own = json!({"name": "pve2", "address": "10.88.0.12", "info": gather(&fake.node(), Duration::from_secs(1))});
     let asked = json!({"cluster_name": "oracle", "nodes": [own], "apply": true});
     let result = fields(run(&fake.node(), &invocation(&MODULE, asked)));
-    let told = "pve2 [not-reloaded]: corosync of every member runs with config version 3";
-    assert_eq!((&result["changed"], &result["applied"]), (&json!(true), &json!([told])), "{result:?}");
+    let message = "pve2 [not-reloaded]: corosync of every member runs with config version 3";
+    assert_eq!((&result["changed"], &result["applied"]), (&json!(true), &json!([message])), "{result:?}");
     assert!(fake.machine().behind.is_empty());
 }
 

@@ -45,9 +45,9 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         Plan::Keep => None,
     };
     let Some(request) = earlier.or(planned) else {
-        let seen = json!({ "node": name, "fingerprint": session.facts.fingerprint });
+        let observed = json!({ "node": name, "fingerprint": session.facts.fingerprint });
         let msg = format!("node {name:?} is not in a cluster, and nothing is left of one");
-        return Ok(with_result(session.outcome(session.attached.is_some(), msg), &seen));
+        return Ok(with_result(session.outcome(session.attached.is_some(), msg), &observed));
     };
     session.warnings.extend(plan::warnings(&dependents, &args));
     let before = session.facts.cluster.as_ref().map_or(String::new(), |cluster| cluster.text.clone());
@@ -58,15 +58,15 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     }
     if call.check_mode {
         let msg = format!("node {name:?} would leave cluster {cluster:?}");
-        let seen = json!({ "node": name, "cluster": cluster, "members": plan::online(&session.facts) });
-        return Ok(with_result(told(session.outcome(true, msg), diffs), &seen));
+        let observed = json!({ "node": name, "cluster": cluster, "members": plan::online(&session.facts) });
+        return Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &observed));
     }
     let result = session.perform(Work::Reset(request))?;
     let msg = format!("node {name:?} left cluster {cluster:?} and can join again");
-    Ok(with_result(told(session.outcome(true, msg), diffs), &result))
+    Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &result))
 }
 
-fn told(outcome: Outcome, diffs: Vec<Diff>) -> Outcome {
+fn with_diffs(outcome: Outcome, diffs: Vec<Diff>) -> Outcome {
     diffs.into_iter().fold(outcome, Outcome::diff)
 }
 

@@ -115,21 +115,21 @@ fn former_names(facts: &NodeFacts) -> impl Iterator<Item = &Remnant> {
 
 /// No other node keeps their configuration, and it would go from this one with that node's files.
 fn orphans(own: &str, dependents: &Dependents, args: &Args) -> Option<String> {
-    let mut told = Vec::new();
+    let mut lines = Vec::new();
     for (name, guests) in &dependents.orphans {
         let unnamed = guests.iter().filter(|vmid| !args.guests.contains(vmid));
         let unnamed: Vec<String> = unnamed.map(u32::to_string).collect();
         if !unnamed.is_empty() {
-            told.push(format!("{} below /etc/pve/nodes/{name}", unnamed.join(", ")));
+            lines.push(format!("{} below /etc/pve/nodes/{name}", unnamed.join(", ")));
         }
     }
     let name = dependents.orphans.keys().next()?;
-    (!told.is_empty()).then(|| {
+    (!lines.is_empty()).then(|| {
         format!(
             "guests of nodes that are off would lose their configuration ({}): move it to the node that has their disks\n  \
              mv /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own}/qemu-server/ (containers: lxc)\n  \
              or give it up, with a copy kept: name them in guests",
-            told.join("; ")
+            lines.join("; ")
         )
     })
 }
@@ -175,34 +175,34 @@ fn keeps_storages(args: &Args) -> bool {
 
 /// What is to be known of a node that may go.
 pub(super) fn warnings(dependents: &Dependents, args: &Args) -> Vec<String> {
-    let mut told = Vec::new();
+    let mut lines = Vec::new();
     if let Some(storages) = dependents.ceph_access.as_ref().filter(|storages| !storages.is_empty()) {
-        told.push(format!(
+        lines.push(format!(
             "it has no access to the cluster's Ceph any more, so its storages {} are gone from it",
             storages.join(", ")
         ));
     }
     if !keeps_storages(args) && !dependents.storages.is_empty() {
-        told.push(format!(
+        lines.push(format!(
             "it loses the cluster's shared storages {}, with which the other nodes go on",
             dependents.storages.join(", ")
         ));
     }
     if args.scope == Scope::Cluster && !dependents.ceph.is_empty() {
-        told.push(format!(
+        lines.push(format!(
             "Ceph goes on with {} here, and each node has a ceph.conf of its own from now on: form a cluster again before you \
              change anything of Ceph",
             dependents.ceph.join(", ")
         ));
     }
     if args.scope == Scope::Cluster && !dependents.storages.is_empty() {
-        told.push(format!(
+        lines.push(format!(
             "every node keeps the shared storages {}, without common locks: until they are in one cluster again, let one of them \
              use these",
             dependents.storages.join(", ")
         ));
     }
-    told
+    lines
 }
 
 fn still_member(facts: &NodeFacts, args: &Args) -> Option<String> {

@@ -185,14 +185,14 @@ fn a_reset_that_is_told_to_end_is_the_next_runs_to_go_on_with() {
     let fake = member();
     let mut is_first = true;
     fake.on(move |machine, cmd| {
-        machine.is_told_to_end |= is_first && cmd.line() == "systemctl stop pve-cluster corosync";
-        is_first &= !machine.is_told_to_end;
+        machine.is_terminating |= is_first && cmd.line() == "systemctl stop pve-cluster corosync";
+        is_first &= !machine.is_terminating;
         None
     });
     let result = call(&fake, args());
     assert!(result["msg"].as_str().unwrap().contains("SIGTERM"), "{result:?}");
     assert!(pve::operation::unended(&fake.node()).unwrap().is_some());
-    fake.machine().is_told_to_end = false;
+    fake.machine().is_terminating = false;
     let rerun = call(&fake, args());
     assert!(!rerun.contains_key("failed"), "{rerun:?}");
     assert!(fake.machine().is_active("pve-cluster.service"));
@@ -201,14 +201,14 @@ fn a_reset_that_is_told_to_end_is_the_next_runs_to_go_on_with() {
 
 #[test]
 fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
-    let mut seen = [0, 0];
+    let mut observed = [0, 0];
     for number in 1.. {
         let fake = member();
         let is_over = killed_at(&fake, number, |node| run(node, &invocation(&MODULE, args()))).is_some();
         let unended = pve::operation::unended(&fake.node()).unwrap();
         if let Some(unended) = unended {
             let has_begun = unended.marks.contains_key("separating");
-            seen[usize::from(has_begun)] += 1;
+            observed[usize::from(has_begun)] += 1;
             let time = std::time::Duration::from_secs(60);
             pve::operation::settle_earlier::<Work>(
                 &fake.node(),
@@ -225,7 +225,7 @@ fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
             break;
         }
     }
-    assert!(seen.iter().all(|times| *times > 0), "{seen:?}");
+    assert!(observed.iter().all(|times| *times > 0), "{observed:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod spec;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
-use pve::cluster::trust::{self, Plan, Request, Sight};
+use pve::cluster::trust::{self, Facts, Plan, Request};
 use pve::tools::names;
 use pve::{Deadline, Node};
 
@@ -24,11 +24,11 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let audit = args.audit;
     let request = Request::from(args);
-    let outcome = look_and_mend(node, call, &request, audit, deadline, &mut steps);
+    let outcome = check_and_repair(node, call, &request, audit, deadline, &mut steps);
     steps.close(node, outcome)
 }
 
-fn look_and_mend(
+fn check_and_repair(
     node: &Node,
     call: &Invocation,
     request: &Request,
@@ -37,38 +37,38 @@ fn look_and_mend(
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
-    let sight = steps.attempt(node, "check host keys, root's keys and the certificate", || {
+    let facts = steps.attempt(node, "check host keys, root's keys and the certificate", || {
         trust::look(node, request, deadline)
     })?;
-    let mut plan = trust::plan(&sight)?;
+    let mut plan = trust::plan(&facts)?;
     if plan.has_work() && !call.check_mode {
         audit.ensure_writable(node)?;
-        let mended = steps.attempt(node, "repair it", || trust::apply(node, request, deadline));
+        let repaired = steps.attempt(node, "repair it", || trust::apply(node, request, deadline));
         let entry = Entry {
             cluster: request.cluster_name.clone(),
             operation: "mend_trust".to_owned(),
-            subjects: vec![sight.own.clone()],
+            subjects: vec![facts.own.clone()],
             duration: steps.elapsed(node),
             ..Entry::default()
         };
-        plan = audit.close(node, entry, mended, &mut steps.warnings)?;
+        plan = audit.close(node, entry, repaired, &mut steps.warnings)?;
     }
     let lines = plan.lines();
     let changed = plan.has_work();
     let msg = match (changed, call.check_mode) {
-        (false, _) => format!("keys and certificate of node {:?} are correct", sight.own),
+        (false, _) => format!("keys and certificate of node {:?} are correct", facts.own),
         (true, true) => format!("to be repaired: {}", lines.join("; ")),
         (true, false) => format!("repaired: {}", lines.join("; ")),
     };
     let outcome = Outcome::new(changed, msg)
         .with("mended", &lines)
-        .with("unverified", &sight.unverified)
+        .with("unverified", &facts.unverified)
         .with("notes", &plan.notes);
-    let outcome = diffs(&sight, &plan).into_iter().fold(outcome, Outcome::diff);
+    let outcome = diffs(&facts, &plan).into_iter().fold(outcome, Outcome::diff);
     Ok(plan.notes.iter().fold(outcome, Outcome::warn))
 }
 
-fn diffs(sight: &Sight, plan: &Plan) -> Vec<Diff> {
+fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
     let mut diffs = Vec::new();
     for edit in &plan.edits {
         let (before, after) = (String::from_utf8_lossy(&edit.before), String::from_utf8_lossy(&edit.after));
@@ -82,7 +82,7 @@ fn diffs(sight: &Sight, plan: &Plan) -> Vec<Diff> {
         diffs.push(Diff::text("/etc/pve/priv/authorized_keys", keys, ""));
     }
     if let Some(fault) = &plan.certificate {
-        let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", sight.own);
+        let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.own);
         diffs.push(Diff::text(
             &path,
             format!("{}\n", fault.text),

@@ -104,17 +104,17 @@ fn call(fake: &Fake, is_check: bool) -> Map<String, Value> {
 }
 
 /// Check mode tells it and touches nothing; the run mends exactly it; the next run has nothing to do.
-fn mends(spoil: impl FnOnce(&Fake), told: &[&str]) -> Fake {
+fn repairs(spoil: impl FnOnce(&Fake), expected: &[&str]) -> Fake {
     let fake = member();
     assert_eq!(call(&fake, false)["changed"], false, "a good member has nothing to be mended");
     spoil(&fake);
     let before = state(&fake);
     let planned = call(&fake, true);
-    assert_eq!((&planned["changed"], &planned["mended"]), (&json!(true), &json!(told)), "{planned:?}");
+    assert_eq!((&planned["changed"], &planned["mended"]), (&json!(true), &json!(expected)), "{planned:?}");
     assert!(!planned["diff"].as_array().unwrap().is_empty());
     assert_unchanged(&fake, &before);
-    let mended = call(&fake, false);
-    assert_eq!((&mended["changed"], &mended["mended"]), (&json!(true), &json!(told)), "{mended:?}");
+    let repaired = call(&fake, false);
+    assert_eq!((&repaired["changed"], &repaired["mended"]), (&json!(true), &json!(expected)), "{repaired:?}");
     let after = state(&fake);
     let again = call(&fake, false);
     assert_eq!(
@@ -141,7 +141,7 @@ fn wrong_host_keys_are_replaced_in_every_file_and_nothing_else() {
         "/etc/pve/nodes/pve3/ssh_known_hosts",
     ] {
         let line = format!("{path} line 3: another ssh-ed25519 key of pve2");
-        let fake = mends(|fake| fake.write(path, text(KEYS[2])), &[&line]);
+        let fake = repairs(|fake| fake.write(path, text(KEYS[2])), &[&line]);
         assert_eq!(fake.machine().read(path), text(KEYS[0]));
         assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")), "PVE is not needed for it");
     }
@@ -151,21 +151,21 @@ fn wrong_host_keys_are_replaced_in_every_file_and_nothing_else() {
 fn a_members_published_key_is_corrected_for_all() {
     let path = "/etc/pve/nodes/pve2/ssh_known_hosts";
     let line = format!("{path} line 1: another ssh-ed25519 key of pve2");
-    let fake = mends(|fake| fake.write(path, format!("pve2 ssh-ed25519 {}", KEYS[2])), &[&line]);
+    let fake = repairs(|fake| fake.write(path, format!("pve2 ssh-ed25519 {}", KEYS[2])), &[&line]);
     assert_eq!(fake.machine().read(path), format!("pve2 ssh-ed25519 {}", KEYS[0]));
 }
 
 #[test]
 fn the_own_certificate_is_made_anew_for_each_fault_and_no_other() {
     let authority = "the certificate is not signed by this cluster's authority: error 20 at 0 depth lookup";
-    for (what, told) in [
+    for (what, expected) in [
         ("garbage", "openssl can't read /etc/pve/nodes/pve1/pve-ssl.pem: Could not find certificate"),
         ("ended", "the certificate expired on Nov 22 15:00:00 2028 GMT"),
         ("soon", "the certificate expires on Nov 22 15:00:00 2028 GMT"),
         ("foreign", authority),
         ("of another", "the certificate does not name \"pve1\""),
     ] {
-        let fake = mends(
+        let fake = repairs(
             |fake| {
                 fake.write("/etc/pve/nodes/pve1/pveproxy-ssl.pem", pem("garbage"));
                 fake.machine().served =
@@ -174,7 +174,7 @@ fn the_own_certificate_is_made_anew_for_each_fault_and_no_other() {
                 // What the API shows counts once the certificate is good.
                 fs::remove_file(fake.path("/etc/pve/nodes/pve1/pveproxy-ssl.pem")).unwrap();
             },
-            &[told],
+            &[expected],
         );
         assert!(!fake.machine().read(OWN_PEM).contains(&base64::encode(what.as_bytes())));
         assert_eq!(fake.machine().served, None, "the API was not reloaded");
@@ -190,10 +190,10 @@ fn the_own_certificate_is_made_anew_for_each_fault_and_no_other() {
 #[test]
 fn a_missing_certificate_and_a_key_of_no_use_are_mended() {
     let gone = |path: &'static str| move |fake: &Fake| fs::remove_file(fake.path(path)).unwrap();
-    mends(gone(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
-    mends(gone(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
+    repairs(gone(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
+    repairs(gone(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
     let broken = |fake: &Fake| fake.write(OWN_KEY, "broken");
-    let fake = mends(broken, &["openssl can't read the certificate's key, pve-ssl.key"]);
+    let fake = repairs(broken, &["openssl can't read the certificate's key, pve-ssl.key"]);
     assert_eq!(fake.machine().read(OWN_KEY), "key");
 }
 
@@ -205,8 +205,8 @@ fn a_readable_key_of_another_certificate_stays_and_gets_one() {
     fake.on(|machine, cmd| {
         (cmd.line() == "pvecm updatecerts --force").then(|| machine.write("/signed", "yes"));
         let is_signed = machine.path("/signed").exists() && cmd.line().contains("-checkhost");
-        let told = "notAfter=x\nanother\n".to_owned();
-        is_signed.then(|| Ok(Output { code: Some(0), stdout: told, stderr: String::new() }))
+        let text = "notAfter=x\nanother\n".to_owned();
+        is_signed.then(|| Ok(Output { code: Some(0), stdout: text, stderr: String::new() }))
     });
     assert_eq!(call(&fake, false)["mended"], json!(["the certificate does not match the key pve-ssl.key"]));
     assert_eq!(fake.machine().read(OWN_KEY), "another");
@@ -216,8 +216,8 @@ fn a_readable_key_of_another_certificate_stays_and_gets_one() {
 #[test]
 fn an_api_that_shows_another_certificate_is_reloaded_and_no_certificate_made() {
     let shown = pve::formats::certificate::fingerprint_of_pem(&pem("before")).unwrap();
-    let told = format!("the API shows {shown}, which is not the node's certificate");
-    let fake = mends(|fake| fake.machine().served = Some(shown.clone()), &[&told]);
+    let message = format!("the API shows {shown}, which is not the node's certificate");
+    let fake = repairs(|fake| fake.machine().served = Some(shown.clone()), &[&message]);
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 
@@ -243,13 +243,14 @@ fn a_custom_certificate_is_never_touched() {
 #[test]
 fn roots_keys_become_what_pve_makes_them_and_nobody_is_locked_out() {
     let link = "/root/.ssh/authorized_keys";
-    let told = "/root/.ssh/authorized_keys is a file of its own, not a link to /etc/pve/priv/authorized_keys";
-    let fake = mends(
+    let message =
+        "/root/.ssh/authorized_keys is a file of its own, not a link to /etc/pve/priv/authorized_keys";
+    let fake = repairs(
         |fake| {
             fs::remove_file(fake.path(link)).unwrap();
             fake.write(link, "ssh-ed25519 AAAAdesk me@desk\nssh-rsa AAAAtwo root@pve2\n");
         },
-        &[told],
+        &[message],
     );
     assert_eq!(fs::read_link(fake.path(link)).unwrap().to_str(), Some(SHARED_KEYS));
     assert!(fake.machine().read("/root/.ssh/authorized_keys.before-sddc-pve").contains("AAAAtwo"));
@@ -257,12 +258,12 @@ fn roots_keys_become_what_pve_makes_them_and_nobody_is_locked_out() {
     assert!(!fake.machine().read(SHARED_KEYS).contains("AAAAdesk"), "a key of one node is root on all");
     // The cluster's keys don't become this node's own: they would outlive the nodes that have them.
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), "ssh-ed25519 AAAAdesk me@desk\n");
-    let told = "root's key of pve1 is not in /etc/pve/priv/authorized_keys";
-    let fake = mends(|fake| fake.write(SHARED_KEYS, "ssh-rsa AAAAtwo root@pve2\n"), &[told]);
+    let message = "root's key of pve1 is not in /etc/pve/priv/authorized_keys";
+    let fake = repairs(|fake| fake.write(SHARED_KEYS, "ssh-rsa AAAAtwo root@pve2\n"), &[message]);
     assert_eq!(fake.machine().read(SHARED_KEYS), "ssh-rsa AAAAtwo root@pve2\nssh-rsa AAAAown root@pve1\n");
     assert!(!fake.path("/root/.ssh/authorized_keys2").exists(), "a link has no keys of this node alone");
     let path = "/etc/pve/nodes/pve1/ssh_known_hosts";
-    mends(|fake| fs::remove_file(fake.path(path)).unwrap(), &[&format!("{path} is missing")]);
+    repairs(|fake| fs::remove_file(fake.path(path)).unwrap(), &[&format!("{path} is missing")]);
 }
 
 #[test]

@@ -51,8 +51,8 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     if is_report_only {
         add_latencies(node, &mut look.facts, LATENCIES);
     } else {
-        let told = look.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
-        steps.warnings = warning_lines(&told.collect::<Vec<_>>());
+        let shown = look.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
+        steps.warnings = warning_lines(&shown.collect::<Vec<_>>());
     }
     let ok = fatal.is_empty() && !is_unproven;
     let mut fields = json!({ "view": look.view, "checks": look.checks, "looks": looks, "ok": ok });

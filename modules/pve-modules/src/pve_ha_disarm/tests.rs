@@ -132,8 +132,8 @@ fn a_manager_that_does_not_disarm_is_named_and_the_command_is_taken_back() {
     fake.on(|_, cmd| {
         (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))
     });
-    let told = call(&fake, "present");
-    let msg = told["msg"].as_str().unwrap();
+    let result = call(&fake, "present");
+    let msg = result["msg"].as_str().unwrap();
     assert!(msg.contains("armed as before") && msg.contains("held on pve1"), "{msg}");
     assert!(fake.calls().iter().any(|line| line == "ha-manager crm-command arm-ha"));
     assert!(is_clean(&fake));
@@ -144,8 +144,8 @@ fn a_run_that_was_cut_off_is_taken_up_without_quorum_and_armed_with_it() {
     let fake = member();
     call(&fake, "present");
     quorate(&fake, false);
-    let told = call(&fake, "absent");
-    let msg = told["msg"].as_str().unwrap();
+    let result = call(&fake, "absent");
+    let msg = result["msg"].as_str().unwrap();
     assert!(msg.contains("tries again") && msg.contains("quorum"), "{msg}");
     assert!(fake.machine().is_active("sddc-pve-arm-ha.service"), "nobody tries again");
     // The next run: the unit must not arm in its midst.

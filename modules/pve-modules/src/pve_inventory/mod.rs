@@ -117,10 +117,10 @@ mod tests {
         let result =
             call(json!({"cluster_name": "prod", "hosts": hosts(), "find": find, "may_be_gone": true}));
         assert_eq!(result["found"], json!({"PVE2": "pve2", "pve9.home.example": "pve9"}));
-        let told = result["unknown"]["pve9"].as_str().unwrap();
+        let message = result["unknown"]["pve9"].as_str().unwrap();
         assert!(
-            told.starts_with("there is no node \"pve9.home.example\": the nodes are pve1 (10.88.0.11 of"),
-            "{told}"
+            message.starts_with("there is no node \"pve9.home.example\": the nodes are pve1 (10.88.0.11 of"),
+            "{message}"
         );
         for none in ["10.88.0.99", "../..", ""] {
             let result =

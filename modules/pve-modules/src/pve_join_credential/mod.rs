@@ -31,7 +31,7 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let args: Args = ranges::args(call)?;
     check(&args)?;
     let mut steps = Steps::start(node);
-    let mut is_any_taken_back = false;
+    let mut is_any_revoked = false;
     let outcome =
         steps.attempt(node, "check whether this is a quorate member", || is_quorate_member(node, &args));
     let outcome = outcome.and_then(|()| match call.check_mode {
@@ -40,7 +40,7 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     });
     let outcome = outcome.inspect(|()| {
         let are_tokens = matches!(args.kind, Kind::Token | Kind::SshKey);
-        is_any_taken_back = are_tokens && !call.check_mode && take_back_left_over(node, &args, &mut steps);
+        is_any_revoked = are_tokens && !call.check_mode && revoke_left_over(node, &args, &mut steps);
     });
     let outcome = outcome.and_then(|()| match (args.state, args.kind) {
         (State::Present, Kind::Token | Kind::SshKey) => issue_token(node, call, &args, &mut steps),
@@ -58,15 +58,15 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             take_away(node, call, &args, &mut steps, &ids, "pruned")
         }
     });
-    let outcome = outcome.map(|outcome| Outcome { changed: outcome.changed || is_any_taken_back, ..outcome });
+    let outcome = outcome.map(|outcome| Outcome { changed: outcome.changed || is_any_revoked, ..outcome });
     steps.close(node, outcome)
 }
 
 /// Takes tokens away that a killed run was issuing on this member, and tells whether there were any. One that can't be
 /// taken away keeps nothing else from being done.
-fn take_back_left_over(node: &Node, args: &Args, steps: &mut Steps) -> bool {
+fn revoke_left_over(node: &Node, args: &Args, steps: &mut Steps) -> bool {
     let mut is_any = false;
-    let all = issue::take_back_left_over(node, |token| {
+    let all = issue::revoke_left_over(node, |token| {
         is_any = true;
         let about = Args { kind: token.kind(), node: token.node, ..args.clone() };
         record_done(node, &about, steps, "revoke_token", std::slice::from_ref(&token.id));
@@ -211,7 +211,7 @@ fn issue_token(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -
         }
         Err(error) => {
             let id = issued.id.clone();
-            let (is_gone, error) = issued.take_back(node, error);
+            let (is_gone, error) = issued.revoke(node, error);
             if is_gone {
                 record_done(node, args, steps, "revoke_token", &[id]);
             }

@@ -52,8 +52,8 @@ fn listening(
     let links = args.links.unwrap_or_default();
     anyhow::ensure!(!links.is_empty(), "links is empty: give at least the address of link 0");
     if is_check {
-        let told = format!("{own} would answer on {} links for {} s", links.len(), args.lifetime);
-        return Ok(Outcome::new(true, told).with("listener", Value::Null));
+        let message = format!("{own} would answer on {} links for {} s", links.len(), args.lifetime);
+        return Ok(Outcome::new(true, message).with("listener", Value::Null));
     }
     let listener = steps.attempt(node, "start the responder", || {
         unit::start(node, &own, links, &key, args.lifetime, deadline)

@@ -17,7 +17,7 @@ fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
 }
 
 /// A node on which the responder says this, and what its systemd was asked.
-fn node(told: Value) -> Fake {
+fn node(status: Value) -> Fake {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/opt/pve", b"\x7fELF of this program");
     let program = fake.path("/opt/pve");
@@ -30,7 +30,7 @@ fn node(told: Value) -> Fake {
                 assert!(order.contains(KEY) && !cmd.line().contains(KEY), "{}", cmd.line());
                 std::fs::remove_file(machine.path("/run/sddc-pve/link-probe.order")).unwrap();
                 machine.write(TRANSIENT, "");
-                machine.write(STATE, told.to_string());
+                machine.write(STATE, status.to_string());
                 done
             }
             ("systemctl", Some("stop")) => {
@@ -114,18 +114,20 @@ fn check_mode_starts_nothing() {
 #[test]
 fn arguments_that_would_not_do_are_refused() {
     let fake = node(json!({}));
-    let said = |args: Value| call(&fake, args, false)["msg"].as_str().unwrap().to_owned();
+    let message_of = |args: Value| call(&fake, args, false)["msg"].as_str().unwrap().to_owned();
     let links = json!([{"number": 0, "address": "10.88.0.11"}]);
     assert!(
-        said(json!({"state": "listening", "key": "short", "links": links}))
+        message_of(json!({"state": "listening", "key": "short", "links": links}))
             .starts_with("the key has 5 characters")
     );
-    assert!(said(json!({"state": "listening", "key": KEY, "links": []})).starts_with("links is empty"));
+    assert!(message_of(json!({"state": "listening", "key": KEY, "links": []})).starts_with("links is empty"));
     let life = json!({"state": "listening", "key": KEY, "links": links, "lifetime": 9});
-    assert_eq!(said(life), "option \"lifetime\" is 9: it must be from 10 to 3600");
-    let strange = said(json!({"state": "probed", "key": KEY, "listeners": [null]}));
+    assert_eq!(message_of(life), "option \"lifetime\" is 9: it must be from 10 to 3600");
+    let strange = message_of(json!({"state": "probed", "key": KEY, "listeners": [null]}));
     assert_eq!(strange, "there is no listener of \"pve1\": run state=listening on every node first");
-    assert!(said(json!({"state": "compared", "rows": [null]})).starts_with("there is no row to compare"));
+    assert!(
+        message_of(json!({"state": "compared", "rows": [null]})).starts_with("there is no row to compare")
+    );
 }
 
 fn row(own: &str, other: &str, fastest: f64) -> Value {

@@ -24,7 +24,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         (State::Absent, true) => Action::Return { with_guests: args.bring_home },
         (State::Absent, false) => Action::SendHome { to: args.node.clone() },
         (State::Present, false) => {
-            let text = format!("this is {own}: only {} itself can send its guests away", args.node);
+            let text = format!("this is {own}: only {} itself can migrate its guests", args.node);
             return Err(Failure::new(text));
         }
     };
@@ -44,7 +44,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         ignore: args.ignore,
         ..Request::default()
     };
-    let sight = session.look("look at the guests", |node| {
+    let facts = session.look("look at the guests", |node| {
         let cluster = pve::observe::shared_conf(node)?;
         let name = cluster.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned();
         anyhow::ensure!(
@@ -56,14 +56,14 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     })?;
     // Before a node that is out of service already: who asks again is about to switch it off.
     let plan = match &action {
-        Action::Leave => maintenance::plan(&sight, &request).map_err(|faults| {
+        Action::Leave => maintenance::plan(&facts, &request).map_err(|faults| {
             let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
             let what = format!("nothing was changed: {own} can't go out of service");
             session.refusal(&what, &faults).with("refusals", faults)
         })?,
         _ => Plan::default(),
     };
-    if session.look("look at the node", |node| maintenance::is_done(node, &request, &sight))? {
+    if session.look("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
             Action::Leave => format!("{own} is out of service: no guest runs there"),
             Action::Return { .. } => format!("{own} is in service"),

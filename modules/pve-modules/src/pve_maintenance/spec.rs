@@ -59,8 +59,8 @@ const TABLE: Spec = Spec {
         Opt::new(
             "local_disks",
             Kind::Bool,
-            &["Whether disks on local storages may be copied to the other node, which takes its time, and room there. A container is off \
-               meanwhile."],
+            &["Whether disks on local storages may be copied to the other node, which takes time, and space there. A \
+               container is off meanwhile."],
         )
         .default("false"),
         Opt::new(
@@ -85,7 +85,7 @@ const TABLE: Spec = Spec {
         MSG,
         Ret::new("report", Kind::List, &["What happens to each guest, one line each."])
             .elements(Kind::Str)
-            .sample(r#"["VM 100 (web) migrates to node1", "container 101 (dns) leaves by high availability"]"#),
+            .sample(r#"["VM 100 (web) migrates to node1", "container 101 (dns) is moved by high availability"]"#),
         Ret::new("refusals", Kind::List, &["What prevents it, each with an id: V(no-quorum), V(quorum-forecast), \
                                             V(maintenance-forecast), V(ceph-forecast), V(ha-disarmed), \
                                             V(guest-stays), V(memory-forecast)."])
@@ -124,7 +124,7 @@ const EXAMPLES: &str = r#"- name: Take a node out of service
     cluster_name: sddc-cluster
     node: node3
 
-- name: Take it back into service
+- name: Return it to service
   sddc.pve.pve_maintenance:
     cluster_name: sddc-cluster
     node: node3

@@ -47,7 +47,7 @@ fn all_guests_leave_and_the_second_run_changes_nothing() {
         json!([
             "VM 100 (web) migrates to pve1",
             "container 101 (dns) migrates to pve1, where it is restarted",
-            "VM 102 leaves by high availability"
+            "VM 102 is moved by high availability"
         ])
     );
     assert!(fake.machine().guests.running.is_empty());
@@ -78,9 +78,9 @@ fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
         "{msg}"
     );
 
-    let mut told = args("present");
-    told["shutdown"] = json!([103]);
-    assert_eq!(call(&fake, told)["stopped"], json!([{"vmid": 103, "kind": "qemu"}]));
+    let mut arguments = args("present");
+    arguments["shutdown"] = json!([103]);
+    assert_eq!(call(&fake, arguments)["stopped"], json!([{"vmid": 103, "kind": "qemu"}]));
     assert!(fake.machine().guests.running.is_empty());
     call(&fake, args("absent"));
     assert_eq!(fake.machine().guests.running, [103]);

@@ -23,7 +23,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         args.clients.iter().flatten().map(|text| client(text)).collect::<Result<Vec<IpNet>, Failure>>()?;
     let mut steps = Steps::start(node);
     let is_wanted = args.state == State::Present;
-    let is_told = steps.attempt(node, "look at the timer", || match args.state {
+    let is_timer_right = steps.attempt(node, "look at the timer", || match args.state {
         State::Present => monitor::is_set_up(node, interval),
         State::Absent => Ok(!monitor::is_there(node)),
     })?;
@@ -32,7 +32,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         State::Absent => monitor::ceph::is_off(node),
     })?;
     let has_manager = monitor::ceph::has_manager(node).map_err(|error| Failure::new(format!("{error:#}")))?;
-    let is_right = is_told && is_ceph_right;
+    let is_right = is_timer_right && is_ceph_right;
     let msg = match (args.state, is_right, call.check_mode) {
         (State::Present, true, _) => "the node writes its metrics",
         (State::Present, false, true) => "the node would write its metrics",
@@ -41,7 +41,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         (State::Absent, false, true) => "the node would write no metrics any more",
         (State::Absent, false, false) => "the node writes no metrics any more",
     };
-    if !is_told && !call.check_mode {
+    if !is_timer_right && !call.check_mode {
         steps.attempt(node, "change the timer", || match args.state {
             State::Present => monitor::set_up(node, interval),
             State::Absent => monitor::remove(node),
@@ -112,8 +112,8 @@ mod tests {
     }
 
     fn changed(fake: &Fake, args: serde_json::Value) -> bool {
-        let told = fields(run(&fake.node(), &invocation(&MODULE, args)));
-        told.get("changed").and_then(serde_json::Value::as_bool).unwrap_or_else(|| panic!("{told:?}"))
+        let result = fields(run(&fake.node(), &invocation(&MODULE, args)));
+        result.get("changed").and_then(serde_json::Value::as_bool).unwrap_or_else(|| panic!("{result:?}"))
     }
 
     #[test]
@@ -202,8 +202,8 @@ mod tests {
         store.lock().unwrap().settings.extend([earlier]);
         let fake = with_manager(&store);
         let wanted = json!({"clients": ["10.88.0.30", "10.99.0.0/24"]});
-        let told = fields(run(&fake.node(), &invocation(&MODULE, wanted.clone())));
-        assert_eq!(told.get("ceph_port"), Some(&json!(9283)), "{told:?}");
+        let result = fields(run(&fake.node(), &invocation(&MODULE, wanted.clone())));
+        assert_eq!(result.get("ceph_port"), Some(&json!(9283)), "{result:?}");
         assert!(!changed(&fake, wanted));
         let listens = BTreeMap::from([("mgr/prometheus/server_addr".to_owned(), "127.0.0.1".to_owned())]);
         assert_eq!(store.lock().unwrap().settings, listens);

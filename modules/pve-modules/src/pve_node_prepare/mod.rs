@@ -46,7 +46,7 @@ fn look_and_supply(
     };
     let opening = steps.attempt(node, "look at the open ports", look_at_ports)?;
     let is_closed = opening.as_ref().is_some_and(Opening::is_needed);
-    let supplied = told(&lack, is_closed);
+    let supplied = describe(&lack, is_closed);
     let mut outcome = Outcome::new(!supplied.is_empty(), sentence(&supplied, is_check));
     if !supplied.is_empty() && !is_check {
         let notes = steps.attempt(node, "supply", || prepare::supply(node, &request, &lack, deadline))?;
@@ -64,7 +64,7 @@ fn look_and_supply(
 }
 
 /// What is lacking, a line each.
-fn told(lack: &Lack, is_closed: bool) -> Vec<String> {
+fn describe(lack: &Lack, is_closed: bool) -> Vec<String> {
     let mut lines: Vec<String> = lack.repositories.iter().map(|file| file.path.clone()).collect();
     if !lack.packages.is_empty() {
         lines.push(format!("packages {}", lack.packages.join(", ")));

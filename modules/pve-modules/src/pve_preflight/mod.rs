@@ -41,9 +41,9 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
 }
 
 /// A node that is in the wanted cluster already is a member, whatever the task takes it for.
-fn purpose(told: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
+fn purpose(asked: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
     let is_in_it = facts.cluster.as_ref().is_some_and(|cluster| cluster.name == cluster_name);
-    if is_in_it { Purpose::Member } else { told }
+    if is_in_it { Purpose::Member } else { asked }
 }
 
 fn sentence(facts: &NodeFacts, checks: &[CheckReport], fatal: &[String]) -> String {

@@ -235,9 +235,9 @@ fn who_is_installed_and_has_not_come_up_is_not_wiped_again_unasked() {
 fn whoever_names_a_disk_by_a_letter_of_the_kernel_is_warned() {
     let fake = host();
     let result = call(&fake, wanted());
-    let told = result["warnings"].to_string();
-    assert!(told.contains("node1, node2: sda may be another disk"), "{result:?}");
-    assert!(told.contains("ID_SERIAL_SHORT="), "{result:?}");
+    let warnings = result["warnings"].to_string();
+    assert!(warnings.contains("node1, node2: sda may be another disk"), "{result:?}");
+    assert!(warnings.contains("ID_SERIAL_SHORT="), "{result:?}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ const LOOK: Duration = Duration::from_secs(1);
 
 /// How the nodes are at one moment.
 #[derive(Default)]
-struct Sight {
+struct Facts {
     nodes: Vec<Value>,
     lines: Vec<String>,
     is_over: bool,
@@ -38,41 +38,41 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     steps.close(node, Ok::<_, Failure>(outcome.with("is_over", seen.is_over)))
 }
 
-fn await_change(node: &Node, args: &Args) -> anyhow::Result<Sight> {
+fn await_change(node: &Node, args: &Args) -> anyhow::Result<Facts> {
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let wait = |deadline: Deadline, seen: &[String]| {
         deadline.wait(node, "a change", LOOK, || {
-            let sight = look(node, &args.nodes)?;
-            Ok(match sight.is_over || sight.lines != seen || deadline.is_over(node) {
-                true => Progress::Done(sight),
-                false => Progress::Pending(sight.lines.join("; ")),
+            let facts = look(node, &args.nodes)?;
+            Ok(match facts.is_over || facts.lines != seen || deadline.is_over(node) {
+                true => Progress::Done(facts),
+                false => Progress::Pending(facts.lines.join("; ")),
             })
         })
     };
-    let sight = wait(deadline, &args.seen)?;
-    if sight.is_over || args.interval == 0 {
-        return Ok(sight);
+    let facts = wait(deadline, &args.seen)?;
+    if facts.is_over || args.interval == 0 {
+        return Ok(facts);
     }
     // Changes seldom come alone.
     let soon = deadline.within(node, Duration::from_secs(args.interval));
     soon.wait(node, "further changes", LOOK, || {
-        let sight = look(node, &args.nodes)?;
-        Ok(match sight.is_over || soon.is_over(node) {
-            true => Progress::Done(sight),
-            false => Progress::Pending(sight.lines.join("; ")),
+        let facts = look(node, &args.nodes)?;
+        Ok(match facts.is_over || soon.is_over(node) {
+            true => Progress::Done(facts),
+            false => Progress::Pending(facts.lines.join("; ")),
         })
     })
 }
 
-fn look(node: &Node, names: &[String]) -> anyhow::Result<Sight> {
+fn look(node: &Node, names: &[String]) -> anyhow::Result<Facts> {
     let now = order::now(node);
-    let mut sight = Sight { is_over: true, ..Sight::default() };
+    let mut facts = Facts { is_over: true, ..Facts::default() };
     for order in unit::orders(node)?.iter().filter(|order| names.is_empty() || names.contains(&order.name)) {
         let (phase, detail) = (order.phase(now), order.detail(now));
         let status = json!(phase);
-        sight.is_over &= matches!(phase, Phase::Ready | Phase::Failed);
-        sight.lines.push(format!("{}: {}, {detail}", order.name, status.as_str().unwrap_or_default()));
-        sight.nodes.push(json!({
+        facts.is_over &= matches!(phase, Phase::Ready | Phase::Failed);
+        facts.lines.push(format!("{}: {}, {detail}", order.name, status.as_str().unwrap_or_default()));
+        facts.nodes.push(json!({
             "name": order.name,
             "status": status,
             "detail": detail,
@@ -81,5 +81,5 @@ fn look(node: &Node, names: &[String]) -> anyhow::Result<Sight> {
             "is_installed": order.reported.is_some(),
         }));
     }
-    Ok(sight)
+    Ok(facts)
 }

@@ -5,7 +5,7 @@ mod spec;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
-use pve::cluster::qdevice::{self, Fault, Request, Sight, qnetd};
+use pve::cluster::qdevice::{self, Facts, Fault, Request, qnetd};
 use pve::tools::names;
 use pve::{Deadline, Node};
 use serde_json::{Map, Value};
@@ -82,7 +82,7 @@ impl Run<'_> {
             let is_due = !service.done.is_empty();
             service = if is_due { self.audited(|| serve(false))? } else { serve(false)? };
         }
-        let outcome = told("this host serves as QNetd host", &service.done)
+        let outcome = outcome_of("this host serves as QNetd host", &service.done)
             .with("certificates", Value::Object(service.certificates));
         Ok(match service.authority {
             Some(pem) => outcome.with("ca", Value::String(pem)),
@@ -97,62 +97,62 @@ impl Run<'_> {
             self.audited(|| qnetd::forget(node, &cluster, false))?;
         }
         let done = [format!("certificate of cluster {cluster:?} removed")];
-        Ok(told("this host has no certificate of the cluster", if is_there { &done } else { &[] }))
+        Ok(outcome_of("this host has no certificate of the cluster", if is_there { &done } else { &[] }))
     }
 
     fn set_up(&mut self) -> Came {
         let (node, deadline) = (self.node, self.deadline);
         let request = self.request.clone();
-        let sight = qdevice::look(node, &request)?;
+        let facts = qdevice::look(node, &request)?;
         let is_request = self.state == State::Requested;
-        let is_certified = sight.is_certified(&request);
-        if is_request && is_certified && sight.conf.qdevice_host() == Some(&request.host) {
-            return Ok(told("this member has a certificate", &[]));
+        let is_certified = facts.is_certified(&request);
+        if is_request && is_certified && facts.conf.qdevice_host() == Some(&request.host) {
+            return Ok(outcome_of("this member has a certificate", &[]));
         }
-        if sight.is_whole(&request) {
+        if facts.is_whole(&request) {
             // Nothing is to be changed; whether it does what it is for is looked at all the same.
             if !self.is_check {
-                qdevice::set_up(node, &request, &sight, deadline)?;
+                qdevice::set_up(node, &request, &facts, deadline)?;
             }
-            return Ok(told("the quorum device is set up, and this member casts its vote", &[]));
+            return Ok(outcome_of("the quorum device is set up, and this member casts its vote", &[]));
         }
-        self.refuse(qdevice::against_setup(node, &sight, &request)?)?;
+        self.refuse(qdevice::against_setup(node, &facts, &request)?)?;
         if is_request && is_certified {
-            return Ok(told("this member has a certificate", &[]));
+            return Ok(outcome_of("this member has a certificate", &[]));
         }
-        let diff = diff(&sight, &request);
+        let diff = diff(&facts, &request);
         match (is_request, self.is_check) {
             (true, false) if request.authority.is_none() => {
-                return Ok(told("the quorum device can be set up", &[]));
+                return Ok(outcome_of("the quorum device can be set up", &[]));
             }
-            (true, true) => return Ok(told("", &["a certificate would be asked for".to_owned()])),
-            (false, true) => return Ok(told("", &["the device would be set up".to_owned()]).diff(diff)),
+            (true, true) => return Ok(outcome_of("", &["a certificate would be asked for".to_owned()])),
+            (false, true) => return Ok(outcome_of("", &["the device would be set up".to_owned()]).diff(diff)),
             (_, false) => {}
         }
         if is_request {
-            let made = self.audited(|| qdevice::request_certificate(node, &request, &sight, deadline))?;
-            return Ok(told("", &["key and request made".to_owned()]).with("request", made));
+            let made = self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
+            return Ok(outcome_of("", &["key and request made".to_owned()]).with("request", made));
         }
-        let done = self.audited(|| qdevice::set_up(node, &request, &sight, deadline))?;
-        Ok(told("", &done).diff(diff))
+        let done = self.audited(|| qdevice::set_up(node, &request, &facts, deadline))?;
+        Ok(outcome_of("", &done).diff(diff))
     }
 
     fn take_down(&mut self) -> Came {
         let (node, deadline) = (self.node, self.deadline);
         // Whatever host it is at.
         let request = Request { cluster_name: self.request.cluster_name.clone(), ..Request::default() };
-        let sight = qdevice::look(node, &request)?;
-        if sight.is_clean(node) {
-            return Ok(told("there is no quorum device", &[]));
+        let facts = qdevice::look(node, &request)?;
+        if facts.is_clean(node) {
+            return Ok(outcome_of("there is no quorum device", &[]));
         }
-        self.refuse(qdevice::against_removal(&sight))?;
-        let diff = diff(&sight, &request);
+        self.refuse(qdevice::against_removal(&facts))?;
+        let diff = diff(&facts, &request);
         if self.is_check {
-            return Ok(told("", &["the device would be removed".to_owned()]).diff(diff));
+            return Ok(outcome_of("", &["the device would be removed".to_owned()]).diff(diff));
         }
         let done = self.audited(|| qdevice::take_down(node, &request, deadline))?;
-        let outcome = told("", &done).diff(diff);
-        let offline = qdevice::offline(&sight);
+        let outcome = outcome_of("", &done).diff(diff);
+        let offline = qdevice::offline(&facts);
         Ok(match offline.is_empty() {
             true => outcome,
             false => outcome.warn(format!(
@@ -201,13 +201,13 @@ impl Run<'_> {
 }
 
 /// `is_so` is said where nothing was done.
-fn told(is_so: &str, done: &[String]) -> Outcome {
+fn outcome_of(is_so: &str, done: &[String]) -> Outcome {
     let msg = if done.is_empty() { is_so.to_owned() } else { done.join("; ") };
     Outcome::new(!done.is_empty(), msg).with("done", done)
 }
 
-fn diff(sight: &Sight, request: &Request) -> Diff {
-    Diff::text("/etc/pve/corosync.conf", sight.conf.render(), sight.wanted(request).render())
+fn diff(facts: &Facts, request: &Request) -> Diff {
+    Diff::text("/etc/pve/corosync.conf", facts.conf.render(), facts.wanted(request).render())
 }
 
 #[cfg(test)]

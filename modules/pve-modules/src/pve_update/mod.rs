@@ -29,7 +29,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     session.about(&args.cluster_name, None, vec![own.clone()]);
     if args.state == State::Settled {
         let deadline = session.deadline();
-        session.look("wait until all has settled", |node| rest::wait_until_at_rest(node, deadline))?;
+        session.look("wait until all has settled", |node| rest::wait_until_idle(node, deadline))?;
         return Ok(session.outcome(false, "high availability and Ceph have settled"));
     }
     let limit = Duration::from_secs(args.timeout);
@@ -46,8 +46,8 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     }
     if !due.kept_back.is_empty() {
         session.warnings.push(format!(
-            "apt leaves packages of {own} at an old version: {}. \"apt-mark showhold\" lists those that somebody holds there, \"apt-get --simulate \
-             install {}\" says what else is in the way",
+            "apt leaves packages of {own} at an old version: {}. \"apt-mark showhold\" lists held packages, \"apt-get \
+             --simulate install {}\" says what else is in the way",
             due.kept_back.join(", "),
             due.kept_back[0]
         ));
@@ -55,7 +55,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let unsettled = session.unsettled.take();
     let is_behind = !due.packages.is_empty() || !due.unfinished.is_empty() || unsettled.is_some();
     let is_due = is_behind || !due.reboot.due.is_empty() || is_out;
-    let told = |outcome: Outcome, due: &Due, reboot: &serde_json::Value| {
+    let with_fields = |outcome: Outcome, due: &Due, reboot: &serde_json::Value| {
         outcome
             .with("packages", json!(due.packages))
             .with("reboot", reboot)
@@ -75,15 +75,14 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             (count, None) => format!("{count} packages of {own} have updates"),
         };
         if args.state == State::Present && !call.check_mode {
-            session
-                .look("write down what a reboot is to change", |node| reboots::expect(node, &due.reboot))?;
+            session.look("record the reasons for the reboot", |node| reboots::expect(node, &due.reboot))?;
         }
         let is_changed = args.state == State::Present && (is_behind || session.attached.is_some());
-        return Ok(told(session.outcome(is_changed, msg), &due, &json!(due.reboot.due)));
+        return Ok(with_fields(session.outcome(is_changed, msg), &due, &json!(due.reboot.due)));
     }
     let request = Request { cluster_name: args.cluster_name, own: own.clone() };
     let result = session.perform(Work::Update(request))?;
-    Ok(told(session.outcome(true, format!("{own} is updated")), &due, &result["reboot"]))
+    Ok(with_fields(session.outcome(true, format!("{own} is updated")), &due, &result["reboot"]))
 }
 
 #[cfg(test)]

@@ -36,14 +36,14 @@ const TABLE: Spec = Spec {
             &[
                 "V(looked) says which packages have updates, and whether the node should be rebooted.",
                 "V(present) updates them.",
-                "V(settled) finishes what an earlier run began on the node, then waits until high availability and \
-                 Ceph have settled: no guest on its way, no redundancy lost.",
+                "V(settled) finishes what an earlier run began on the node, then waits until high availability and Ceph have \
+                 settled: no guest migrating, no redundancy lost.",
             ],
         )
         .default_text("looked")
         .choices(&["looked", "present", "settled"]),
         AUDIT,
-        timeout("3600", &["Seconds for the whole."]),
+        timeout("3600", &["Seconds for the whole operation."]),
     ],
     supports_check_mode: true,
     check_mode_details: &["Says what O(state=looked) does. The lists of packages are refreshed, which this needs."],
@@ -70,11 +70,11 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "An update runs apart from its connection, and the next run continues one that was interrupted. A \
+        "An update runs detached from the SSH connection, and the next run continues one that was interrupted. A \
          configuration file that you changed stays.",
-        "An update that would remove Proxmox VE itself is refused: so apt answers where a package source is missing. So is one to another \
-         release of Proxmox VE, Debian or Ceph.",
-        "Another program that installs packages is waited for, ten minutes at most, and named after that.",
+        "An update that would remove Proxmox VE itself is refused: apt proposes that when a package source is missing. So is \
+         an upgrade to another release of Proxmox VE, Debian or Ceph.",
+        "Waits up to ten minutes for another program that installs packages, then fails and names it.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before.")],
     requirements: &[ROOT],

@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 
 use super::look::{conf, installed, status};
 use super::place::Place;
-use super::{Request, Service, ask, firewall, order, place, plan, pveceph, release, succession, told};
+use super::{
+    Request, Service, ceph_json, firewall, last_lines, place, plan, pveceph, release, run_ceph, succession,
+};
 use crate::formats::ceph::{Disk, Status, WantedOsd, WantedPool};
 use crate::formats::network::Network;
 use crate::formats::storages::OwnCeph;
@@ -53,8 +55,8 @@ impl Step {
     pub fn line(&self) -> String {
         match self {
             Self::Firewall(networks) => {
-                let told: Vec<String> = networks.iter().map(Network::to_string).collect();
-                format!("let Ceph through Proxmox VE's firewall in {}", told.join(", "))
+                let names: Vec<String> = networks.iter().map(Network::to_string).collect();
+                format!("let Ceph through Proxmox VE's firewall in {}", names.join(", "))
             }
             Self::Install => "install Ceph's packages".to_owned(),
             Self::Init => "write ceph.conf".to_owned(),
@@ -62,8 +64,9 @@ impl Step {
             Self::Osd(osd, _) => format!("make an OSD of {}", osd.device),
             Self::Pool(pool) => format!("make pool {}", pool.name),
             Self::Settings(pool, changes) => {
-                let told: Vec<String> = changes.iter().map(|(key, value)| format!("{key} {value}")).collect();
-                format!("set {} of pool {pool}", told.join(", "))
+                let names: Vec<String> =
+                    changes.iter().map(|(key, value)| format!("{key} {value}")).collect();
+                format!("set {} of pool {pool}", names.join(", "))
             }
             Self::Storage(pool) => format!("add storage {pool}"),
             Self::Filesystem(name) => format!("make CephFS {name}"),
@@ -91,7 +94,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     for stage in STAGES {
         for step in stage(run.node, request)? {
             let line = step.line();
-            run.step(&line, |run| take(run, request, &step).map(|told| ((), told)))?;
+            run.step(&line, |run| take(run, request, &step).map(|detail| ((), detail)))?;
             did.push(line);
         }
     }
@@ -176,8 +179,8 @@ fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     }
     // Before the first monitor there is none.
     let is_there = conf(node)?.is_some_and(|conf| !conf.monitors.is_empty());
-    let ask = |args: &[&str]| if is_there { ask(node, args) } else { Ok(json!([])) };
-    let (pools, mut steps) = (ask(&["osd", "pool", "ls", "detail"])?, Vec::new());
+    let ceph_json = |args: &[&str]| if is_there { ceph_json(node, args) } else { Ok(json!([])) };
+    let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
     let storages = node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
     let own = OwnCeph { monitors: &monitors };
@@ -199,7 +202,7 @@ fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
         }
     }
     if let Some(name) = &request.filesystem {
-        let there = ask(&["fs", "ls"])?;
+        let there = ceph_json(&["fs", "ls"])?;
         if !there.as_array().into_iter().flatten().any(|one| one["name"] == name.as_str()) {
             steps.push(Step::Filesystem(name.clone()));
         } else if !own.has_filesystem(&storages, name) {
@@ -229,7 +232,7 @@ fn differing(node: &Node, wanted: &WantedPool, pool: &Value) -> anyhow::Result<V
         }
     }
     if let Some(rule) = &wanted.rule {
-        let id = ask(node, &["osd", "crush", "rule", "dump", rule])?["rule_id"].clone();
+        let id = ceph_json(node, &["osd", "crush", "rule", "dump", rule])?["rule_id"].clone();
         if pool["crush_rule"] != id {
             changes.push(("crush_rule", rule.clone()));
         }
@@ -245,29 +248,33 @@ fn take(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<Str
         Step::Init => {
             let network = request.network.as_deref().unwrap_or_default();
             let beside = request.cluster_network.as_deref().unwrap_or(network);
-            let said = pveceph(run, &["init", "--network", network, "--cluster-network", beside])?;
+            let output = pveceph(run, &["init", "--network", network, "--cluster-network", beside])?;
             let there = conf(run.node)?.map(|conf| conf.public_network).unwrap_or_default();
-            ensure!(there == network, "ceph.conf has {there:?} as its public network: {}", told(&said));
+            ensure!(
+                there == network,
+                "ceph.conf has {there:?} as its public network: {}",
+                last_lines(&output)
+            );
             Ok(format!("network {network}"))
         }
         Step::Service(service) => {
             let kind = service.word();
-            let said = match ceph::id_of(&ceph::here(run.node)?, kind, own) {
+            let output = match ceph::id_of(&ceph::here(run.node)?, kind, own) {
                 // Made by a run that was cut off, or stopped since.
                 Some(id) => {
                     let unit = format!("ceph-{kind}@{id}.service");
-                    let said = services::systemctl(run.node, &["enable", "--now", &unit], UP);
-                    said.err().map(|error| error.to_string())
+                    let output = services::systemctl(run.node, &["enable", "--now", &unit], UP);
+                    output.err().map(|error| error.to_string())
                 }
                 // PVE/API2/Ceph/MDS.pm, `createmds`: such an id can't begin with a digit.
                 None if *service == Service::Mds
                     && own.starts_with(|letter: char| letter.is_ascii_digit()) =>
                 {
-                    Some(told(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own}")])?))
+                    Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own}")])?))
                 }
-                None => Some(told(&pveceph(run, &[kind, "create"])?)),
+                None => Some(last_lines(&pveceph(run, &[kind, "create"])?)),
             };
-            let what = format!("the {} of {own} ({})", service.title(), said.unwrap_or_default());
+            let what = format!("the {} of {own} ({})", service.title(), output.unwrap_or_default());
             wait(run, &what, |status| has(status, *service, own))?;
             Ok(String::new())
         }
@@ -278,25 +285,25 @@ fn take(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<Str
                 changes.iter().flat_map(|(key, value)| [format!("--{key}"), value.clone()]).collect();
             let args: Vec<&str> =
                 ["pool", "set", name].into_iter().chain(options.iter().map(String::as_str)).collect();
-            let said = pveceph(run, &args)?;
+            let output = pveceph(run, &args)?;
             let left = pools(run.node, request)?;
             let is_left = left.iter().any(|one| matches!(one, Step::Settings(pool, _) if pool == name));
-            ensure!(!is_left, "Ceph refused it: {}", told(&said));
+            ensure!(!is_left, "Ceph refused it: {}", last_lines(&output));
             Ok(String::new())
         }
         Step::Storage(name) => {
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
-            let said = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
+            let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
             let text = run.node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
             let own = OwnCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(own.has_pool(&text, name), "pvesm added no storage: {}", told(&said));
+            ensure!(own.has_pool(&text, name), "pvesm added no storage: {}", last_lines(&output));
             Ok(String::new())
         }
         Step::Filesystem(name) => {
-            let said =
+            let output =
                 pveceph(run, &["fs", "create", "--name", name, "--pg_num", "32", "--add-storage", "1"])?;
             let left = pools(run.node, request)?;
-            ensure!(!left.contains(step), "Ceph has no file system {name}: {}", told(&said));
+            ensure!(!left.contains(step), "Ceph has no file system {name}: {}", last_lines(&output));
             match left.iter().find(|step| matches!(step, Step::FilesStorage(_))) {
                 Some(step) => take(run, request, step),
                 None => Ok(String::new()),
@@ -308,17 +315,17 @@ fn take(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<Str
                 "a metadata server to be active",
                 LOOK,
                 || {
-                    Ok(match ask(run.node, &["mds", "stat"])?.to_string().contains("up:active") {
+                    Ok(match ceph_json(run.node, &["mds", "stat"])?.to_string().contains("up:active") {
                         true => Progress::Done(()),
                         false => Progress::Pending("none is".to_owned()),
                     })
                 },
             )?;
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
-            let said = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
+            let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
             let text = run.node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
             let own = OwnCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(own.has_filesystem(&text, name), "pvesm added no storage: {}", told(&said));
+            ensure!(own.has_filesystem(&text, name), "pvesm added no storage: {}", last_lines(&output));
             Ok(String::new())
         }
     }
@@ -337,15 +344,15 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     let limit = run.deadline.left(run.node) + Duration::from_secs(120);
     apt_get::configure(run.node, limit)?;
     // apt-get is called without --yes.
-    let said = apt_get::alone(run.node, limit, |left| {
+    let output = apt_get::alone(run.node, limit, |left| {
         Ok(run.node.run(&Cmd::new("env", args.iter().copied(), left).stdin(SecretString::from("y\n")))?)
     })?;
     let (version, missing) = installed(run.node)?;
     ensure!(
         missing.is_empty(),
-        "{} are still missing: {}: see that apt can read the repository {repository}, or choose another with pve_ceph_repository",
+        "{} are still missing: {}: check that apt can read the repository {repository}, or choose another with pve_ceph_repository",
         missing.join(", "),
-        told(&said)
+        last_lines(&output)
     );
     let version = version.unwrap_or_default();
     // Another source on the node may offer a newer one, which apt takes whatever pveceph was asked for.
@@ -424,9 +431,9 @@ fn create_osd(
         add("osds-per-device", count.to_string());
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let said = pveceph(run, &args)?;
-    ensure!(said.is_success(), "pveceph osd create fails: {}", told(&said));
-    let what = format!("{count} more OSD on {own} ({})", told(&said));
+    let output = pveceph(run, &args)?;
+    ensure!(output.is_success(), "pveceph osd create fails: {}", last_lines(&output));
+    let what = format!("{count} more OSD on {own} ({})", last_lines(&output));
     let is_new = |id: &&u32| !before.contains(id);
     wait(run, &what, |status| {
         status.osds.get(own).is_some_and(|ids| ids.iter().filter(is_new).count() >= count as usize)
@@ -435,7 +442,7 @@ fn create_osd(
     if let Some(place) = place
         && super::osds::list(run.node)?.iter().any(|osd| osd.id == place.id && !osd.is_in)
     {
-        order(run.node, &["osd", "in", &place.id.to_string()])?;
+        run_ceph(run.node, &["osd", "in", &place.id.to_string()])?;
     }
     let there = status(run.node)?.osds.remove(own).unwrap_or_default();
     let new: Vec<String> = there.iter().filter(is_new).map(|id| format!("osd.{id}")).collect();
@@ -453,11 +460,11 @@ fn make_pool(run: &mut Run<'_>, request: &Request, pool: &WantedPool) -> anyhow:
     args.extend(pool.rule.iter().flat_map(|rule| ["--crush_rule", rule.as_str()]));
     args.extend(ratio.iter().flat_map(|ratio| ["--target_size_ratio", ratio.as_str()]));
     args.extend(["--add_storages", if pool.storage { "1" } else { "0" }]);
-    let said = pveceph(run, &args)?;
+    let output = pveceph(run, &args)?;
     // It ends with 0 when it failed.
     let left = pools(run.node, request)?;
     let is_left = left.iter().any(|one| matches!(one, Step::Pool(other) if other.name == pool.name));
-    ensure!(!is_left, "Ceph has no pool {}: {}", pool.name, told(&said));
+    ensure!(!is_left, "Ceph has no pool {}: {}", pool.name, last_lines(&output));
     Ok(String::new())
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::look::{conf, status};
 use super::place::REALLY;
-use super::{Service, ask, firewall, leave, order, osds, pveceph, told};
+use super::{Service, ceph_json, firewall, last_lines, leave, osds, pveceph, run_ceph};
 use crate::formats::ceph::Disk;
 use crate::formats::guest_config;
 use crate::formats::storages::OwnCeph;
@@ -58,8 +58,8 @@ pub fn faults(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     let others = elsewhere(node, &nodes)?;
     if !others.is_empty() {
         faults.push(format!(
-            "[ceph-nodes] this Ceph is also on {}, which are no nodes of this cluster, and others may have their data there. What is gone for \
-             good leaves Ceph with pve_ceph_drain",
+            "[ceph-nodes] this Ceph is also on {}, which are not in this cluster, and others may have their data there. \
+             Remove lost nodes with pve_ceph_drain",
             others.join(", ")
         ));
     }
@@ -106,7 +106,7 @@ fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Disks of this node with OSDs.
 pub fn disks_of(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     let all = disks::list(node, own, LISTS)?;
-    disks::ensure_told_apart(&all)?;
+    disks::ensure_distinct(&all)?;
     // Those of databases are empty, too, when their OSDs are gone.
     let is_used = |disk: &Disk| !disk.osds.is_empty() || disk.databases > 0;
     Ok(all.into_iter().filter(is_used).map(|disk| disk.path).collect())
@@ -117,7 +117,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     let mut did = Vec::new();
     let mut step =
         |run: &mut Run<'_>, line: String, work: &dyn Fn(&mut Run<'_>) -> anyhow::Result<String>| {
-            run.step(&line, |run| work(run).map(|told| ((), told)))?;
+            run.step(&line, |run| work(run).map(|detail| ((), detail)))?;
             did.push(line);
             anyhow::Ok(())
         };
@@ -136,12 +136,12 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     }
     let has_monitors = conf(run.node)?.is_some_and(|conf| !conf.monitors.is_empty());
     if has_monitors {
-        for filesystem in named(&ask(run.node, &["fs", "ls"])?, "name") {
+        for filesystem in named(&ceph_json(run.node, &["fs", "ls"])?, "name") {
             step(run, format!("remove CephFS {filesystem}"), &|run| {
                 remove_filesystem(run.node, &filesystem).map(|()| String::new())
             })?;
         }
-        for pool in named(&ask(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name") {
+        for pool in named(&ceph_json(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name") {
             if pool != OF_MANAGER {
                 step(run, format!("destroy pool {pool}"), &|run| destroy_pool(run.node, &pool))?;
             }
@@ -155,7 +155,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     let left = if has_monitors { osds::list(run.node)? } else { Vec::new() };
     for osd in left.iter().filter(|osd| osd.host == request.own) {
         step(run, format!("forget osd.{}", osd.id), &|run| {
-            order(run.node, &["osd", "purge", &osd.id.to_string(), REALLY]).map(|()| String::new())
+            run_ceph(run.node, &["osd", "purge", &osd.id.to_string(), REALLY]).map(|()| String::new())
         })?;
     }
     let as_leaving = leave::Request { own: request.own.clone(), ..leave::Request::default() };
@@ -171,11 +171,11 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     let monitor = ceph::id_of(&here, Service::Mon.word(), &request.own).filter(|_| has_monitors);
     // `mon_host` may have several addresses of one.
     let is_last = match monitor {
-        Some(_) => named(&ask(run.node, &["mon", "dump"])?["mons"], "name").len() == 1,
+        Some(_) => named(&ceph_json(run.node, &["mon", "dump"])?["mons"], "name").len() == 1,
         None => false,
     };
     if is_last {
-        let pools = named(&ask(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name");
+        let pools = named(&ceph_json(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name");
         for pool in pools {
             step(run, format!("destroy pool {pool}"), &|run| destroy_pool(run.node, &pool))?;
         }
@@ -201,21 +201,21 @@ fn named(list: &Value, key: &str) -> Vec<String> {
 
 /// While a metadata server complains, as of its cache, Ceph asks back.
 fn remove_filesystem(node: &Node, name: &str) -> anyhow::Result<()> {
-    match order(node, &["fs", "fail", name]) {
-        Err(error) if error.to_string().contains(REALLY) => order(node, &["fs", "fail", name, REALLY])?,
+    match run_ceph(node, &["fs", "fail", name]) {
+        Err(error) if error.to_string().contains(REALLY) => run_ceph(node, &["fs", "fail", name, REALLY])?,
         done => done?,
     }
-    order(node, &["fs", "rm", name, REALLY])
+    run_ceph(node, &["fs", "rm", name, REALLY])
 }
 
 fn remove_storage(run: &Run<'_>, id: &str) -> anyhow::Result<String> {
-    let said = run.node.run(&Cmd::new("pvesm", ["remove", id], LISTS))?;
-    ensure!(!storages(run.node)?.iter().any(|left| left == id), "it is still there: {}", told(&said));
+    let output = run.node.run(&Cmd::new("pvesm", ["remove", id], LISTS))?;
+    ensure!(!storages(run.node)?.iter().any(|left| left == id), "it is still there: {}", last_lines(&output));
     Ok(String::new())
 }
 
 fn destroy_pool(node: &Node, pool: &str) -> anyhow::Result<String> {
-    order(node, &["osd", "pool", "rm", pool, pool, "--yes-i-really-really-mean-it"])?;
+    run_ceph(node, &["osd", "pool", "rm", pool, pool, "--yes-i-really-really-mean-it"])?;
     Ok(String::new())
 }
 
@@ -223,27 +223,32 @@ fn destroy_osd(run: &Run<'_>, own: &str, id: u32) -> anyhow::Result<String> {
     let number = id.to_string();
     // `pveceph` destroys only what the CRUSH map has below the node itself (PVE/API2/Ceph/OSD.pm, `osd_belongs_to_node`). No data moves any more.
     if osds::list(run.node)?.iter().any(|osd| osd.id == id && osd.host != own) {
-        order(run.node, &["osd", "crush", "move", &format!("osd.{id}"), &format!("host={own}")])?;
+        run_ceph(run.node, &["osd", "crush", "move", &format!("osd.{id}"), &format!("host={own}")])?;
     }
-    order(run.node, &["osd", "out", &number])?;
+    run_ceph(run.node, &["osd", "out", &number])?;
     leave::stop(run, id)?;
-    let said = pveceph(run, &["osd", "destroy", &number, "--cleanup", "1"])?;
+    let output = pveceph(run, &["osd", "destroy", &number, "--cleanup", "1"])?;
     let left = ceph::here(run.node)?.contains(&format!("osd.{id}"));
-    ensure!(!left, "it is still there: {}", told(&said));
+    ensure!(!left, "it is still there: {}", last_lines(&output));
     Ok(String::new())
 }
 
 fn destroy_daemon(run: &Run<'_>, service: Service, id: &str) -> anyhow::Result<String> {
-    let said = pveceph(run, &[service.word(), "destroy", id])?;
+    let output = pveceph(run, &[service.word(), "destroy", id])?;
     let left = ceph::here(run.node)?.contains(&format!("{}.{id}", service.word()));
-    ensure!(!left, "it is still there: {}", told(&said));
+    ensure!(!left, "it is still there: {}", last_lines(&output));
     Ok(String::new())
 }
 
 fn purge(run: &mut Run<'_>) -> anyhow::Result<String> {
-    let said = pveceph(run, &["purge"])?;
+    let output = pveceph(run, &["purge"])?;
     let left = ceph::here(run.node)?;
-    ensure!(left.is_empty() && said.is_success(), "{} are still there: {}", left.join(", "), told(&said));
+    ensure!(
+        left.is_empty() && output.is_success(),
+        "{} are still there: {}",
+        left.join(", "),
+        last_lines(&output)
+    );
     firewall::close(run)?;
     Ok(String::new())
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::osds::{self, Map, Osd};
 use super::plan::Successor;
-use super::{Service, apply, ask, order, place, pveceph, succession, told};
+use super::{Service, apply, ceph_json, last_lines, place, pveceph, run_ceph, succession};
 use crate::formats::ceph::Disk;
 use crate::host::deadline::Expired;
 use crate::operation::Run;
@@ -69,7 +69,7 @@ pub fn freed(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
         return Ok(Vec::new());
     }
     let all = disks::list(node, &request.own, LISTS)?;
-    disks::ensure_told_apart(&all)?;
+    disks::ensure_distinct(&all)?;
     let databases = match all.iter().any(|disk| disk.databases > 0) {
         true => osds::databases(node, &request.osds)?,
         false => Vec::new(),
@@ -92,8 +92,8 @@ pub fn faults(map: &Map, request: &Request, moving: &Moving, is_foretold: bool) 
     for osd in leaving.iter().filter(|osd| osd.host != request.own) {
         // PVE/API2/Ceph/OSD.pm, `osd_belongs_to_node`
         faults.push(format!(
-            "[ceph-node] osd.{id} is below {} in the CRUSH map, not below {own}, and Proxmox VE destroys no such OSD there. If its disk is in \
-             {own}, \"ceph osd crush move osd.{id} host={own}\" puts it there, which moves data",
+            "[ceph-node] osd.{id} is below {} in the CRUSH map, not below {own}, and Proxmox VE can't destroy it there. If \
+             its disk is in {own}, \"ceph osd crush move osd.{id} host={own}\" puts it there, which moves data",
             osd.host,
             id = osd.id,
             own = request.own
@@ -133,8 +133,8 @@ pub fn faults(map: &Map, request: &Request, moving: &Moving, is_foretold: bool) 
         Successor::Now | Successor::There => {}
         Successor::Later if leaving.iter().all(|osd| !osd.is_up) => {}
         Successor::Later => faults.push(format!(
-            "[{id}] the OSD works, and its copies have no other place ({why}). Put the new disk in and name it in pve_ceph_osds first; where \
-             there is no room for two disks, \"systemctl stop ceph-osd@{}\" on {} says that this one may go",
+            "[{id}] the OSD works, and its copies have no other place ({why}). Add the new disk to pve_ceph_osds first; if \
+             there is no free slot, run \"systemctl stop ceph-osd@{}\" on {}",
             full[0], request.own
         )),
     }
@@ -151,12 +151,12 @@ pub fn left(node: &Node, map: &Map, request: &Request) -> anyhow::Result<Option<
     let asked = |verb: &str, ids: &[String]| {
         let words: Vec<&str> = ["osd", verb].into_iter().chain(ids.iter().map(String::as_str)).collect();
         // Its exit status is the answer (Ceph's manual, "Removing OSDs").
-        order(node, &words).is_ok()
+        run_ceph(node, &words).is_ok()
     };
     if asked("safe-to-destroy", &ids) {
         return Ok(None);
     }
-    let status = ask(node, &["status"])?;
+    let status = ceph_json(node, &["status"])?;
     let all: Vec<u32> = leaving.iter().map(|osd| osd.id).collect();
     let up: Vec<String> = leaving.iter().filter(|osd| osd.is_up).map(|osd| osd.id.to_string()).collect();
     let may_lack_copies = match request.successor {
@@ -217,7 +217,7 @@ impl Moving {
     /// In words, with an estimate.
     pub fn line(&self) -> String {
         match (self.objects, self.rate) {
-            (0, _) => "Ceph is about to count what has moved".to_owned(),
+            (0, _) => "Ceph has not updated its statistics yet".to_owned(),
             (objects, 0) => format!("{objects} copies are still to be moved"),
             (objects, rate) => {
                 let minutes = (objects / rate).div_ceil(60).max(1);
@@ -246,7 +246,7 @@ pub fn wait(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resul
         Err(error) if error.downcast_ref::<Expired>().is_none() => Err(error),
         Err(_) if moved => Ok(Some(last)),
         Err(error) => {
-            Err(error.context("Ceph moves nothing: \"ceph -s\" and \"ceph health detail\" say why"))
+            Err(error.context("Ceph is not moving any data: \"ceph -s\" and \"ceph health detail\" say why"))
         }
     }
 }
@@ -256,7 +256,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     let mut did = Vec::new();
     let mut step =
         |run: &mut Run<'_>, line: String, work: &dyn Fn(&mut Run<'_>) -> anyhow::Result<String>| {
-            run.step(&line, |run| work(run).map(|told| ((), told)))?;
+            run.step(&line, |run| work(run).map(|detail| ((), detail)))?;
             did.push(line);
             anyhow::Ok(())
         };
@@ -286,7 +286,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
 }
 
 fn mark_out(node: &Node, id: u32) -> anyhow::Result<String> {
-    order(node, &["osd", "out", &id.to_string()])?;
+    run_ceph(node, &["osd", "out", &id.to_string()])?;
     let is_in = osds::list(node)?.iter().any(|osd| osd.id == id && osd.is_in);
     ensure!(!is_in, "Ceph still puts data on osd.{id}");
     Ok(String::new())
@@ -303,7 +303,7 @@ fn destroy(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<Stri
         succession::note_gone(run.node, &format!("osd.{id}"))?;
     }
     if map.osd(id).is_some_and(|osd| osd.is_destroyed) {
-        order(run.node, &["osd", "purge", &id.to_string(), place::REALLY])?;
+        run_ceph(run.node, &["osd", "purge", &id.to_string(), place::REALLY])?;
         return Ok("its place was kept for another disk".to_owned());
     }
     // `pveceph` destroys none that is "in" or up.
@@ -313,15 +313,15 @@ fn destroy(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<Stri
     if let Some(osd) = map.osd(id).filter(|_| has_place) {
         place::note(run, osd)?;
     }
-    let said = pveceph(run, &["osd", "destroy", &id.to_string(), "--cleanup", "1"])?;
+    let output = pveceph(run, &["osd", "destroy", &id.to_string(), "--cleanup", "1"])?;
     let is_there = osds::list(run.node)?.iter().any(|osd| osd.id == id);
-    ensure!(!is_there, "Ceph still has osd.{id}: {}", told(&said));
+    ensure!(!is_there, "Ceph still has osd.{id}: {}", last_lines(&output));
     place::restore(run)?;
     if request.successor == Successor::There {
         succession::forget(run.node, id)?;
     }
     // As where its disk can't be read any more.
-    Ok(if said.is_success() { String::new() } else { told(&said) })
+    Ok(if output.is_success() { String::new() } else { last_lines(&output) })
 }
 
 /// Stops an OSD, and waits until its monitors know.
@@ -353,11 +353,11 @@ fn remove(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<
     let (own, here) = (&request.own, ceph::here(run.node)?);
     let Some(id) = ceph::id_of(&here, service.word(), own) else { return Ok(String::new()) };
     if service == Service::Mon {
-        order(run.node, &["mon", "ok-to-rm", id])?;
+        run_ceph(run.node, &["mon", "ok-to-rm", id])?;
     }
-    let said = pveceph(run, &[service.word(), "destroy", id])?;
+    let output = pveceph(run, &[service.word(), "destroy", id])?;
     let is_left = ceph::here(run.node)?.contains(&format!("{}.{id}", service.word()));
-    ensure!(!is_left, "it is still there: {}", told(&said));
+    ensure!(!is_left, "it is still there: {}", last_lines(&output));
     let what = format!("Ceph to forget the {} of {own}", service.title());
     apply::wait(run, &what, |status| !apply::has(status, service, own))?;
     Ok(String::new())

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{CONF, ask, firewall, osds, succession};
+use super::{CONF, ceph_json, firewall, osds, succession};
 use crate::Node;
 use crate::formats::ceph::{CephFacts, Conf, Disk, Status, parse_conf};
 use crate::formats::inventory::node_name;
@@ -82,8 +82,8 @@ fn memory(node: &Node) -> anyhow::Result<u64> {
 
 /// Who does what for Ceph, by host.
 pub(super) fn status(node: &Node) -> anyhow::Result<Status> {
-    let quorum = ask(node, &["quorum_status"])?;
-    let placed = ask(node, &["node", "ls"])?;
+    let quorum = ceph_json(node, &["quorum_status"])?;
+    let placed = ceph_json(node, &["node", "ls"])?;
     let hosts = |kind: &str| -> Vec<String> {
         placed[kind].as_object().into_iter().flatten().map(|(host, _)| node_name(host).to_owned()).collect()
     };

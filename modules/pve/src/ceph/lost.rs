@@ -12,7 +12,7 @@ use super::leave::is_whole;
 use super::look::status;
 use super::osds::{self, Osd};
 use super::place::REALLY;
-use super::{ask, order, pveceph, succession, told};
+use super::{ceph_json, last_lines, pveceph, run_ceph, succession};
 use crate::formats::ceph::Status;
 use crate::host::deadline::Expired;
 use crate::operation::Run;
@@ -47,10 +47,10 @@ pub struct Remains {
 impl Remains {
     /// Asks Ceph.
     pub fn look(node: &Node, lost: &str) -> anyhow::Result<Self> {
-        let monitors = ask(node, &["mon", "dump"])?;
+        let monitors = ceph_json(node, &["mon", "dump"])?;
         let names =
             monitors["mons"].as_array().into_iter().flatten().filter_map(|monitor| monitor["name"].as_str());
-        let tree = ask(node, &["osd", "tree"])?;
+        let tree = ceph_json(node, &["osd", "tree"])?;
         let places = tree["nodes"].as_array().into_iter().flatten();
         let daemons = ceph::on(node, lost)?;
         let is_its = |name: &&str| *name == lost || daemons.contains(&format!("mon.{name}"));
@@ -104,10 +104,10 @@ fn faults_now(node: &Node, lost: &str, remains: &Remains) -> anyhow::Result<Vec<
     let mut faults = Vec::new();
     if !running.is_empty() {
         faults.push(format!(
-            "[ceph-node] {lost} is not gone: {} run there. Bring the node into the inventory, and its data moves before it leaves",
+            "[ceph-node] {lost} is not gone: {} run there. Add the node to the inventory, and its data moves before it leaves",
             running.join(", ")
         ));
-    } else if !remains.osds.is_empty() && !is_whole(&ask(node, &["status"])?) {
+    } else if !remains.osds.is_empty() && !is_whole(&ceph_json(node, &["status"])?) {
         faults.push(format!(
             "[ceph-data] some data can't be read without the disks of {lost}, which may have its only copy: bring \
              the node up, or put its disks into another one; \"ceph health detail\" says which data"
@@ -129,11 +129,11 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
         anyhow::Ok(())
     };
     for id in remains.osds.iter().map(|osd| osd.id.to_string()) {
-        step(run, format!("forget osd.{id}"), &|run| order(run.node, &["osd", "purge", &id, REALLY]))?;
+        step(run, format!("forget osd.{id}"), &|run| run_ceph(run.node, &["osd", "purge", &id, REALLY]))?;
     }
     if remains.has_place {
         step(run, format!("forget the place of {lost}"), &|run| {
-            order(run.node, &["osd", "crush", "rm", lost])
+            run_ceph(run.node, &["osd", "crush", "rm", lost])
         })?;
     }
     for id in &remains.metadata_servers {
@@ -143,7 +143,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
         step(run, format!("forget the monitor of {lost}"), &|run| forget(run, "mon", id))?;
     }
     // That of a manager, which Ceph knows no more when it is down.
-    order(run.node, &["auth", "rm", &format!("mgr.{lost}")])?;
+    run_ceph(run.node, &["auth", "rm", &format!("mgr.{lost}")])?;
     succession::note_gone(run.node, lost)?;
     let left = Remains::look(run.node, lost)?;
     ensure!(left.is_empty(), "Ceph still knows {} of {lost}", left.names().join(", "));
@@ -154,8 +154,8 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
 fn forget(run: &Run<'_>, kind: &str, id: &str) -> anyhow::Result<()> {
     let folder = format!("/var/lib/ceph/{kind}/ceph-{id}");
     run.node.create_private_dir(&folder)?;
-    let said = pveceph(run, &[kind, "destroy", id])?;
+    let output = pveceph(run, &[kind, "destroy", id])?;
     let is_left = Path::new(&run.node.path(&folder)).exists();
-    ensure!(!is_left && said.is_success(), "pveceph {kind} destroy fails: {}", told(&said));
+    ensure!(!is_left && output.is_success(), "pveceph {kind} destroy fails: {}", last_lines(&output));
     Ok(())
 }

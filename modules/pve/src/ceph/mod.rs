@@ -174,18 +174,18 @@ pub struct Request {
 }
 
 /// What Ceph answers, as JSON.
-fn ask(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
-    let told: Vec<&str> = args.iter().chain(&["--format", "json"]).copied().collect();
-    serde_json::from_str(said(node, &told)?.stdout.trim())
+fn ceph_json(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
+    let arguments: Vec<&str> = args.iter().chain(&["--format", "json"]).copied().collect();
+    serde_json::from_str(ceph_output(node, &arguments)?.stdout.trim())
         .with_context(|| format!("ceph {} prints no JSON", args.join(" ")))
 }
 
 /// Has Ceph do something.
-fn order(node: &Node, args: &[&str]) -> anyhow::Result<()> {
-    said(node, args).map(drop)
+fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
+    ceph_output(node, args).map(drop)
 }
 
-fn said(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
+fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
     let output = node.run(&ceph::command(args, ANSWER))?;
     if !output.is_success() {
         bail!("ceph {} fails: {}", args.join(" "), output.tail().replace('\n', " | "));
@@ -199,7 +199,7 @@ fn pveceph(run: &Run<'_>, args: &[&str]) -> anyhow::Result<Output> {
 }
 
 /// The end of what a program said.
-fn told(said: &Output) -> String {
-    let text = if said.stderr.trim().is_empty() { &said.stdout } else { &said.stderr };
+fn last_lines(output: &Output) -> String {
+    let text = if output.stderr.trim().is_empty() { &output.stdout } else { &output.stderr };
     text.trim().lines().rev().take(3).collect::<Vec<_>>().into_iter().rev().collect::<Vec<_>>().join(" | ")
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::ask;
+use super::ceph_json;
 use crate::Node;
 use crate::formats::inventory::node_name;
 
@@ -15,18 +15,18 @@ const LISTED: [&str; 6] = ["sd", "hd", "vd", "xvd", "nvme", "cciss"];
 
 /// All OSDs, without what is on them.
 pub(super) fn list(node: &Node) -> anyhow::Result<Vec<Osd>> {
-    Ok(osds(&ask(node, &["osd", "tree"])?, &Value::Null))
+    Ok(osds(&ceph_json(node, &["osd", "tree"])?, &Value::Null))
 }
 
 /// All pools.
 pub(super) fn pools(node: &Node) -> anyhow::Result<Vec<Pool>> {
-    let pools = ask(node, &["osd", "pool", "ls", "detail"])?;
-    Ok(pools_of(&pools, &ask(node, &["osd", "crush", "rule", "dump"])?))
+    let pools = ceph_json(node, &["osd", "pool", "ls", "detail"])?;
+    Ok(pools_of(&pools, &ceph_json(node, &["osd", "crush", "rule", "dump"])?))
 }
 
 /// Devices with the databases of these OSDs, where those are on others than the data: the disk, and what of it the OSD uses.
 pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<String>>> {
-    let told = ask(node, &["osd", "metadata"])?;
+    let metadata = ceph_json(node, &["osd", "metadata"])?;
     let is_one = |osd: &&Value| {
         let is_asked = osd["id"].as_u64().is_some_and(|id| osds.iter().any(|one| u64::from(*one) == id));
         is_asked && osd["bluefs_dedicated_db"] == "1"
@@ -37,7 +37,7 @@ pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<Str
         let disks = disks.split(',').filter(|name| !name.is_empty()).map(|name| format!("/dev/{name}"));
         disks.chain([text(osd, "bluefs_db_dev_node")]).collect()
     };
-    Ok(told.as_array().into_iter().flatten().filter(is_one).map(devices).collect())
+    Ok(metadata.as_array().into_iter().flatten().filter(is_one).map(devices).collect())
 }
 
 /// Those of these OSDs whose disks Proxmox VE does not list, wherever they are (PVE/Diskmanage.pm, `get_disks`): on several devices, as by
@@ -46,9 +46,9 @@ pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
     if osds.is_empty() {
         return Ok(Vec::new());
     }
-    let told = ask(node, &["osd", "metadata"])?;
+    let metadata = ceph_json(node, &["osd", "metadata"])?;
     let is_listed = |id: &u32| {
-        let osd = told.as_array().into_iter().flatten().find(|osd| osd["id"] == *id);
+        let osd = metadata.as_array().into_iter().flatten().find(|osd| osd["id"] == *id);
         let text = |key: &str| osd.and_then(|osd| osd[key].as_str()).unwrap_or_default();
         let device = text("bluestore_bdev_devices");
         let is_known = LISTED.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
@@ -112,8 +112,8 @@ impl Pool {
 impl Map {
     /// Asks Ceph.
     pub fn look(node: &Node) -> anyhow::Result<Self> {
-        let tree = ask(node, &["osd", "tree"])?;
-        let used = ask(node, &["osd", "df"])?;
+        let tree = ceph_json(node, &["osd", "tree"])?;
+        let used = ceph_json(node, &["osd", "df"])?;
         Ok(Self { osds: osds(&tree, &used), pools: pools(node)? })
     }
 
@@ -151,7 +151,7 @@ impl Map {
             let now = Self::places(pool, self.staying(leaving).chain(leavers)).map_or(0, |(now, _)| now);
             if left < pool.size && left < now {
                 found.push(format!(
-                    "pool {} wants {} copies on different {what}, and {left} would be left",
+                    "pool {} needs {} copies on different {what}, and {left} would be left",
                     pool.name, pool.size
                 ));
             }
@@ -162,7 +162,7 @@ impl Map {
     /// Whether the other OSDs have no room for what is on these: all that a pool may use, or those of a node where each node must have
     /// a copy.
     pub fn shortage(&self, leaving: &[u32]) -> Option<String> {
-        let told = |used: u64, room: u64, whose: &str| {
+        let describe = |used: u64, room: u64, whose: &str| {
             (used as f64 > room as f64 * NEARLY_FULL).then(|| {
                 format!(
                     "{} GiB are in use, and the other OSDs{whose} have {} GiB in all",
@@ -179,7 +179,7 @@ impl Map {
                 (used, staying.map(|osd| osd.total).sum::<u64>())
             };
             let (used, room) = sums(&|_| true);
-            if let Some(text) = told(used, room, "") {
+            if let Some(text) = describe(used, room, "") {
                 return Some(text);
             }
             let hosts = self.hosts(pool, leaving);
@@ -190,7 +190,7 @@ impl Map {
                 |host: &&&str| usable.iter().any(|osd| osd.host == ***host && leaving.contains(&osd.id));
             for host in hosts.iter().filter(loses) {
                 let (used, room) = sums(&|osd| osd.host == *host);
-                if let Some(text) = told(used, room, &format!(" of {host}")) {
+                if let Some(text) = describe(used, room, &format!(" of {host}")) {
                     return Some(text);
                 }
             }
@@ -304,13 +304,13 @@ mod tests {
     #[test]
     fn a_disk_that_is_not_listed_is_not_gone() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let told = r#"[{"id":0,"bluestore_bdev_devices":"sdb","device_paths":"nvme0n1=/dev/disk/by-path/a,sdb=/dev/disk/by-path/pci-0-ata-2"},
+        let metadata = r#"[{"id":0,"bluestore_bdev_devices":"sdb","device_paths":"nvme0n1=/dev/disk/by-path/a,sdb=/dev/disk/by-path/pci-0-ata-2"},
             {"id":1,"bluestore_bdev_devices":"sdc,sdd"},{"id":2,"bluestore_bdev_devices":"md127"},
             {"id":3,"bluestore_bdev_devices":"sde","device_paths":"sde=/dev/disk/by-path/ip-10.0.0.1:3260-iscsi-iqn.x-lun-0"}]"#;
         fake.answer(
             "ceph --conf /etc/pve/ceph.conf --connect-timeout 55 osd metadata --format json",
             0,
-            told,
+            metadata,
         );
         assert_eq!(unlisted(&fake.node(), &[0, 1, 2, 3, 4]).unwrap(), [1, 2, 3, 4]);
         assert!(unlisted(&fake.node(), &[]).unwrap().is_empty());
@@ -319,16 +319,16 @@ mod tests {
     #[test]
     fn data_needs_room_on_the_others() {
         assert_eq!(map(&[1, 1, 1, 1], 3, 5 << 20).shortage(&[3]), None);
-        let told = map(&[1, 1, 1, 1], 3, 6 << 20).shortage(&[3]).unwrap();
-        assert_eq!(told, "24 GiB are in use, and the other OSDs have 24 GiB in all");
+        let message = map(&[1, 1, 1, 1], 3, 6 << 20).shortage(&[3]).unwrap();
+        assert_eq!(message, "24 GiB are in use, and the other OSDs have 24 GiB in all");
     }
 
     #[test]
     fn where_each_node_has_a_copy_the_room_of_the_node_counts() {
         // Two OSDs on each of three nodes, 4.5 of 8 GiB used: in all there is room for one less, on the node there is not.
         let full = map(&[2, 2, 2], 3, 9 << 19);
-        let told = full.shortage(&[0]).unwrap();
-        assert_eq!(told, "9 GiB are in use, and the other OSDs of pve1 have 8 GiB in all");
+        let message = full.shortage(&[0]).unwrap();
+        assert_eq!(message, "9 GiB are in use, and the other OSDs of pve1 have 8 GiB in all");
         assert_eq!(map(&[2, 2, 2, 2], 3, 9 << 19).shortage(&[0]), None);
         assert_eq!(map(&[2, 2, 2], 3, 3 << 20).shortage(&[0]), None);
     }

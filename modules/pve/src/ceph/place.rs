@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::osds::{self, Osd};
-use super::{ask, order};
+use super::{ceph_json, run_ceph};
 use crate::Node;
 use crate::operation::Run;
 
@@ -55,18 +55,18 @@ pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
     let there = numbers(node)?;
     for id in place.held.iter().filter(|id| there.contains(id)) {
         // Only one that never ran can go like this.
-        order(node, &["osd", "purge-new", &id.to_string(), REALLY])?;
+        run_ceph(node, &["osd", "purge-new", &id.to_string(), REALLY])?;
     }
     let id = place.id.to_string();
     if !there.contains(&place.id) {
-        order(node, &["osd", "new", &uuid(node)?, &id])?;
+        run_ceph(node, &["osd", "new", &uuid(node)?, &id])?;
         // Else data would be meant for it, and lack a copy until the disk is there.
-        order(node, &["osd", "out", &id])?;
-        order(node, &["osd", "destroy", &id, REALLY])?;
+        run_ceph(node, &["osd", "out", &id])?;
+        run_ceph(node, &["osd", "destroy", &id, REALLY])?;
         let (name, host) = (format!("osd.{id}"), format!("host={}", place.host));
-        order(node, &["osd", "crush", "add", &name, &place.weight.to_string(), &host])?;
+        run_ceph(node, &["osd", "crush", "add", &name, &place.weight.to_string(), &host])?;
         if !place.class.is_empty() {
-            order(node, &["osd", "crush", "set-device-class", &place.class, &name])?;
+            run_ceph(node, &["osd", "crush", "set-device-class", &place.class, &name])?;
         }
         let is_kept =
             osds::list(node)?.iter().any(|osd| osd.id == place.id && osd.is_destroyed && !osd.is_in);
@@ -88,14 +88,14 @@ pub fn take(run: &mut Run<'_>, own: &str) -> anyhow::Result<Option<Place>> {
     let place = Place { held, ..Place::of(osd) };
     run.mark(MARK, &serde_json::to_string(&place)?)?;
     for id in &place.held {
-        order(run.node, &["osd", "new", &uuid(run.node)?, &id.to_string()])?;
+        run_ceph(run.node, &["osd", "new", &uuid(run.node)?, &id.to_string()])?;
     }
-    order(run.node, &["osd", "purge", &place.id.to_string(), REALLY])?;
+    run_ceph(run.node, &["osd", "purge", &place.id.to_string(), REALLY])?;
     Ok(Some(place))
 }
 
 fn numbers(node: &Node) -> anyhow::Result<Vec<u32>> {
-    let ids = ask(node, &["osd", "ls"])?;
+    let ids = ceph_json(node, &["osd", "ls"])?;
     Ok(ids
         .as_array()
         .into_iter()
@@ -106,6 +106,6 @@ fn numbers(node: &Node) -> anyhow::Result<Vec<u32>> {
 }
 
 fn uuid(node: &Node) -> anyhow::Result<String> {
-    let uuid = node.read("/proc/sys/kernel/random/uuid")?.context("the kernel makes no UUID")?;
+    let uuid = node.read("/proc/sys/kernel/random/uuid")?.context("the kernel returned no UUID")?;
     Ok(uuid.trim().to_owned())
 }

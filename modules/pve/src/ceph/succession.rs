@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{ask, order};
+use super::{ceph_json, run_ceph};
 use crate::Node;
 
 const SUCCEEDED: &str = "sddc_pve/succeeded/osd.";
@@ -23,22 +23,22 @@ pub(super) struct Remembered {
 
 /// Writes down that an OSD goes when its successor has its data, before that one is made.
 pub(super) fn note(node: &Node, id: u32) -> anyhow::Result<()> {
-    order(node, &["config-key", "set", &format!("{SUCCEEDED}{id}"), "there"])
+    run_ceph(node, &["config-key", "set", &format!("{SUCCEEDED}{id}"), "there"])
 }
 
 /// Forgets it, as the OSD has gone.
 pub(super) fn forget(node: &Node, id: u32) -> anyhow::Result<()> {
-    order(node, &["config-key", "rm", &format!("{SUCCEEDED}{id}")])
+    run_ceph(node, &["config-key", "rm", &format!("{SUCCEEDED}{id}")])
 }
 
 /// Writes down that a node or an OSD has gone for good.
 pub(super) fn note_gone(node: &Node, name: &str) -> anyhow::Result<()> {
-    order(node, &["config-key", "set", &format!("{GONE}{name}"), "gone"])
+    run_ceph(node, &["config-key", "set", &format!("{GONE}{name}"), "gone"])
 }
 
 /// All of it.
 pub(super) fn list(node: &Node) -> anyhow::Result<Remembered> {
-    let keys = ask(node, &["config-key", "ls"])?;
+    let keys = ceph_json(node, &["config-key", "ls"])?;
     let keys = || keys.as_array().into_iter().flatten().filter_map(Value::as_str);
     Ok(Remembered {
         succeeded: keys().filter_map(|key| key.strip_prefix(SUCCEEDED)?.parse().ok()).collect(),

@@ -14,7 +14,7 @@ pub use text::lines;
 
 /// A node as somebody has looked at it.
 #[derive(Clone, Debug, Default)]
-pub struct Seen {
+pub struct Observed {
     /// Its name.
     pub node: String,
     /// What is known of it; `None` where it did not answer.
@@ -91,22 +91,22 @@ const OF_QUORUM: [&str; 7] = [
 const GRAVE: [&str; 2] = ["quorate", "ceph-data"];
 
 /// What is wrong, causes only, the gravest first. Checks with these ids are accepted, with what follows from them unless that is grave.
-pub fn problems(seen: &[Seen], ignore: &[String]) -> Vec<Problem> {
-    let mut found = silent(seen);
-    for node in seen {
+pub fn problems(observed: &[Observed], ignore: &[String]) -> Vec<Problem> {
+    let mut found = silent(observed);
+    for node in observed {
         // What was accepted is still the cause of other findings.
         let is_there = |check: &&CheckReport| check.is_unmet() || check.status == Status::Ignored;
         for check in node.checks.iter().filter(is_there) {
             add(&mut found, &node.node, check);
         }
     }
-    links::merge(&mut found, seen);
+    links::merge(&mut found, observed);
     found.sort_by_key(|problem| ORDER.iter().position(|id| *id == problem.id).unwrap_or(ORDER.len()));
     let mut causes: Vec<Problem> = Vec::new();
     for problem in found {
         let explains = |cause: &&mut Problem| {
             let known = std::iter::once(&**cause).chain(&cause.follows);
-            known.into_iter().any(|cause| is_cause(cause, &problem, seen))
+            known.into_iter().any(|cause| is_cause(cause, &problem, observed))
         };
         match causes.iter_mut().find(explains) {
             Some(cause) => cause.follows.push(problem),
@@ -143,18 +143,18 @@ fn add(found: &mut Vec<Problem>, node: &str, check: &CheckReport) {
 }
 
 /// Nodes that did not answer: one problem for all that are silent in the same way.
-fn silent(seen: &[Seen]) -> Vec<Problem> {
+fn silent(observed: &[Observed]) -> Vec<Problem> {
     let mut found: Vec<Problem> = Vec::new();
-    for node in seen.iter().filter(|node| node.facts.is_none()) {
-        let online = witnesses(seen, &node.node, true);
+    for node in observed.iter().filter(|node| node.facts.is_none()) {
+        let online = witnesses(observed, &node.node, true);
         let (id, seen_by) = match online.is_empty() {
-            true => (OFF, witnesses(seen, &node.node, false)),
+            true => (OFF, witnesses(observed, &node.node, false)),
             false => (UNREACHED, online),
         };
         // ssh says last what went wrong.
         let reason = node.silence.trim().lines().last().unwrap_or_default();
         let reason = reason.rsplit(": ").next().unwrap_or_default().trim();
-        let state = if is_left_out(seen, &node.node) { LEFT_OUT } else { "" };
+        let state = if is_left_out(observed, &node.node) { LEFT_OUT } else { "" };
         match found
             .iter_mut()
             .find(|known| (&*known.id, &*known.hint, &*known.finding) == (id, reason, state))
@@ -204,23 +204,23 @@ fn silent(seen: &[Seen]) -> Vec<Problem> {
 }
 
 /// Whether members tell who is in their cluster, and none of them lists this node.
-fn is_left_out(seen: &[Seen], name: &str) -> bool {
-    let clusters = || seen.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
+fn is_left_out(observed: &[Observed], name: &str) -> bool {
+    let clusters = || observed.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
     clusters().next().is_some() && !clusters().any(|one| one.nodes.iter().any(|listed| listed.name == name))
 }
 
 /// Members that have a node in the membership, or do not.
-fn witnesses(seen: &[Seen], name: &str, is_online: bool) -> Vec<String> {
-    let says_so = |other: &&Seen| {
+fn witnesses(observed: &[Observed], name: &str, is_online: bool) -> Vec<String> {
+    let says_so = |other: &&Observed| {
         let cluster = other.facts.as_ref().and_then(|facts| facts.cluster.as_ref());
         let mut listed = cluster.into_iter().flat_map(|cluster| &cluster.nodes);
         listed.any(|listed| listed.name == name && listed.online == Some(is_online))
     };
-    seen.iter().filter(says_so).map(|other| other.node.clone()).collect()
+    observed.iter().filter(says_so).map(|other| other.node.clone()).collect()
 }
 
 /// Whether there would be no such effect without this cause.
-fn is_cause(cause: &Problem, effect: &Problem, seen: &[Seen]) -> bool {
+fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
     let of = |names: &[String]| names.iter().all(|name| cause.seen_by.contains(name));
     let is_there = of(&effect.seen_by);
     // Of several nodes that are off, each is a cause of its own; what comes from all of them is told with the first.
@@ -228,13 +228,13 @@ fn is_cause(cause: &Problem, effect: &Problem, seen: &[Seen]) -> bool {
         effect.about.iter().any(|name| cause.about.contains(name) || cause.seen_by.contains(name))
             && effect.about.iter().all(is_guilty)
     };
-    let is_silent = |name: &String| seen.iter().any(|node| node.node == *name && node.facts.is_none());
+    let is_silent = |name: &String| observed.iter().any(|node| node.node == *name && node.facts.is_none());
     let is_silent_or_own = |name: &String| is_silent(name) || cause.seen_by.contains(name);
     match cause.id.as_str() {
         OFF => blames(&is_silent),
         UNREACHED => effect.id == "views-complete" && blames(&is_silent),
         "in-cluster" => blames(&is_silent_or_own),
-        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| is_out(seen, name)) => {
+        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| is_out(observed, name)) => {
             blames(&is_silent_or_own) || is_there && is_of_membership(&effect.id)
         }
         "links-connected" => {
@@ -256,8 +256,8 @@ fn is_of_membership(id: &str) -> bool {
 }
 
 /// Whether a node answers, and corosync does not run on it or is kept out.
-fn is_out(seen: &[Seen], name: &str) -> bool {
-    let facts = seen.iter().find(|node| node.node == name).and_then(|node| node.facts.as_ref());
+fn is_out(observed: &[Observed], name: &str) -> bool {
+    let facts = observed.iter().find(|node| node.node == name).and_then(|node| node.facts.as_ref());
     facts.is_some_and(|facts| facts.quorum.as_ref().is_none_or(|votes| !votes.quorate))
 }
 

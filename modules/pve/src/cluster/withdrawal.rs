@@ -161,7 +161,7 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         return Ok(json!({ "removed": [] }));
     }
     run.step(&format!("remove {name} from the cluster"), |run| {
-        let said = delist::ask(run, &name)?;
+        let message = delist::ask(run, &name)?;
         let what = format!("{name:?} to disappear from corosync.conf");
         run.deadline
             .within(run.node, Duration::from_secs(15))
@@ -171,9 +171,9 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
                     Some(_) => Progress::Pending("it is listed".to_owned()),
                 })
             })
-            .with_context(|| format!("pvecm delnode did not remove it: {said}"))?;
+            .with_context(|| format!("pvecm delnode did not remove it: {message}"))?;
         reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
-        Ok(((), said))
+        Ok(((), message))
     })?;
     // With the new list corosync counts its nodes again, of which more may be stopped.
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;

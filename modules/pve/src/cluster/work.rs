@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::cluster::join::token::{self, TakeBack};
+use crate::cluster::join::token::{self, Withdrawal};
 use crate::cluster::maintenance::upgrade;
 use crate::cluster::{admission, create, join, maintenance, removal, reset, withdrawal};
 use crate::operation::audit::Entry;
@@ -37,7 +37,7 @@ pub enum Work {
 }
 
 impl Task for Work {
-    type TakeBack = TakeBack;
+    type Withdrawal = Withdrawal;
 
     fn kind(&self) -> Kind {
         match self {
@@ -81,9 +81,9 @@ impl Task for Work {
         }
     }
 
-    fn to_take_back(&self) -> Option<TakeBack> {
+    fn to_withdraw(&self) -> Option<Withdrawal> {
         match self {
-            Self::Join(request) => request.take_back(),
+            Self::Join(request) => request.withdraw(),
             _ => None,
         }
     }
@@ -120,8 +120,8 @@ impl Task for Work {
         link_probe::unit::make_way(node)
     }
 
-    fn take_back(run: &mut Run<'_>, what: &TakeBack) -> Option<String> {
-        token::take_back(run, what)
+    fn withdraw(run: &mut Run<'_>, what: &Withdrawal) -> Option<String> {
+        token::withdraw(run, what)
     }
 
     fn undo(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<bool> {

@@ -118,20 +118,20 @@ fn ask_one(
     if let Some(reply) = output.stdout.lines().find_map(|line| serde_json::from_str(line).ok()) {
         return Ok(reply);
     }
-    let said = output.tail().replace('\n', " | ");
+    let message = output.tail().replace('\n', " | ");
     match output.code {
-        Some(SSH_FAILED) if said.contains("Permission denied") => {
+        Some(SSH_FAILED) if message.contains("Permission denied") => {
             bail!(
                 "its sshd refuses the key: it expired, was used up or revoked, or belongs to another cluster"
             )
         }
-        Some(SSH_FAILED) if said.contains("Host key verification failed") => {
-            bail!("it shows another host key than the pinned one, so nothing was sent to it: {said}")
+        Some(SSH_FAILED) if message.contains("Host key verification failed") => {
+            bail!("it shows another host key than the pinned one, so nothing was sent to it: {message}")
         }
         Some(NOT_THERE) => {
             bail!("it has never had this program: name a member first that has")
         }
-        _ => bail!("{said}"),
+        _ => bail!("{message}"),
     }
 }
 
@@ -152,7 +152,7 @@ impl<'a> Files<'a> {
         let path = |what: &str| format!("{RUNTIME_DIR}/{name}-{}.{what}", std::process::id());
         let (key, text) = match &door.key {
             Key::Text(text) => (path("key"), Some(Zeroizing::new(text.expose_secret().to_owned()))),
-            Key::File(file) => match ssh_keys::mended_private_key(node, file)? {
+            Key::File(file) => match ssh_keys::repaired_private_key(node, file)? {
                 Some(text) => (path("key"), Some(text)),
                 None => (file.clone(), None),
             },

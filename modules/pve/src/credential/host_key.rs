@@ -48,8 +48,8 @@ fn look(node: &Node, member: &Member) -> anyhow::Result<String> {
                 "it shows another host key than the pinned one, so nothing was sent to it".to_owned()
             }
             (false, "") => format!("its sshd shows no host key on port {port}"),
-            (false, said) => {
-                format!("its sshd shows no host key on port {port}: {}", said.replace('\n', " | "))
+            (false, message) => {
+                format!("its sshd shows no host key on port {port}: {}", message.replace('\n', " | "))
             }
         };
     }

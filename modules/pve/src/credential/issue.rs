@@ -61,8 +61,8 @@ impl Issued<'_> {
 
     /// What came after its issue failed: it goes again, since nobody gets its text. Tells whether it went, and the error
     /// with what became of it.
-    pub fn take_back(self, node: &Node, error: anyhow::Error) -> (bool, anyhow::Error) {
-        taken_back(node, self.issuing, error)
+    pub fn revoke(self, node: &Node, error: anyhow::Error) -> (bool, anyhow::Error) {
+        revoked(node, self.issuing, error)
     }
 }
 
@@ -110,8 +110,8 @@ pub fn faults(node: &Node, order: &Order) -> anyhow::Result<Vec<String>> {
             refused.join(", ")
         ));
     }
-    let said = node.run(&Cmd::new("ssh", ["-V"], Duration::from_secs(10)))?;
-    if let Some(version) = sshd_version(&said.stderr)
+    let output = node.run(&Cmd::new("ssh", ["-V"], Duration::from_secs(10)))?;
+    if let Some(version) = sshd_version(&output.stderr)
         && version < OLDEST_SSHD
     {
         faults.push(format!(
@@ -167,11 +167,11 @@ pub fn token<'a>(node: &'a Node, order: &Order) -> anyhow::Result<Issued<'a>> {
         .and_then(|()| authorized_keys::add(node, &registered, &program));
     match issued {
         Ok(()) => Ok(Issued { id: token.id, text, expires, issuing }),
-        Err(error) => Err(taken_back(node, issuing, error).1),
+        Err(error) => Err(revoked(node, issuing, error).1),
     }
 }
 
-fn taken_back(node: &Node, issuing: Issuing<'_>, error: anyhow::Error) -> (bool, anyhow::Error) {
+fn revoked(node: &Node, issuing: Issuing<'_>, error: anyhow::Error) -> (bool, anyhow::Error) {
     let id = issuing.id().to_owned();
     match revoke(node, std::slice::from_ref(&id)).and_then(|_| issuing.end()) {
         Ok(()) => (true, error.context(format!("token {id} was revoked, since nobody has it"))),
@@ -186,14 +186,14 @@ fn taken_back(node: &Node, issuing: Issuing<'_>, error: anyhow::Error) -> (bool,
 }
 
 /// Takes away what was being issued by processes that were killed, and calls for each what was there.
-pub fn take_back_left_over(node: &Node, mut told: impl FnMut(Registered)) -> anyhow::Result<()> {
+pub fn revoke_left_over(node: &Node, mut on_revoked: impl FnMut(Registered)) -> anyhow::Result<()> {
     for issuing in issuing::left_over(node)? {
         let id = issuing.id().to_owned();
         let known = registry::find(node, &id)?;
         let revoked = revoke(node, std::slice::from_ref(&id))?;
         issuing.end()?;
         if !revoked.is_empty() {
-            told(known.unwrap_or(Registered { id, ..Registered::default() }));
+            on_revoked(known.unwrap_or(Registered { id, ..Registered::default() }));
         }
     }
     Ok(())

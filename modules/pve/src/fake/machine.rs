@@ -46,7 +46,7 @@ pub struct Machine {
     /// Wall clock at zero of the monotonic one.
     pub booted: SystemTime,
     /// Whether this program was sent SIGTERM.
-    pub is_told_to_end: bool,
+    pub is_terminating: bool,
     /// Whether it heard that, and is told nothing more.
     pub(super) has_heard_end: bool,
     /// Every command line run so far.
@@ -135,7 +135,7 @@ impl Machine {
             booted: SystemTime::UNIX_EPOCH + Duration::from_secs(1_795_359_600),
             calls: Vec::new(),
             expected: None,
-            is_told_to_end: false,
+            is_terminating: false,
             has_heard_end: false,
             own_program: None,
             devices: BTreeSet::new(),

@@ -198,9 +198,9 @@ impl Host for FakeHost {
         self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).clock
     }
 
-    fn is_told_to_end(&self) -> bool {
+    fn is_terminating(&self) -> bool {
         let machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
-        machine.is_told_to_end && !machine.has_heard_end
+        machine.is_terminating && !machine.has_heard_end
     }
 
     fn hear_end(&self) {

@@ -215,8 +215,8 @@ impl WantedPool {
             && name.ends_with(|letter: char| letter.is_ascii_alphanumeric());
         if !has_ends || name.len() < 2 || !name.chars().all(is_word) {
             return Some(format!(
-                "{name:?} can't be a pool and a storage: such a name has two characters or more, begins with a letter, ends with a letter or \
-                 digit, and has letters, digits, - _ . only"
+                "{name:?} is not a valid pool and storage name: use two or more letters, digits or - _ ., begin with a letter \
+                 and end with a letter or digit"
             ));
         }
         let (size, min_size) = (self.new_size(), self.new_min_size());
@@ -225,9 +225,7 @@ impl WantedPool {
         }
         // What is written once and lost is lost (pveceph.adoc, "Pools").
         (min_size == 1 && size > 1).then(|| {
-            format!(
-                "pool {name}: with min_size 1 it loses data when one disk fails after another: let it be 2"
-            )
+            format!("pool {name}: with min_size 1 it loses data when one disk fails after another: use 2")
         })
     }
 }

@@ -50,7 +50,7 @@ pub struct NodeFacts {
     #[serde(skip_deserializing)]
     pub certificates: Vec<Certificate>,
     /// Public ssh host keys.
-    #[serde(deserialize_with = "host_key::told")]
+    #[serde(deserialize_with = "host_key::deserialize_valid")]
     pub host_keys: Vec<HostKey>,
     /// Keys that the shared authorized_keys lets run one command only, by fingerprint, with the number of their line.
     pub forced_keys: BTreeMap<String, u32>,

@@ -38,11 +38,11 @@ pub fn fingerprint(blob: &[u8]) -> String {
 }
 
 /// Reads what another node tells. What is no key is left out.
-pub fn told<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HostKey>, D::Error> {
-    let told = Vec::<HostKey>::deserialize(from)?;
-    let parsed = told.into_iter().filter_map(|told| {
-        let key = HostKey::parse(&format!("{} {}", told.algorithm, told.key))?;
-        (key.algorithm == told.algorithm && key.key == told.key).then_some(key)
+pub fn deserialize_valid<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HostKey>, D::Error> {
+    let host_keys = Vec::<HostKey>::deserialize(from)?;
+    let parsed = host_keys.into_iter().filter_map(|host_keys| {
+        let key = HostKey::parse(&format!("{} {}", host_keys.algorithm, host_keys.key))?;
+        (key.algorithm == host_keys.algorithm && key.key == host_keys.key).then_some(key)
     });
     Ok(parsed.collect())
 }
@@ -56,14 +56,14 @@ mod tests {
     #[test]
     fn a_node_can_tell_keys_only_and_one_of_them_is_one_line() {
         const KEY: &str = "AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF";
-        let told =
+        let host_key =
             |algorithm: &str, key: &str| json!({"algorithm": algorithm, "key": key, "fingerprint": "?"});
         let keys = [
-            told("ssh-ed25519", KEY),
-            told("ssh-ed25519", &format!("{KEY}\nother ssh-ed25519 {KEY}")),
-            told(&format!("ssh-ed25519 {KEY}\nother"), KEY),
-            told("ssh-rsa", KEY),
-            told("ssh-ed25519", "nonsense"),
+            host_key("ssh-ed25519", KEY),
+            host_key("ssh-ed25519", &format!("{KEY}\nother ssh-ed25519 {KEY}")),
+            host_key(&format!("ssh-ed25519 {KEY}\nother"), KEY),
+            host_key("ssh-rsa", KEY),
+            host_key("ssh-ed25519", "nonsense"),
         ];
         let facts: NodeFacts = serde_json::from_value(json!({"node": "pve1", "host_keys": keys})).unwrap();
         let [key] = facts.host_keys.as_slice() else { panic!("{:?}", facts.host_keys) };

@@ -43,7 +43,7 @@ pub fn name_nodes(text: &str, cluster: &str, own: &str, nodes: &[Named]) -> Stri
         } else if is_ours {
             is_ours = !is_mark(line, "END");
         } else {
-            lines.extend(mended(line, own, nodes));
+            lines.extend(repaired(line, own, nodes));
         }
     }
     let mut block = vec![format!("# BEGIN cluster {cluster} (sddc.pve)")];
@@ -66,7 +66,7 @@ fn content(line: &str) -> &str {
 }
 
 /// A line without the names that belong elsewhere; nothing where it named nobody else.
-fn mended(line: &str, own: &str, nodes: &[Named]) -> Option<String> {
+fn repaired(line: &str, own: &str, nodes: &[Named]) -> Option<String> {
     let (content, comment) = line.split_at(content(line).len());
     let mut words = content.split_whitespace();
     let Some(address) = words.next() else { return Some(line.to_owned()) };
@@ -144,9 +144,9 @@ mod tests {
     #[test]
     fn the_own_name_leaves_127_0_1_1_with_all_that_stands_beside_it() {
         let text = "127.0.1.1\tpve2.home.example pve2 # by the installer\n127.0.0.1 localhost\n";
-        let mended = name_nodes(text, "prod", "pve2", &nodes());
+        let repaired = name_nodes(text, "prod", "pve2", &nodes());
         assert_eq!(
-            mended,
+            repaired,
             format!("10.88.0.12\tpve2.home.example pve2 # by the installer\n127.0.0.1 localhost\n{BLOCK}")
         );
     }
@@ -154,9 +154,9 @@ mod tests {
     #[test]
     fn a_node_s_name_on_a_wrong_address_goes_and_nothing_else_does() {
         let text = "10.88.0.99  pve2 nas  pve1-old # pve2\n10.88.0.98 pve2\n# 10.88.0.97 pve2\n\n  \n127.0.0.1 localhost PVE1\n";
-        let mended = name_nodes(text, "prod", "pve1", &nodes());
+        let repaired = name_nodes(text, "prod", "pve1", &nodes());
         assert_eq!(
-            mended,
+            repaired,
             format!("10.88.0.99 nas  pve1-old # pve2\n# 10.88.0.97 pve2\n\n  \n127.0.0.1 localhost\n{BLOCK}")
         );
     }

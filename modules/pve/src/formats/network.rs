@@ -83,8 +83,11 @@ mod tests {
         assert_eq!(listed("10.98.0.11/24")[0].to_string(), "10.98.0.0/24");
         assert_ne!(listed("10.98.0.0/24"), listed("10.98.0.0/16"));
         assert!(listed("10.98.0.0/16")[0].covers(&listed("10.98.7.0/24")[0]) && listed(" ").is_empty());
-        let told = |text: &str| format!("{:#}", Network::list(text).unwrap_err());
-        assert!(told("10.98.0.11").contains("is an address") && told("vmbr1").contains("is not a network"));
+        let message_of = |text: &str| format!("{:#}", Network::list(text).unwrap_err());
+        assert!(
+            message_of("10.98.0.11").contains("is an address")
+                && message_of("vmbr1").contains("is not a network")
+        );
     }
 
     #[test]

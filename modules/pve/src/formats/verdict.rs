@@ -173,14 +173,15 @@ pub fn fatal_lines(checks: &[CheckReport]) -> Vec<String> {
 
 /// One line for each check that is worth a warning: warnings, and errors that were ignored.
 pub fn warning_lines(checks: &[CheckReport]) -> Vec<String> {
-    let told = checks.iter().filter(|check| {
+    let shown = checks.iter().filter(|check| {
         (check.severity == Severity::Warning && check.is_unmet()) || check.status == Status::Ignored
     });
-    told.map(|check| match check.status {
-        Status::Ignored => format!("ignored: {}", check.line()),
-        _ => check.line(),
-    })
-    .collect()
+    shown
+        .map(|check| match check.status {
+            Status::Ignored => format!("ignored: {}", check.line()),
+            _ => check.line(),
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -15,16 +15,16 @@ pub fn apply(node: &Node, wanted: &Wanted, deadline: Deadline) -> anyhow::Result
     let done = plan(&Config::read(node)?, wanted);
     let mut refused: Vec<(&Step, Output)> = Vec::new();
     for step in &done.steps {
-        let said = take(node, step, deadline)?;
+        let output = take(node, step, deadline)?;
         if is_left(node, wanted, step)? {
-            refused.push((step, said));
+            refused.push((step, output));
         }
     }
     // A rule may fit only once another one has changed.
     for (step, before) in refused {
         ensure!(step.command.iter().any(|word| word == "rules"), "{}", why(step, &before));
-        let said = take(node, step, deadline)?;
-        ensure!(!is_left(node, wanted, step)?, "{}", why(step, &said));
+        let output = take(node, step, deadline)?;
+        ensure!(!is_left(node, wanted, step)?, "{}", why(step, &output));
     }
     let left = plan(&Config::read(node)?, wanted).steps;
     if let Some(step) = left.first() {
@@ -48,7 +48,7 @@ fn is_left(node: &Node, wanted: &Wanted, step: &Step) -> anyhow::Result<bool> {
     Ok(plan(&Config::read(node)?, wanted).steps.iter().any(|left| left.line == step.line))
 }
 
-fn why(step: &Step, said: &Output) -> String {
-    let told = if said.stderr.trim().is_empty() { &said.stdout } else { &said.stderr };
-    format!("Proxmox VE does not {}: {}", step.line, told.trim().replace('\n', " | "))
+fn why(step: &Step, output: &Output) -> String {
+    let text = if output.stderr.trim().is_empty() { &output.stdout } else { &output.stderr };
+    format!("Proxmox VE does not {}: {}", step.line, text.trim().replace('\n', " | "))
 }

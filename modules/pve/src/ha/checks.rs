@@ -83,7 +83,7 @@ pub fn run(subject: &Subject<'_>, skip: &[String], ignore: &[String]) -> Vec<Che
     let has = |list: &[String], id: &str| list.iter().any(|one| one == id);
     let check = |(id, severity, _): &(&str, Severity, &str)| {
         let found = match has(skip, id) {
-            true => Finding::skipped("the task said to skip it"),
+            true => Finding::skipped("skipped as requested"),
             false => look(subject, id),
         };
         let mut report = CheckReport::new(id, *severity, found);
@@ -106,7 +106,7 @@ fn look(subject: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
         "ha-services" => services(subject),
         "ha-rules" => {
             let faults = rules::faults(subject.config, &cluster_of(subject, cluster)?);
-            told(
+            finding_of(
                 faults,
                 "correct pve_ha_resources and pve_ha_rules; \"ha-manager remove vm:100\" and \"ha-manager rules \
                  remove NAME\" remove what somebody else has made",
@@ -119,7 +119,7 @@ fn look(subject: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
 }
 
 /// A list of faults as a finding.
-fn told(faults: Vec<String>, hint: &str) -> anyhow::Result<Finding> {
+fn finding_of(faults: Vec<String>, hint: &str) -> anyhow::Result<Finding> {
     if faults.is_empty() { Finding::passed("") } else { Finding::failed(faults.join("; "), hint) }
 }
 
@@ -181,7 +181,7 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "corosync has no link but on the networks of Ceph, which fill up when it recovers".to_owned(),
         );
     }
-    told(
+    finding_of(
         faults,
         "give each node an address on a network of its own, and corosync a link there (pvecm(1), \"Adding Redundant Links To An \
                   Existing Cluster\")",
@@ -199,7 +199,7 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             _ => {}
         }
     }
-    told(
+    finding_of(
         faults,
         "systemctl enable --now pve-ha-lrm pve-ha-crm; watchdog-mux starts with them, and once only after each boot",
     )

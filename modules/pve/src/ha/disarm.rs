@@ -79,7 +79,7 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
     let manager = Manager::read(node)?;
     let is_ours = node.exists(HA_DISARMED);
     if manager.is_disarmed() && !is_ours {
-        return await_rest(node, deadline).map(|()| Disarmed::ByOthers);
+        return await_settled(node, deadline).map(|()| Disarmed::ByOthers);
     }
     if !is_ours && !is_in_use(node, &manager)? {
         return Ok(Disarmed::NotNeeded);
@@ -127,15 +127,15 @@ fn rest(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
     if !Manager::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "freeze"])?;
     }
-    await_rest(node, deadline)
+    await_settled(node, deadline)
 }
 
 /// A node may hold its watchdog for a moment after the manager counts it as disarmed (PVE/HA/LRM.pm, `work`).
-fn await_rest(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+fn await_settled(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "all watchdogs of high availability to be released", LOOK, || {
         let manager = Manager::read(node)?;
         let holding = holding(node, &manager)?;
-        Ok(match (manager.is_at_rest(), holding.is_empty()) {
+        Ok(match (manager.is_settled(), holding.is_empty()) {
             (true, true) => Progress::Done(()),
             (false, true) => Progress::Pending("the manager has not said so yet".to_owned()),
             (_, false) => Progress::Pending(format!("held on {}", holding.join(", "))),
@@ -168,7 +168,7 @@ pub fn arm(node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
     if is_set {
         ARM.stop(node)?;
     }
-    take_back(node, deadline).map(|()| true).map_err(|error| {
+    undo_disarm(node, deadline).map(|()| true).map_err(|error| {
         let goes_on = is_set && ARM.start(node).is_ok();
         let next = match goes_on {
             true => "this node tries again every 10 s",
@@ -178,7 +178,7 @@ pub fn arm(node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
     })
 }
 
-fn take_back(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     let what = "quorum, without which high availability can't be armed";
     deadline.within(node, QUORUM).wait(node, what, LOOK, || {
         Ok(if has_quorum(node)? { Progress::Done(()) } else { Progress::Pending("there is none".to_owned()) })
@@ -206,7 +206,7 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     let is_busy = running.values().any(crate::formats::facts::Service::is_active);
     ensure!(!is_busy, "an operation is under way, which may cost quorum");
     let was_disarmed = node.exists(HA_DISARMED);
-    take_back(node, Deadline::after(node, ARMING))?;
+    undo_disarm(node, Deadline::after(node, ARMING))?;
     if !was_disarmed {
         return Ok("high availability was not disarmed any more".to_owned());
     }

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
     use crate::formats::guest_config::parse;
 
-    fn told(config: &str) -> Vec<String> {
+    fn describe(config: &str) -> Vec<String> {
         let storages = "dir: local\n\tpath /a\n\nzfspool: tank\n\tpool tank\n\nnfs: nas\n\tserver x\n\nnfs: near\n\tserver x\n\tnodes \
                         pve1\n";
         let mappings = Mappings {
@@ -75,14 +75,16 @@ mod tests {
     #[test]
     fn what_only_the_home_has_is_missing() {
         assert!(
-            told(
+            describe(
                 "scsi0: nas:100/a.qcow2\nscsi1: tank:vm-100-disk-1\nide2: nas:iso/a.iso,media=cdrom\nide3: local:100/vm-100-cloudinit\n\
                  hostpci0: mapping=gpu,pcie=1\nvirtiofs0: dirid=data\n"
             )
             .is_empty()
         );
         assert_eq!(
-            told("scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n"),
+            describe(
+                "scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n"
+            ),
             [
                 "scsi0 on near",
                 "hostpci0: 0000:01:00.0 of pve1",

@@ -93,8 +93,9 @@ fn differing(there: Option<&Section>, wanted: &WantedResource) -> BTreeMap<&'sta
         Some(there) => there.value(key).unwrap_or(usual) == value,
         None => usual == value,
     };
-    let told = settings.into_iter().filter_map(|(key, value, usual)| Some((key, value?, usual)));
-    told.filter(|(key, value, usual)| !is_same(key, value, usual))
+    let shown = settings.into_iter().filter_map(|(key, value, usual)| Some((key, value?, usual)));
+    shown
+        .filter(|(key, value, usual)| !is_same(key, value, usual))
         .map(|(key, value, _)| (key, value))
         .collect()
 }
@@ -127,14 +128,14 @@ fn have_resource(plan: &mut Plan, wanted: &WantedResource) {
     if there.is_some() && changes.is_empty() {
         return;
     }
-    let told: Vec<String> = changes
+    let settings_text: Vec<String> = changes
         .iter()
         .map(|(key, value)| if value.is_empty() { format!("no {key}") } else { format!("{key} {value}") })
         .collect();
     let (verb, line) = match &there {
-        Some(_) => ("set", format!("set {} of {sid}", told.join(", "))),
-        None if told.is_empty() => ("add", format!("add {sid}")),
-        None => ("add", format!("add {sid} with {}", told.join(", "))),
+        Some(_) => ("set", format!("set {} of {sid}", settings_text.join(", "))),
+        None if settings_text.is_empty() => ("add", format!("add {sid}")),
+        None => ("add", format!("add {sid} with {}", settings_text.join(", "))),
     };
     let mut command = words(&["ha-manager", verb, sid]);
     command.extend(options(changes.iter().map(|(key, value)| (*key, value.as_str()))));
@@ -181,11 +182,15 @@ fn have_rule(plan: &mut Plan, wanted: &WantedRule) {
             .map(|(key, value)| (key.as_str(), value.as_str()))
             .chain(gone.map(|key| (key.as_str(), ""))),
     ));
-    plan.steps.push(Step { line: format!("{verb} rule {name}: {}", told(&after)), command, is_daring: true });
+    plan.steps.push(Step {
+        line: format!("{verb} rule {name}: {}", describe(&after)),
+        command,
+        is_daring: true,
+    });
     put(&mut plan.after.rules, after);
 }
 
-fn told(rule: &Section) -> String {
+fn describe(rule: &Section) -> String {
     let resources = rule.list("resources").join(", ");
     match rule.value("affinity") {
         Some("positive") => format!("{resources} on one node"),

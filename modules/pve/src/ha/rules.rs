@@ -119,7 +119,7 @@ mod tests {
     use super::*;
     use crate::formats::ha_config::parse;
 
-    fn told(rules: &str) -> Vec<String> {
+    fn describe(rules: &str) -> Vec<String> {
         let guests = ["vm:100", "vm:101", "vm:102", "vm:103", "ct:104"];
         let cluster = Cluster {
             nodes: ["pve1", "pve2", "pve3"].map(str::to_owned).into(),
@@ -162,10 +162,12 @@ mod tests {
             ),
         ];
         for (rules, text) in cases {
-            let told = told(&rules);
-            assert!(told.len() == 1 && told[0].contains(text), "{rules}: {told:?}");
+            let found = describe(&rules);
+            assert!(found.len() == 1 && found[0].contains(text), "{rules}: {found:?}");
         }
-        assert!(told(apart).is_empty());
-        assert!(told(&on_one.replace("\tnodes", "\tdisable\n\tnodes").replace("pve1", "pve9")).is_empty());
+        assert!(describe(apart).is_empty());
+        assert!(
+            describe(&on_one.replace("\tnodes", "\tdisable\n\tnodes").replace("pve1", "pve9")).is_empty()
+        );
     }
 }

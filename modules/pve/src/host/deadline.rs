@@ -43,7 +43,7 @@ impl Deadline {
 
     /// Time left; zero when it has passed, or when this process was told to end.
     pub fn left(self, node: &Node) -> Duration {
-        if node.is_told_to_end() {
+        if node.is_terminating() {
             return Duration::ZERO;
         }
         self.at.saturating_sub(node.monotonic())

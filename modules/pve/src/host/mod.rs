@@ -47,7 +47,7 @@ pub trait Host: Send + Sync {
     /// A clock that never goes back.
     fn monotonic(&self) -> Duration;
     /// Whether this process was told to end (SIGTERM) and has not said yet that it heard it: no wait lasts any longer.
-    fn is_told_to_end(&self) -> bool {
+    fn is_terminating(&self) -> bool {
         false
     }
     /// What is done from now on takes its time, whoever tells it to end.
@@ -277,8 +277,8 @@ impl Node {
     }
 
     /// Whether this process was told to end and has not said yet that it heard it.
-    pub fn is_told_to_end(&self) -> bool {
-        self.host.is_told_to_end()
+    pub fn is_terminating(&self) -> bool {
+        self.host.is_terminating()
     }
 
     /// What is done from now on takes its time.

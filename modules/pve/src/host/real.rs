@@ -29,7 +29,7 @@ const OUTPUT_LIMIT: u64 = 16 << 20;
 /// The machine this process runs on.
 pub struct RealHost {
     started: Instant,
-    told_to_end: Arc<AtomicBool>,
+    terminating: Arc<AtomicBool>,
     has_heard: AtomicBool,
 }
 
@@ -37,7 +37,7 @@ impl RealHost {
     /// SIGTERM does not kill this process, but is noted.
     pub(super) fn that_listens() -> Self {
         let host = Self::default();
-        if let Err(error) = signal_hook::flag::register(SIGTERM, host.told_to_end.clone()) {
+        if let Err(error) = signal_hook::flag::register(SIGTERM, host.terminating.clone()) {
             // It is killed by it then, which the next run settles.
             eprintln!("SIGTERM can't be listened for: {error}");
         }
@@ -47,7 +47,7 @@ impl RealHost {
 
 impl Default for RealHost {
     fn default() -> Self {
-        Self { started: Instant::now(), told_to_end: Arc::default(), has_heard: AtomicBool::new(false) }
+        Self { started: Instant::now(), terminating: Arc::default(), has_heard: AtomicBool::new(false) }
     }
 }
 
@@ -111,8 +111,8 @@ impl Host for RealHost {
         self.started.elapsed()
     }
 
-    fn is_told_to_end(&self) -> bool {
-        self.told_to_end.load(Ordering::SeqCst) && !self.has_heard.load(Ordering::SeqCst)
+    fn is_terminating(&self) -> bool {
+        self.terminating.load(Ordering::SeqCst) && !self.has_heard.load(Ordering::SeqCst)
     }
 
     fn hear_end(&self) {

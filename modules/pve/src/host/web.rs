@@ -55,7 +55,7 @@ pub struct Call {
 }
 
 /// What is answered.
-pub struct Said {
+pub struct Response {
     /// Status code.
     pub status: u16,
     /// Media type.
@@ -64,7 +64,7 @@ pub struct Said {
     pub body: SecretString,
 }
 
-impl Said {
+impl Response {
     /// A line of text.
     pub fn text(status: u16, line: impl AsRef<str>) -> Self {
         Self { status, kind: "text/plain; charset=utf-8", body: format!("{}\n", line.as_ref()).into() }
@@ -114,7 +114,7 @@ impl Identity {
 }
 
 /// Answers a request.
-pub type Answer = Arc<dyn Fn(&Call) -> Said + Send + Sync>;
+pub type Answer = Arc<dyn Fn(&Call) -> Response + Send + Sync>;
 
 /// Hears of a client that ended the handshake, since it does not know the certificate.
 pub type Distrust = Arc<dyn Fn(IpAddr) + Send + Sync>;
@@ -251,8 +251,8 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-async fn read(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Said> {
-    let too_long = || Said::text(413, format!("the request is longer than {BODY_LIMIT} bytes"));
+async fn read(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Response> {
+    let too_long = || Response::text(413, format!("the request is longer than {BODY_LIMIT} bytes"));
     let length = text(headers, &CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok()).unwrap_or(0);
     // Who asks first whether it may send has sent nothing yet.
     if length > DISCARDED || length > BODY_LIMIT && headers.contains_key(EXPECT) {
@@ -260,7 +260,7 @@ async fn read(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Said> 
     }
     let (mut bytes, mut count) = (Vec::new(), 0);
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Said::text(400, "the request's body is cut off"))?;
+        let frame = frame.map_err(|_| Response::text(400, "the request's body is cut off"))?;
         let Ok(data) = frame.into_data() else { continue };
         count += data.len();
         if count <= BODY_LIMIT {
@@ -321,7 +321,10 @@ mod tests {
         let identity: Identity = serde_json::from_str(&serde_json::to_string(&identity).unwrap()).unwrap();
         let fingerprint = identity.fingerprint().unwrap();
         let answer: Answer = Arc::new(|call| {
-            Said::text(200, format!("{} {} {} {}", call.method, call.path, call.body.len(), call.is_private))
+            Response::text(
+                200,
+                format!("{} {} {} {}", call.method, call.path, call.body.len(), call.is_private),
+            )
         });
         let [one, two] = ports;
         let (sender, distrusting) = std::sync::mpsc::channel();
@@ -344,10 +347,10 @@ mod tests {
     #[test]
     fn a_request_is_answered_with_and_without_tls() {
         let (plain, private, pin, _) = served();
-        let said = ask(plain, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
+        let output = ask(plain, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
         assert!(
-            said.starts_with("HTTP/1.1 200 OK\r\n") && said.ends_with("\r\n\r\nPOST /a/b 3 false\n"),
-            "{said}"
+            output.starts_with("HTTP/1.1 200 OK\r\n") && output.ends_with("\r\n\r\nPOST /a/b 3 false\n"),
+            "{output}"
         );
         let request = Request { method: "GET", path: "/x".into(), ..Request::default() };
         let exchange = Exchange {
@@ -386,8 +389,8 @@ mod tests {
             (b"GET / HTTP/1.1\r\nContent-Length: x\r\n\r\n", "400"),
             (&[b"GET /".as_slice(), &[b'a'; 70_000], b" HTTP/1.1\r\n\r\n"].concat(), "4"),
         ] {
-            let said = ask(plain, request);
-            assert!(said.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {said}");
+            let reply = ask(plain, request);
+            assert!(reply.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {reply}");
         }
     }
 

@@ -188,8 +188,8 @@ fn explain(node: &Node, ways: &mut [Way]) {
 
 /// Addresses on this node's networks for which no host has answered (ip-neighbour(8)).
 fn missing_neighbours(node: &Node) -> Vec<String> {
-    let said = node.run(&Cmd::new("ip", ["-json", "neighbour"], TOOL_LIMIT));
-    let text = said.map(|output| output.stdout).unwrap_or_default();
+    let printed = node.run(&Cmd::new("ip", ["-json", "neighbour"], TOOL_LIMIT));
+    let text = printed.map(|output| output.stdout).unwrap_or_default();
     let all: Value = serde_json::from_str(&text).unwrap_or_default();
     let is_missing = |neighbour: &&Value| {
         let mut states = neighbour["state"].as_array().into_iter().flatten();

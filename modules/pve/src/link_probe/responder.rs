@@ -127,12 +127,12 @@ pub(super) fn serve(
 ) -> anyhow::Result<()> {
     let (ears, sockets): (Vec<Ear>, Vec<Socket>) = bound.into_iter().unzip();
     let mut responder = Responder::new(own, key);
-    let mut told = Listener { node: own.to_owned(), links: ears, ..Listener::default() };
-    note(&told)?;
+    let mut listener = Listener { node: own.to_owned(), links: ears, ..Listener::default() };
+    note(&listener)?;
     let mut buffer = vec![0; LONGEST];
     let mut noted = node.monotonic();
     while !deadline.is_over(node) {
-        for (socket, ear) in sockets.iter().zip(&told.links) {
+        for (socket, ear) in sockets.iter().zip(&listener.links) {
             // A refusal of an earlier answer comes as an error: that asker is gone.
             while let Ok(Some((length, from))) = socket.receive(&mut buffer) {
                 if let Some(answer) = responder.answer(ear.number, &buffer[..length]) {
@@ -140,11 +140,11 @@ pub(super) fn serve(
                 }
             }
         }
-        let is_news = responder.heard() != told.heard;
+        let is_news = responder.heard() != listener.heard;
         let due = noted.saturating_add(NOTE).saturating_sub(node.monotonic());
         if is_news && due.is_zero() {
-            told.heard = responder.heard().to_vec();
-            note(&told)?;
+            listener.heard = responder.heard().to_vec();
+            note(&listener)?;
             noted = node.monotonic();
             continue;
         }

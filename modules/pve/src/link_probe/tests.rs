@@ -76,8 +76,8 @@ fn beside_responder(address: &str, lifetime: Duration, test: impl FnOnce(Listene
         scope.spawn(|| {
             let node = node();
             let deadline = Deadline::after(&node, lifetime);
-            responder::serve(&node, "pve2", key(), bound, deadline, |told| {
-                *last.lock().unwrap() = told.clone();
+            responder::serve(&node, "pve2", key(), bound, deadline, |report| {
+                *last.lock().unwrap() = report.clone();
                 Ok(())
             })
             .unwrap();

@@ -98,14 +98,16 @@ pub fn start(
     let started = node.run_ok(&Cmd::new("systemd-run", args, deadline.left(node))).map(drop);
     let listens = started.and_then(|()| {
         deadline.wait(node, "the responder to listen", LOOK, || match state(node)? {
-            Some(told) => Ok(Progress::Done(told)),
+            Some(report) => Ok(Progress::Done(report)),
             None => Ok(Progress::Pending(format!("it has said nothing yet, see \"journalctl -u {NAME}\""))),
         })
     });
-    let told = listens.context("cannot start the responder as a transient systemd unit");
-    let failed = match told.map(|told| (Listener::of_json(&told), told)) {
+    let report = listens.context("cannot start the responder as a transient systemd unit");
+    let failed = match report.map(|report| (Listener::of_json(&report), report)) {
         Ok((Some(listener), _)) => return Ok(listener),
-        Ok((None, told)) => anyhow::anyhow!("{}", told["error"].as_str().unwrap_or("it does not say why")),
+        Ok((None, report)) => {
+            anyhow::anyhow!("{}", report["error"].as_str().unwrap_or("it does not say why"))
+        }
         Err(error) => error,
     };
     // Whatever else is wrong: the key does not stay.
@@ -122,10 +124,10 @@ pub fn stop(node: &Node, deadline: Deadline) -> anyhow::Result<Option<Listener>>
         node.run(&Cmd::new("systemctl", ["stop", NAME], deadline.left(node)))?;
         operation::until_gone(node, NAME, deadline)?;
     }
-    let told = state(node);
+    let report = state(node);
     node.remove(ORDER)?;
     node.remove(STATE)?;
-    Ok(told?.as_ref().and_then(Listener::of_json))
+    Ok(report?.as_ref().and_then(Listener::of_json))
 }
 
 /// Makes way for corosync, which needs the ports.
@@ -159,8 +161,8 @@ fn state(node: &Node) -> anyhow::Result<Option<Value>> {
         .transpose()
 }
 
-fn write_state(node: &Node, told: &Value) -> anyhow::Result<()> {
-    node.write(STATE, told.to_string().as_bytes(), FileMode::Private).map(drop)
+fn write_state(node: &Node, report: &Value) -> anyhow::Result<()> {
+    node.write(STATE, report.to_string().as_bytes(), FileMode::Private).map(drop)
 }
 
 #[cfg(test)]

@@ -46,14 +46,14 @@ pub fn switch_on(node: &Node, clients: &[IpNet]) -> anyhow::Result<()> {
     }
     let settings = settings(node)?;
     if !is_on(node)? || !settings.is_limited() {
-        order(node, &["config-key", "set", MARK, MODULE])?;
-        order(node, &["config", "set", "mgr", ADDRESS, LOOPBACK])?;
+        run_ceph(node, &["config-key", "set", MARK, MODULE])?;
+        run_ceph(node, &["config", "set", "mgr", ADDRESS, LOOPBACK])?;
         settings.forget_managers(node)?;
         if is_on(node)? {
             // It takes another address only when it starts.
-            order(node, &["mgr", "module", "disable", MODULE])?;
+            run_ceph(node, &["mgr", "module", "disable", MODULE])?;
         }
-        order(node, &["mgr", "module", "enable", MODULE])?;
+        run_ceph(node, &["mgr", "module", "enable", MODULE])?;
     }
     gate(node, clients)?.open(node)
 }
@@ -71,10 +71,10 @@ pub fn switch_off(node: &Node) -> anyhow::Result<()> {
     if !has_manager(node)? || !is_ours(node)? {
         return Ok(());
     }
-    order(node, &["mgr", "module", "disable", MODULE])?;
+    run_ceph(node, &["mgr", "module", "disable", MODULE])?;
     settings(node)?.forget_managers(node)?;
-    order(node, &["config", "rm", "mgr", ADDRESS])?;
-    order(node, &["config-key", "rm", MARK])
+    run_ceph(node, &["config", "rm", "mgr", ADDRESS])?;
+    run_ceph(node, &["config-key", "rm", MARK])
 }
 
 fn gate<'a>(node: &Node, clients: &'a [IpNet]) -> anyhow::Result<Gate<'a>> {
@@ -95,13 +95,13 @@ impl Settings {
     }
 
     fn forget_managers(&self, node: &Node) -> anyhow::Result<()> {
-        self.of_managers.iter().try_for_each(|name| order(node, &["config", "rm", "mgr", name]))
+        self.of_managers.iter().try_for_each(|name| run_ceph(node, &["config", "rm", "mgr", name]))
     }
 }
 
 fn settings(node: &Node) -> anyhow::Result<Settings> {
-    let said = said(node, &["config", "dump", "--format", "json"])?;
-    let all: Value = serde_json::from_str(said.stdout.trim()).context("ceph config dump prints no JSON")?;
+    let output = ceph_output(node, &["config", "dump", "--format", "json"])?;
+    let all: Value = serde_json::from_str(output.stdout.trim()).context("ceph config dump prints no JSON")?;
     let mut settings = Settings { of_all: None, of_managers: Vec::new() };
     for entry in all.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
         match entry["name"].as_str() {
@@ -116,9 +116,9 @@ fn settings(node: &Node) -> anyhow::Result<Settings> {
 }
 
 fn is_on(node: &Node) -> anyhow::Result<bool> {
-    let said = said(node, &["mgr", "module", "ls", "--format", "json"])?;
+    let output = ceph_output(node, &["mgr", "module", "ls", "--format", "json"])?;
     let modules: Value =
-        serde_json::from_str(said.stdout.trim()).context("ceph mgr module ls prints no JSON")?;
+        serde_json::from_str(output.stdout.trim()).context("ceph mgr module ls prints no JSON")?;
     Ok(modules["enabled_modules"].as_array().into_iter().flatten().any(|name| name == MODULE))
 }
 
@@ -126,11 +126,11 @@ fn is_ours(node: &Node) -> anyhow::Result<bool> {
     Ok(node.run(&ceph::command(&["config-key", "exists", MARK], LIMIT))?.is_success())
 }
 
-fn order(node: &Node, args: &[&str]) -> anyhow::Result<()> {
-    said(node, args).map(drop)
+fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
+    ceph_output(node, args).map(drop)
 }
 
-fn said(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
+fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
     let output = node.run(&ceph::command(args, LIMIT))?;
     if !output.is_success() {
         bail!("ceph {} fails: {}", args.join(" "), output.tail().replace('\n', " | "));

@@ -67,8 +67,8 @@ pub(super) fn render(
     if let Some(votes) = &facts.quorum {
         let spare = f64::from(votes.total_votes) - f64::from(votes.quorum);
         page.one("votes_expected", "Votes of all nodes that the cluster lists.", votes.expected_votes.into());
-        page.one("votes_present", "Votes that are there.", votes.total_votes.into());
-        page.one("votes_needed", "Votes without which there is no quorum.", votes.quorum.into());
+        page.one("votes_present", "Votes that are present.", votes.total_votes.into());
+        page.one("votes_needed", "Votes needed for quorum.", votes.quorum.into());
         page.one("votes_spare", "Votes that can still be lost.", spare);
     }
     members(&mut page, facts, serviced);
@@ -78,13 +78,13 @@ pub(super) fn render(
         (vec![("check", check.id.clone()), ("severity", severity.to_owned())], number(check.is_unmet()))
     });
     page.add("check_failed", "Checks of pve_cluster_validate, 1 where one fails.", failed);
-    let told = look.checks.iter().filter(|check| check.is_unmet());
-    let told = told.map(|check| {
+    let shown = look.checks.iter().filter(|check| check.is_unmet());
+    let shown = shown.map(|check| {
         let text = |text: &String| text.split_whitespace().collect::<Vec<_>>().join(" ");
         let (finding, hint) = (text(&check.finding), text(&check.hint));
         (vec![("check", check.id.clone()), ("finding", finding), ("hint", hint)], 1.0)
     });
-    page.add("finding", "What a check that fails has found, and what to do.", told);
+    page.add("finding", "What a check that fails has found, and what to do.", shown);
     let services =
         facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], number(unit.is_active())));
     page.add("service_active", "Services of a member.", services);

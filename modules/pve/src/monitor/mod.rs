@@ -53,8 +53,8 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
         BTreeSet::new()
     });
     let took = node.monotonic().saturating_sub(began);
-    let told = metrics::render(&look, &serviced, offset, took, node.now());
-    node.write(FILE, told.as_bytes(), FileMode::Public).map(drop)
+    let metrics = metrics::render(&look, &serviced, offset, took, node.now());
+    node.write(FILE, metrics.as_bytes(), FileMode::Public).map(drop)
 }
 
 fn unit(kind: &str) -> String {
@@ -95,7 +95,7 @@ pub fn is_there(node: &Node) -> bool {
 pub fn set_up(node: &Node, interval: u64) -> anyhow::Result<()> {
     ensure!(
         node.exists(DIR),
-        "there is no {DIR}, where prometheus-node-exporter looks for files: install that package of Debian's"
+        "there is no {DIR}, where prometheus-node-exporter looks for files: install that Debian package"
     );
     let program = operation::install(node)?;
     for (kind, text) in units(&program, interval) {

@@ -99,9 +99,9 @@ fn find_fault(
     let Some(pem) = node.read(path)? else {
         return bad(format!("{path} is missing"));
     };
-    let told = look(&["x509", "-noout", "-enddate", "-checkhost", own, "-pubkey"], &pem)?;
-    let Some(until) = told.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
-        return bad(format!("openssl can't read {path}: {}", told.tail().replace('\n', " | ")));
+    let output = look(&["x509", "-noout", "-enddate", "-checkhost", own, "-pubkey"], &pem)?;
+    let Some(until) = output.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
+        return bad(format!("openssl can't read {path}: {}", output.tail().replace('\n', " | ")));
     };
     until.clone_into(end);
     let soon = (u64::from(soon_days) * 86400).to_string();
@@ -109,19 +109,19 @@ fn find_fault(
     if ends_soon && !look(&["x509", "-noout", "-checkend", "0"], &pem)?.is_success() {
         return bad(format!("the certificate expired on {end}"));
     }
-    if told.stdout.contains("does NOT match") {
+    if output.stdout.contains("does NOT match") {
         return bad(format!("the certificate does not name {own:?}"));
     }
     let authority = node.path(AUTHORITY);
     let verified = look(&["verify", "-CAfile", &authority.to_string_lossy()], &pem)?;
     if !verified.is_success() {
-        let said = verified.stderr.lines().find(|line| line.contains("error")).unwrap_or("").trim();
-        return bad(format!("the certificate is not signed by this cluster's authority: {said}"));
+        let message = verified.stderr.lines().find(|line| line.contains("error")).unwrap_or("").trim();
+        return bad(format!("the certificate is not signed by this cluster's authority: {message}"));
     }
     let Some(public) = public else {
         return bad("the certificate's key, pve-ssl.key, is missing".to_owned());
     };
-    if !told.stdout.contains(public.trim()) {
+    if !output.stdout.contains(public.trim()) {
         return bad("the certificate does not match the key pve-ssl.key".to_owned());
     }
     if ends_soon {
@@ -143,11 +143,11 @@ pub fn authority_fault(node: &Node, days: u32, timeout: Duration) -> anyhow::Res
     // A certificate ends two days before its authority, which signs none in its last two weeks (PVE/Cluster/Setup.pm,
     // `gen_pve_ssl_cert`).
     let seconds = (u64::from(days + 3).max(14) * 86400).to_string();
-    let said = openssl(node, &["x509", "-noout", "-enddate", "-checkend", &seconds], &pem, timeout)?;
-    let Some(until) = said.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
+    let output = openssl(node, &["x509", "-noout", "-enddate", "-checkend", &seconds], &pem, timeout)?;
+    let Some(until) = output.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
         return Ok(Some(format!("openssl can't read {AUTHORITY}")));
     };
-    Ok((!said.is_success()).then(|| {
+    Ok((!output.is_success()).then(|| {
         format!(
             "the cluster's authority, {AUTHORITY}, expires on {until}, and PVE makes no certificate that \
                  outlives it"

@@ -149,8 +149,8 @@ pub fn settle_earlier<T: Task>(
         }
         Err(error) => match error.downcast_ref::<Failed>().map(|end| &end.journal) {
             Some(end) if end.state == State::RolledBack => {
-                let told = [&["it was undone first".to_owned()][..], &end.warnings].concat().join("; ");
-                Ok(Standing::Recovered(format!("{title} was interrupted: {told}")))
+                let warnings = [&["it was undone first".to_owned()][..], &end.warnings].concat().join("; ");
+                Ok(Standing::Recovered(format!("{title} was interrupted: {warnings}")))
             }
             // What it had done by then is seen in the cluster's configuration, and taken into account.
             Some(end) if !end.marks.contains_key(journal::UNDO) => Ok(Standing::Recovered(format!(

@@ -12,7 +12,7 @@ use crate::operation::audit::{self, Entry, Origin};
 use crate::operation::cluster_lock;
 use crate::{Cmd, Deadline, Node, RunError};
 
-const TOLD_TO_END: &str = "it was stopped (SIGTERM)";
+const TERMINATING: &str = "it was stopped (SIGTERM)";
 
 /// An operation that runs now.
 pub struct Run<'a> {
@@ -56,7 +56,7 @@ impl<'a> Run<'a> {
     }
 
     fn begin(&mut self, name: &str) -> anyhow::Result<(usize, Duration)> {
-        ensure!(!self.node.is_told_to_end(), "step {name:?} was not begun");
+        ensure!(!self.node.is_terminating(), "step {name:?} was not begun");
         let begun = (self.journal.steps.len(), self.node.monotonic());
         let step = Step { name: name.to_owned(), status: "running".to_owned(), ..Step::default() };
         self.journal.steps.push(step);
@@ -103,17 +103,17 @@ impl<'a> Run<'a> {
     pub(super) fn execute<T: Task>(mut self, work: T, origin: &Origin) -> anyhow::Result<()> {
         let began = self.node.monotonic();
         let entry = work.audit_entry();
-        let take_back = work.to_take_back();
+        let withdraw = work.to_withdraw();
         match work.run(&mut self) {
             Ok(result) => self.conclude(State::Succeeded, result, None),
-            Err(error) if self.node.is_told_to_end() => {
-                let error = error.context(TOLD_TO_END);
+            Err(error) if self.node.is_terminating() => {
+                let error = error.context(TERMINATING);
                 if T::goes_on_after_a_crash(self.journal.kind) || is_shutting_down(self.node) {
                     return Err(error);
                 }
-                self.fail::<T>(&error, take_back)?;
+                self.fail::<T>(&error, withdraw)?;
             }
-            Err(error) => self.fail::<T>(&error, take_back)?,
+            Err(error) => self.fail::<T>(&error, withdraw)?,
         }
         self.close(entry, origin, began)
     }
@@ -140,8 +140,8 @@ impl<'a> Run<'a> {
         match finished {
             Ok(Some(result)) => self.conclude(State::Succeeded, result, None),
             // Its waits have ended early, so nothing follows from them: the next run takes it up once more.
-            Ok(None) if self.node.is_told_to_end() => return Err(anyhow::anyhow!(TOLD_TO_END)),
-            Err(error) if self.node.is_told_to_end() => return Err(error.context(TOLD_TO_END)),
+            Ok(None) if self.node.is_terminating() => return Err(anyhow::anyhow!(TERMINATING)),
+            Err(error) if self.node.is_terminating() => return Err(error.context(TERMINATING)),
             Ok(None) => self.fail::<T>(&anyhow::anyhow!("its process was killed before it ended"), None)?,
             Err(error) => {
                 let text = "its process was killed before it ended, and it could not be finished";
@@ -152,7 +152,11 @@ impl<'a> Run<'a> {
     }
 
     /// Undoes. An error: that was not possible now, and the journal says still that it was cut off.
-    fn fail<T: Task>(&mut self, error: &anyhow::Error, take_back: Option<T::TakeBack>) -> anyhow::Result<()> {
+    fn fail<T: Task>(
+        &mut self,
+        error: &anyhow::Error,
+        withdraw: Option<T::Withdrawal>,
+    ) -> anyhow::Result<()> {
         // Whoever tells it to end wants just this.
         self.node.hear_end();
         let mut text = format!("{error:#}");
@@ -167,8 +171,8 @@ impl<'a> Run<'a> {
         self.is_undoing = true;
         match T::undo(self.journal.kind, self) {
             Ok(true) => {
-                if let Some(told) = take_back.and_then(|what| T::take_back(self, &what)) {
-                    text.push_str(&format!("; {told}"));
+                if let Some(message) = withdraw.and_then(|what| T::withdraw(self, &what)) {
+                    text.push_str(&format!("; {message}"));
                 }
                 self.conclude(State::RolledBack, Value::Null, Some(text));
             }

@@ -11,7 +11,7 @@ use crate::operation::audit::Entry;
 /// What an operation is to do, with everything it needs; may hold secrets. What a crash has left is known by its journal alone.
 pub trait Task: DeserializeOwned + Serialize {
     /// What is to be had undone elsewhere when the work was undone here.
-    type TakeBack;
+    type Withdrawal;
 
     /// Its kind.
     fn kind(&self) -> Kind;
@@ -23,7 +23,7 @@ pub trait Task: DeserializeOwned + Serialize {
     fn audit_entry(&self) -> Entry;
 
     /// What is to be had undone elsewhere when the work was undone here.
-    fn to_take_back(&self) -> Option<Self::TakeBack>;
+    fn to_withdraw(&self) -> Option<Self::Withdrawal>;
 
     /// Stops what of this product is in the way of every operation.
     fn make_way(node: &Node) -> anyhow::Result<()>;
@@ -32,7 +32,7 @@ pub trait Task: DeserializeOwned + Serialize {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
 
     /// Has it undone elsewhere; tells what came of it.
-    fn take_back(run: &mut Run<'_>, what: &Self::TakeBack) -> Option<String>;
+    fn withdraw(run: &mut Run<'_>, what: &Self::Withdrawal) -> Option<String>;
 
     /// Undoes what an operation of a kind has done, from its journal alone. Tells whether the node is now as it
     /// was; `false` when there is nothing that can be undone on this node.

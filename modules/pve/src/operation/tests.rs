@@ -27,14 +27,14 @@ fn with_units(
     let program = fake.path("/opt/pve");
     fake.machine().own_program = Some(program);
     let lines = Arc::new(Mutex::new(Vec::new()));
-    let (seen, start) = (lines.clone(), Mutex::new(start));
+    let (observed, start) = (lines.clone(), Mutex::new(start));
     fake.on(move |_, cmd| {
         let answer = |stdout: &str| {
             Some(Ok(Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() }))
         };
         match cmd.program.as_str() {
             "systemd-run" => {
-                seen.lock().unwrap().push(cmd.line());
+                observed.lock().unwrap().push(cmd.line());
                 start.lock().unwrap()(cmd.args.last().unwrap());
                 answer("")
             }
@@ -204,8 +204,11 @@ fn what_a_killed_unit_left_is_undone_by_a_unit_first_and_in_check_mode_only_said
     unended_join(&fake);
     let node = fake.node();
     let settle = |is_check| settle_earlier::<Work>(&node, Kind::Join, "x", Duration::from_secs(60), is_check);
-    let Standing::Unsettled(said) = settle(true).unwrap() else { panic!() };
-    assert!(said.contains("would first finish or undo it") && lines.lock().unwrap().is_empty(), "{said}");
+    let Standing::Unsettled(message) = settle(true).unwrap() else { panic!() };
+    assert!(
+        message.contains("would first finish or undo it") && lines.lock().unwrap().is_empty(),
+        "{message}"
+    );
     // The unit that is to undo it is killed as well.
     let error = settle(false).unwrap_err().to_string();
     assert!(error.contains("was interrupted and can't be undone"), "{error}");

@@ -102,9 +102,9 @@ pub(crate) fn until_gone(node: &Node, name: &str, deadline: Deadline) -> anyhow:
 pub fn run_unit<T: Task>(node: &Node, id: &str) -> anyhow::Result<()> {
     let journal = Journal::load(node, id)?.with_context(|| format!("operation {id:?} has no journal"))?;
     match read_assignment::<T>(node, id) {
-        Ok(told) => {
-            let timeout = Duration::from_secs(told.timeout);
-            execute(node, journal, told.work, &told.origin, timeout)
+        Ok(input) => {
+            let timeout = Duration::from_secs(input.timeout);
+            execute(node, journal, input.work, &input.origin, timeout)
         }
         Err(error) => {
             close_if_not_begun(node, journal, &error)?;

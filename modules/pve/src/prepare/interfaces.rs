@@ -285,8 +285,8 @@ mod tests {
     #[test]
     fn a_card_in_use_is_refused_and_comments_stay_where_they_belong() {
         let of = |card: &str| Wanted { ports: Some(vec![card.into()]), ..bridge() };
-        let told = plan(INSTALLED, &[of("eno1")]).unwrap_err().to_string();
-        assert!(told.starts_with("eno1 belongs to vmbr0"), "{told}");
+        let message = plan(INSTALLED, &[of("eno1")]).unwrap_err().to_string();
+        assert!(message.starts_with("eno1 belongs to vmbr0"), "{message}");
         let text = "auto lo\niface lo inet loopback\n\niface eno2 inet manual\n#to the storage\n\n# the guests\nauto vmbr0\niface vmbr0 \
                     inet static\n\taddress 10.10.1.21/24\n\tbridge-ports eno1\n";
         let card = Wanted { name: "eno2".into(), address: Some("10.10.3.21/24".into()), ..Wanted::default() };

@@ -95,15 +95,15 @@ fn agree(request: &Request, own: &str) -> anyhow::Result<()> {
     for node in request.nodes.iter().filter(|node| node.address.parse::<IpAddr>().is_err()) {
         faults.push(format!(
             "the address of {} is {:?}, which is not an IP address: give that as its pve_address",
-            node.told(),
+            node.describe(),
             node.address
         ));
     }
     for node in &request.nodes {
-        faults.extend(node.misfit(&request.nodes).map(|reason| format!("{}: {reason}", node.told())));
+        faults.extend(node.misfit(&request.nodes).map(|reason| format!("{}: {reason}", node.describe())));
     }
     if !request.nodes.iter().any(|node| node.name == own) {
-        let names: Vec<String> = request.nodes.iter().map(WantedNode::told).collect();
+        let names: Vec<String> = request.nodes.iter().map(WantedNode::describe).collect();
         faults.push(format!("this node is {own:?}, which is not among {}", names.join(", ")));
     }
     anyhow::ensure!(

@@ -22,11 +22,11 @@ pub(super) fn install(node: &Node, names: &[String], deadline: Deadline) -> anyh
         return Ok(());
     }
     apt(node, &["update"], deadline)?;
-    let said = apt(node, &install, deadline)?;
+    let output = apt(node, &install, deadline)?;
     let left = missing(node, names)?;
     ensure!(
         left.is_empty(),
-        "apt-get could not install {}: {said}: run \"apt-get update\" on the node and see which package source fails",
+        "apt-get could not install {}: {output}: run \"apt-get update\" on the node and see which package source fails",
         left.join(", ")
     );
     Ok(())
@@ -35,9 +35,10 @@ pub(super) fn install(node: &Node, names: &[String], deadline: Deadline) -> anyh
 /// Has apt read its new sources. Packages that are there can be installed without: what fails is told.
 pub(super) fn refresh(node: &Node, deadline: Deadline) -> anyhow::Result<Option<String>> {
     // Without this a source that can't be reached is no error.
-    let said = run(node, &["update", "--error-on=any"], deadline)?;
-    Ok((!said.is_success())
-        .then(|| format!("apt can't read the new package sources yet: {}", said.tail().replace('\n', " | "))))
+    let output = run(node, &["update", "--error-on=any"], deadline)?;
+    Ok((!output.is_success()).then(|| {
+        format!("apt can't read the new package sources yet: {}", output.tail().replace('\n', " | "))
+    }))
 }
 
 /// The end of what it said.

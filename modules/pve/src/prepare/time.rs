@@ -21,7 +21,7 @@ pub(super) fn unsynchronised(node: &Node, timeout: Duration) -> anyhow::Result<O
 /// Starts a time service, now and at every boot, and waits until it has a reference. A clock without one is a note: whether
 /// the cluster can do without is for its checks to say.
 pub(super) fn synchronise(node: &Node, deadline: Deadline) -> anyhow::Result<Option<String>> {
-    let mut said = Vec::new();
+    let mut lines = Vec::new();
     let mut started = None;
     for service in SERVICES {
         let output = node.run(&Cmd::new("systemctl", ["enable", "--now", service], START))?;
@@ -29,10 +29,10 @@ pub(super) fn synchronise(node: &Node, deadline: Deadline) -> anyhow::Result<Opt
             started = Some(service);
             break;
         }
-        said.push(output.tail().replace('\n', " | "));
+        lines.push(output.tail().replace('\n', " | "));
     }
     let Some(service) = started else {
-        return Ok(Some(format!("no time service could be started: {}", said.join("; "))));
+        return Ok(Some(format!("no time service could be started: {}", lines.join("; "))));
     };
     let waited = deadline.wait(node, "the clock to follow a reference", LOOK, || {
         Ok(match unsynchronised(node, START)? {

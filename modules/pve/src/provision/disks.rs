@@ -157,12 +157,12 @@ mod tests {
     #[test]
     fn two_disks_are_told_by_their_serial_numbers_or_places() {
         let serials = choose(&json!(["ID_SERIAL_SHORT=S1", "ID_SERIAL_SHORT=S2"]), &[]).unwrap();
-        let told = [("ID_SERIAL_SHORT", "S1"), ("ID_SERIAL", "*S2"), ("DEVLINKS", "*_S2_[0-9]*")];
-        assert_eq!(serials, Choice::Filter(filter(&told), Some(2)));
+        let properties = [("ID_SERIAL_SHORT", "S1"), ("ID_SERIAL", "*S2"), ("DEVLINKS", "*_S2_[0-9]*")];
+        assert_eq!(serials, Choice::Filter(filter(&properties), Some(2)));
         let places =
             choose(&json!("/dev/disk/by-path/pci-0000:00:17.0-ata-1, ID_PATH=pci-0000:00:17.0-ata-2"), &[]);
-        let told = [("ID_PATH", "pci-0000:00:17.0-ata-1"), ("ID_PATH_TAG", "pci-0000_00_17_0-ata-2")];
-        assert_eq!(places.unwrap(), Choice::Filter(filter(&told), Some(2)));
+        let properties = [("ID_PATH", "pci-0000:00:17.0-ata-1"), ("ID_PATH_TAG", "pci-0000_00_17_0-ata-2")];
+        assert_eq!(places.unwrap(), Choice::Filter(filter(&properties), Some(2)));
         let many: Vec<String> = (1..4).map(|number| format!("ID_SERIAL_SHORT=S{number}")).collect();
         assert!(choose(&json!(many), &[]).unwrap_err().contains("one pattern"));
         assert!(choose(&json!(["sda", "ID_SERIAL_SHORT=S1"]), &[]).unwrap_err().contains("others are not"));
@@ -179,10 +179,10 @@ mod tests {
             disk("/dev/sda", "/dev/disk/by-id/ata-SSD_S1"),
             disk("/dev/nvme0n1", "/dev/disk/by-id/nvme-SSD_S22_1"),
         ];
-        let told = [("ID_SERIAL", "SSD_S1"), ("ID_SERIAL_SHORT", "S22")];
+        let properties = [("ID_SERIAL", "SSD_S1"), ("ID_SERIAL_SHORT", "S22")];
         assert_eq!(
             choose(&json!("/dev/sda,nvme0n1"), &seen).unwrap(),
-            Choice::Filter(filter(&told), Some(2))
+            Choice::Filter(filter(&properties), Some(2))
         );
         assert_eq!(choose(&json!(["/dev/sda"]), &[]).unwrap(), Choice::Names(vec!["sda".into()]));
     }

@@ -138,9 +138,9 @@ impl Order {
             Phase::Failed => format!(" within {} min", limit.div_ceil(60)),
             _ => " yet".to_owned(),
         };
-        let told = if self.taken.is_none() { &self.refused } else { &self.obstacle };
-        let told = told.as_ref().map_or_else(String::new, |told| format!("; {told}"));
-        format!("{awaited}{when}{told}; last seen: {}", self.seen)
+        let message = if self.taken.is_none() { &self.refused } else { &self.obstacle };
+        let message = message.as_ref().map_or_else(String::new, |message| format!("; {message}"));
+        format!("{awaited}{when}{message}; last seen: {}", self.seen)
     }
 
     /// Whether a machine with these MAC addresses and numbers is the one. Where both are known, both must be right.

@@ -15,7 +15,7 @@ use super::{machine, sender};
 use crate::Node;
 use crate::formats::host_key::HostKey;
 use crate::host::https::{Ask, Exchange};
-use crate::host::web::{Call, Said};
+use crate::host::web::{Call, Response};
 
 /// The API of a node.
 const API: u16 = 8006;
@@ -62,38 +62,38 @@ struct Card {
 }
 
 /// Answers a request; says in the journal who got or was refused what.
-pub fn answer(node: &Node, terms: &Terms, call: &Call) -> Said {
-    let said = route(node, terms, call).unwrap_or_else(|error| {
+pub fn answer(node: &Node, terms: &Terms, call: &Call) -> Response {
+    let response = route(node, terms, call).unwrap_or_else(|error| {
         eprintln!("{error:#}");
-        Said::text(500, "the service can't read or write its orders: see its journal")
+        Response::text(500, "the service can't read or write its orders: see its journal")
     });
     // Of the path no more than its first word: a token may follow.
     let what = call.path.split('/').nth(1).unwrap_or_default();
     if what != "api" {
-        let reason = if said.status < 400 { "" } else { said.body.expose_secret().trim_end() };
+        let reason = if response.status < 400 { "" } else { response.body.expose_secret().trim_end() };
         let what: String = what.chars().filter(|letter| letter.is_ascii_alphanumeric()).take(16).collect();
-        eprintln!("{}: {what}: {} {reason}", call.peer, said.status);
+        eprintln!("{}: {what}: {} {reason}", call.peer, response.status);
     }
-    said
+    response
 }
 
-fn route(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> {
+fn route(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Response> {
     let words: Vec<&str> = call.path.trim_matches('/').split('/').collect();
     let (method, is_secret) = match words.as_slice() {
         ["answer"] | ["installed", _] | ["installed", _, _] => ("POST", true),
         ["boot", _] | ["api", "status"] => ("GET", false),
         _ => {
-            return Ok(Said::text(
+            return Ok(Response::text(
                 404,
                 "there is no such page: there are /answer, /installed, /boot/MAC and /api/status",
             ));
         }
     };
     if call.method != method {
-        return Ok(Said::text(405, format!("this page takes {method} only")));
+        return Ok(Response::text(405, format!("this page takes {method} only")));
     }
     if is_secret && !call.is_private {
-        return Ok(Said::text(403, "this page is served over HTTPS only"));
+        return Ok(Response::text(403, "this page is served over HTTPS only"));
     }
     match words.as_slice() {
         ["answer"] => give_answer(node, terms, call),
@@ -103,9 +103,9 @@ fn route(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> {
     }
 }
 
-fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> {
+fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Response> {
     let Ok(machine) = serde_json::from_slice::<Machine>(&call.body) else {
-        return Ok(Said::text(
+        return Ok(Response::text(
             400,
             "the request is not what Proxmox VE's installer sends: JSON with dmi and network_interfaces",
         ));
@@ -115,7 +115,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> 
     let System { serial, uuid } = &machine.dmi.system;
     let serials: Vec<String> = [serial, uuid].into_iter().filter_map(|text| machine::serial(text)).collect();
     if macs.is_empty() && serials.is_empty() {
-        return Ok(Said::text(400, "the request tells neither a MAC address nor a serial number"));
+        return Ok(Response::text(400, "the request tells neither a MAC address nor a serial number"));
     }
     let is_right = terms
         .token
@@ -132,7 +132,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> 
         if let Some(order) = others.into_iter().find(is_near).filter(|_| is_right) {
             return miss(node, order, now, call.peer);
         }
-        return Ok(Said::text(
+        return Ok(Response::text(
             404,
             format!("no node is to be installed on a machine with {}", macs.join(", ")),
         ));
@@ -154,13 +154,13 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> 
         if let Some(installed) = installed {
             return boots_again(node, installed, now, is_right, call.peer);
         }
-        return Ok(Said::text(
+        return Ok(Response::text(
             403,
             format!("{known} is not to be installed: name it in pve_reinstall and run provision.yml"),
         ));
     };
     if let Some(other) = armed.pop() {
-        return Ok(Said::text(
+        return Ok(Response::text(
             409,
             format!("{} and {} are to be installed on this machine", other.name, order.name),
         ));
@@ -168,17 +168,17 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> 
     if !is_right {
         order.refuse(now, format!("{} asked without the right token: prepare its medium anew", call.peer));
         order.save(node)?;
-        return Ok(Said::text(
+        return Ok(Response::text(
             401,
             "the installer shows no token, or another one: prepare its medium as provision.yml says, or set pve_install_token to \
              false for an installer before 9.2",
         ));
     }
     if let Some(doubt) = sender::doubt(node, &order, call.peer)? {
-        let said = Said::text(403, format!("{} is not given its answer: {doubt}", order.name));
+        let response = Response::text(403, format!("{} is not given its answer: {doubt}", order.name));
         order.refuse(now, doubt);
         order.save(node)?;
-        return Ok(said);
+        return Ok(response);
     }
     if order.is_by_dhcp && order.address.parse() != Ok(call.peer) {
         // The installer would write this address down for good.
@@ -187,19 +187,19 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Said> 
              pve_install_gateway and pve_install_dns; then run provision.yml again, and start the machine anew",
             call.peer, order.address
         );
-        let said = Said::text(403, format!("{} is not given its answer: {doubt}", order.name));
+        let response = Response::text(403, format!("{} is not given its answer: {doubt}", order.name));
         order.refuse(now, doubt);
         order.save(node)?;
-        return Ok(said);
+        return Ok(response);
     }
     let Some(text) = order.answer.take() else {
-        return Ok(Said::text(403, format!("{} has no answer any more: arm it again", order.name)));
+        return Ok(Response::text(403, format!("{} has no answer any more: arm it again", order.name)));
     };
     order.taken = Some(now);
     order.note(now, &format!("{} took the answer", call.peer));
     // First of all: whatever becomes of the connection, nobody gets it twice.
     order.save(node)?;
-    Ok(Said { status: 200, kind: "application/toml", body: text })
+    Ok(Response { status: 200, kind: "application/toml", body: text })
 }
 
 /// A machine that is installed starts the installer once more, and stays there: nothing of it is lost.
@@ -209,18 +209,18 @@ fn boots_again(
     now: u64,
     is_right: bool,
     peer: IpAddr,
-) -> anyhow::Result<Said> {
+) -> anyhow::Result<Response> {
     let remedy = "take the medium out, or have the machine boot from its disk first, and start it anew";
     if is_right && order.up.is_none() {
         order.obstacle = Some(format!("its machine boots the installer's medium again: {remedy}"));
         order.note(now, &format!("{peer} asked for an answer once more"));
         order.save(node)?;
     }
-    Ok(Said::text(403, format!("{} is installed: {remedy}", order.name)))
+    Ok(Response::text(403, format!("{} is installed: {remedy}", order.name)))
 }
 
 /// Somebody has the MAC address of a machine, and not its serial number.
-fn miss(node: &Node, mut order: Order, now: u64, peer: IpAddr) -> anyhow::Result<Said> {
+fn miss(node: &Node, mut order: Order, now: u64, peer: IpAddr) -> anyhow::Result<Response> {
     order.misses += 1;
     order.refuse(
         now,
@@ -231,15 +231,15 @@ fn miss(node: &Node, mut order: Order, now: u64, peer: IpAddr) -> anyhow::Result
         order.refuse(now, format!("{peer} tried {MOST_MISSES} serial numbers, so nobody gets its answer"));
     }
     order.save(node)?;
-    Ok(Said::text(
+    Ok(Response::text(
         404,
         format!("{} has this MAC address and another serial number: correct pve_install_serial", order.name),
     ))
 }
 
-fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> anyhow::Result<Said> {
+fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> anyhow::Result<Response> {
     let Ok(report) = serde_json::from_slice::<Value>(&call.body) else {
-        return Ok(Said::text(400, "the report is no JSON"));
+        return Ok(Response::text(400, "the report is no JSON"));
     };
     let shown = shown.or(report["token"].as_str()).unwrap_or_default();
     let _held = order::hold(node)?;
@@ -249,16 +249,19 @@ fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> any
         let is_right = order.token.as_ref().is_some_and(|token| is_same(token, shown));
         (order, is_right)
     }) else {
-        return Ok(Said::text(403, "the report does not show the token of a node that is being installed"));
+        return Ok(Response::text(
+            403,
+            "the report does not show the token of a node that is being installed",
+        ));
     };
     if order.taken.is_none() || order.reported.is_some() {
-        return Ok(Said::text(409, format!("no report of {name} is awaited")));
+        return Ok(Response::text(409, format!("no report of {name} is awaited")));
     }
     let keys = report["ssh-public-host-keys"].as_object().into_iter().flatten();
     let keys: Vec<HostKey> = keys.filter_map(|(_, key)| HostKey::parse(key.as_str()?)).collect();
     order.host_keys = keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect();
     if order.host_keys.is_empty() {
-        return Ok(Said::text(400, "the report brings no ssh host key"));
+        return Ok(Response::text(400, "the report brings no ssh host key"));
     }
     order.reported = Some(now);
     order.token = None;
@@ -272,16 +275,16 @@ fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> any
         &format!("{} reported that it is installed, with host key {}", call.peer, shown.join(", ")),
     );
     order.save(node)?;
-    Ok(Said::text(200, "thank you"))
+    Ok(Response::text(200, "thank you"))
 }
 
 fn is_same(token: &SecretString, shown: &str) -> bool {
     token.expose_secret().as_bytes().ct_eq(shown.as_bytes()).into()
 }
 
-fn boot(node: &Node, terms: &Terms, mac: &str, peer: IpAddr) -> anyhow::Result<Said> {
+fn boot(node: &Node, terms: &Terms, mac: &str, peer: IpAddr) -> anyhow::Result<Response> {
     let Some(mac) = machine::mac(mac) else {
-        return Ok(Said::text(400, "this is no MAC address: ask for /boot/${net0/mac}"));
+        return Ok(Response::text(400, "this is no MAC address: ask for /boot/${net0/mac}"));
     };
     let _held = order::hold(node)?;
     let now = order::now(node);
@@ -300,15 +303,15 @@ fn boot(node: &Node, terms: &Terms, mac: &str, peer: IpAddr) -> anyhow::Result<S
         // Firmware with UEFI goes on to its next entry; a BIOS may not.
         _ => "iseq ${platform} efi && exit || sanboot --no-describe --drive 0x80 || exit".to_owned(),
     };
-    Ok(Said::text(200, format!("#!ipxe\n{script}")))
+    Ok(Response::text(200, format!("#!ipxe\n{script}")))
 }
 
-fn status(node: &Node) -> anyhow::Result<Said> {
+fn status(node: &Node) -> anyhow::Result<Response> {
     let now = order::now(node);
     let nodes =
         order::all(node)?.into_iter().map(|order| json!({"name": order.name, "status": order.phase(now)}));
     let body = json!({"nodes": nodes.collect::<Vec<_>>()}).to_string() + "\n";
-    Ok(Said { status: 200, kind: "application/json", body: body.into() })
+    Ok(Response { status: 200, kind: "application/json", body: body.into() })
 }
 
 /// Notes that somebody did not trust the service's certificate: the installer does so whose medium was prepared for an earlier one.

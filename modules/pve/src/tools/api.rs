@@ -159,8 +159,8 @@ fn is_armed(entries: &[Value]) -> bool {
         })
     };
     of_kind("lrm").any(|entry| {
-        let told = text(entry, "status").unwrap_or_default();
-        let says = |words: &str| told.contains(words);
+        let status = text(entry, "status").unwrap_or_default();
+        let says = |words: &str| status.contains(words);
         match says("(maintenance mode,") && !says("watchdog standby") {
             true => is_busy(&entry["node"]),
             false => says("watchdog active") || says("(active,") || says("(lost_agent_lock,"),

@@ -81,8 +81,8 @@ pub struct Change {
 fn quietly(node: &Node, args: &[&str], limit: Duration) -> anyhow::Result<Output> {
     let output = apt_get::run(node, args, limit)?;
     if !output.is_success() {
-        let said = errors(&output.stderr).unwrap_or_else(|| output.tail().replace('\n', " | "));
-        anyhow::bail!("{said}");
+        let message = errors(&output.stderr).unwrap_or_else(|| output.tail().replace('\n', " | "));
+        anyhow::bail!("{message}");
     }
     Ok(output)
 }
@@ -152,11 +152,11 @@ mod tests {
         let text = "Reading package lists...\nRemv proxmox-ve [9.1.0]\nInst pve-manager [9.1.9] (9.1.10 Proxmox:9/stable [all]) []\nInst \
                     proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 Proxmox:9/stable [amd64])\nConf pve-manager (9.1.10 Proxmox:9/stable \
                     [all])\n";
-        let told = |change: &Change| {
+        let describe = |change: &Change| {
             format!("{} {:?} {:?}", change.name, change.from.as_deref(), change.to.as_deref())
         };
         assert_eq!(
-            parse(text).iter().map(told).collect::<Vec<_>>(),
+            parse(text).iter().map(describe).collect::<Vec<_>>(),
             [
                 "proxmox-ve Some(\"9.1.0\") None",
                 "pve-manager Some(\"9.1.9\") Some(\"9.1.10\")",

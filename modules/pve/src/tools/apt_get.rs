@@ -35,7 +35,7 @@ pub fn configure(node: &Node, limit: Duration) -> anyhow::Result<()> {
     })?;
     anyhow::ensure!(
         output.is_success(),
-        "\"dpkg --configure -a\", which ends an installation that was cut off, fails: {}",
+        "\"dpkg --configure -a\", which finishes an interrupted installation, fails: {}",
         output.tail().replace('\n', " | ")
     );
     Ok(())
@@ -49,7 +49,7 @@ pub fn alone(
     mut run: impl FnMut(Duration) -> anyhow::Result<Output>,
 ) -> anyhow::Result<Output> {
     let deadline = Deadline::after(node, limit.max(Duration::from_secs(1)));
-    let what = "another program to let go of apt's locks";
+    let what = "another program to release apt's locks";
     deadline.within(node, PATIENCE).wait(node, what, LOOK, || {
         let output = run(deadline.left(node).max(Duration::from_secs(1)))?;
         Ok(match holder(node, &output)? {

@@ -52,7 +52,7 @@ pub fn on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     else {
         return Ok(Vec::new());
     };
-    let told = match node.run(&command(&["node", "ls", "--format", "json"], TIMEOUT)) {
+    let unknown = match node.run(&command(&["node", "ls", "--format", "json"], TIMEOUT)) {
         Ok(output) if output.is_success() => {
             let nodes: Value = serde_json::from_str(output.stdout.trim())
                 .context("ceph node ls prints something that is not JSON")?;
@@ -63,7 +63,7 @@ pub fn on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
         Ok(_) | Err(RunError::TimedOut { .. }) => Some(UNKNOWN.to_owned()),
         Err(error) => return Err(error.into()),
     };
-    Ok(listed(&conf, name).into_iter().chain(told).collect())
+    Ok(listed(&conf, name).into_iter().chain(unknown).collect())
 }
 
 /// `ceph node ls` has for each kind the hosts with their daemons: `{"osd": {"pve1": [0, 3]}}`.
@@ -143,11 +143,11 @@ pub fn risks(node: &Node) -> anyhow::Result<Vec<String>> {
         let is_bad = check["severity"] == "HEALTH_ERR" && id != MODULE_ERROR;
         check["muted"] != true && (is_bad || RISKS.iter().any(|risk| id.starts_with(risk)))
     };
-    let told = |(id, check): (&String, &Value)| {
+    let describe = |(id, check): (&String, &Value)| {
         let text = check["summary"]["message"].as_str().unwrap_or_default();
         is_risk(id, check).then(|| format!("{id} ({text})"))
     };
-    Ok(checks.filter_map(told).collect())
+    Ok(checks.filter_map(describe).collect())
 }
 
 /// Of a module of its manager, which Ceph calls an error.
@@ -186,7 +186,7 @@ pub fn needs(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     let mut reasons = Vec::new();
     for question in questions {
         // Its exit status is the answer.
-        let output = ask(node, &question)?;
+        let output = ceph_output(node, &question)?;
         if !output.is_success() {
             reasons.push(output.tail().replace('\n', " | "));
         }
@@ -196,7 +196,7 @@ pub fn needs(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
 
 /// Whether Ceph leaves the data of a node where it is while the node is away.
 pub fn waits_for(node: &Node, name: &str) -> anyhow::Result<bool> {
-    let output = ask(node, &["osd", "dump", "--format", "json"])?;
+    let output = ceph_output(node, &["osd", "dump", "--format", "json"])?;
     let map: Value = serde_json::from_str(output.stdout.trim())
         .with_context(|| format!("Ceph does not answer: {}", output.tail().replace('\n', " | ")))?;
     let has_it =
@@ -207,12 +207,12 @@ pub fn waits_for(node: &Node, name: &str) -> anyhow::Result<bool> {
 /// Has Ceph leave the data of a node where it is while the node is away, or not any more.
 pub fn set_waits_for(node: &Node, name: &str, is_set: bool) -> anyhow::Result<()> {
     let verb = if is_set { "set-group" } else { "unset-group" };
-    let output = ask(node, &["osd", verb, "noout", name])?;
+    let output = ceph_output(node, &["osd", verb, "noout", name])?;
     anyhow::ensure!(output.is_success(), "ceph osd {verb} fails: {}", output.tail().replace('\n', " | "));
     Ok(())
 }
 
-fn ask(node: &Node, args: &[&str]) -> anyhow::Result<crate::Output> {
+fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<crate::Output> {
     Ok(node.run(&command(args, TIMEOUT))?)
 }
 
@@ -334,13 +334,13 @@ mod tests {
     fn a_flag_counts_for_the_node_and_for_all() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let dump = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 osd dump --format json";
-        for (told, is_set) in [
+        for (message, is_set) in [
             (r#"{"flags_set":["sortbitwise"],"crush_node_flags":{"pve1":["noout"]}}"#, false),
             (r#"{"flags_set":[],"crush_node_flags":{"pve2":["noout"]}}"#, true),
             (r#"{"flags_set":["noout"],"crush_node_flags":{}}"#, true),
         ] {
-            fake.answer(dump, 0, told);
-            assert_eq!(waits_for(&fake.node(), "pve2").unwrap(), is_set, "{told}");
+            fake.answer(dump, 0, message);
+            assert_eq!(waits_for(&fake.node(), "pve2").unwrap(), is_set, "{message}");
         }
     }
 }

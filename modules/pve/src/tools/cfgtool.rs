@@ -157,8 +157,8 @@ mod tests {
     #[test]
     fn reads_the_paths_to_reachable_nodes() {
         let paths = parse_nodes(&golden::stdout("30-dual-link/11-link1-of-pve3-down-pve1/cfgtool-n"));
-        let seen: Vec<_> = paths.iter().map(|path| (path.nodeid, path.number, path.connected)).collect();
-        assert_eq!(seen, [(2, 0, true), (2, 1, true), (7, 0, true), (7, 1, false)]);
+        let observed: Vec<_> = paths.iter().map(|path| (path.nodeid, path.number, path.connected)).collect();
+        assert_eq!(observed, [(2, 0, true), (2, 1, true), (7, 0, true), (7, 1, false)]);
         assert_eq!(
             (paths[3].from.as_str(), paths[3].to.as_str(), paths[3].mtu),
             ("10.89.0.11", "10.89.0.13", 1397)

@@ -80,20 +80,20 @@ mod tests {
 
     #[test]
     fn versions_are_those_of_joined_members() {
-        let told = |case: &str| parse_config_versions(&golden::stdout(case));
-        assert_eq!(told("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
-        assert_eq!(told("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
-        assert_eq!(told("01-standalone/cmapctl"), BTreeMap::new());
+        let read = |case: &str| parse_config_versions(&golden::stdout(case));
+        assert_eq!(read("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
+        assert_eq!(read("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
+        assert_eq!(read("01-standalone/cmapctl"), BTreeMap::new());
     }
 
     #[test]
     fn round_trips_are_told_by_node_and_link_without_the_node_itself() {
-        let told = |case: &str| {
+        let read = |case: &str| {
             let paths = parse_latencies(&golden::stdout(case)).into_iter();
             paths.map(|path| (path.nodeid, path.link, path.microseconds)).collect::<Vec<_>>()
         };
-        assert_eq!(told("12-three-nodes/pve1/cmapctl-stats-knet"), [(2, 0, 926), (3, 0, 2257)]);
-        assert_eq!(told("05-single-node/cmapctl-stats-knet"), []);
+        assert_eq!(read("12-three-nodes/pve1/cmapctl-stats-knet"), [(2, 0, 926), (3, 0, 2257)]);
+        assert_eq!(read("05-single-node/cmapctl-stats-knet"), []);
     }
 
     #[test]

@@ -14,8 +14,8 @@ const LINES: &str = "500";
 /// as where corosync logs elsewhere.
 pub fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
     let args = ["_UID=0", "-t", "corosync", "-n", LINES, "-o", "short-unix", "--no-pager", "-q"];
-    let said = node.run(&Cmd::new("journalctl", args, timeout)).ok()?.stdout;
-    let changed = last_change(&said, members)?;
+    let output = node.run(&Cmd::new("journalctl", args, timeout)).ok()?.stdout;
+    let changed = last_change(&output, members)?;
     // Of a clock that was set back since then nothing follows.
     node.now().duration_since(UNIX_EPOCH).ok()?.checked_sub(changed)
 }
@@ -65,12 +65,12 @@ mod tests {
         let fake =
             Fake::member("pve2", "10.88.0.12", &golden::file_in("05-single-node/files/corosync-conf-pve"));
         let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-        let told = |from: u64| {
+        let read = |from: u64| {
             let query = "journalctl _UID=0 -t corosync -n 500 -o short-unix --no-pager -q";
             fake.answer(query, 0, &logged(from));
             unchanged_for(&fake.node(), &[1, 2], Duration::from_secs(1))
         };
-        assert!(told(now - 100).is_some_and(|calm| (80..=90).contains(&calm.as_secs())));
-        assert_eq!(told(now + 100), None);
+        assert!(read(now - 100).is_some_and(|calm| (80..=90).contains(&calm.as_secs())));
+        assert_eq!(read(now + 100), None);
     }
 }

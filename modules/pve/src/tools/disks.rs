@@ -45,7 +45,7 @@ pub fn list(node: &Node, own: &str, limit: Duration) -> anyhow::Result<Vec<Disk>
         }
         disk.names = names(node, &disk.device)?;
         disk.path = disk.names.first().cloned().unwrap_or_else(|| disk.device.clone());
-        disk.fault = match told_by_pve(entry) {
+        disk.fault = match fault_by_pve(entry) {
             Some(use_of_it) => Some(in_use(node, &disk)?.unwrap_or(use_of_it)),
             None => fault(node, &disk, &named)?,
         };
@@ -56,7 +56,7 @@ pub fn list(node: &Node, own: &str, limit: Duration) -> anyhow::Result<Vec<Disk>
 
 /// Refuses where an OSD seems to be on two disks. One of them is of another Ceph, and `pveceph osd destroy` would wipe both: it goes by
 /// the number alone (ceph-volume lvm zap, `--osd-id`).
-pub fn ensure_told_apart(disks: &[Disk]) -> anyhow::Result<()> {
+pub fn ensure_distinct(disks: &[Disk]) -> anyhow::Result<()> {
     for (index, disk) in disks.iter().enumerate() {
         for id in &disk.osds {
             if let Some(other) = disks[index + 1..].iter().find(|other| other.osds.contains(id)) {
@@ -168,7 +168,7 @@ fn parse(entry: &Value) -> Disk {
 }
 
 /// What Proxmox VE says that the disk is used for.
-fn told_by_pve(entry: &Value) -> Option<String> {
+fn fault_by_pve(entry: &Value) -> Option<String> {
     let used = entry["used"].as_str().filter(|used| !used.is_empty())?;
     Some(match used {
         "mounted" => "it is mounted".to_owned(),
@@ -344,7 +344,7 @@ pub fn find<'d>(disks: &'d [Disk], name: &str) -> anyhow::Result<&'d Disk> {
             format!("{name} is a partition: name the whole disk, {whole}")
         }
         // PVE/Diskmanage.pm, `get_disks`
-        _ => format!("there is no disk {name} in Proxmox VE's list, which has none of multipath, iSCSI or software RAID"),
+        _ => format!("there is no disk {name} in Proxmox VE's list, which has no multipath, iSCSI or software RAID devices"),
     })
 }
 

@@ -85,9 +85,9 @@ fn parse(text: &str) -> Status {
     let mut status = Status::default();
     for line in text.lines() {
         let Some((kind, rest)) = line.split_once(' ') else { continue };
-        let (name, told) = rest.split_once(" (").unwrap_or((rest, ""));
-        let told = told.split(')').next().unwrap_or_default();
-        let mut parts = told.split(", ").map(str::to_owned);
+        let (name, detail) = rest.split_once(" (").unwrap_or((rest, ""));
+        let detail = detail.split(')').next().unwrap_or_default();
+        let mut parts = detail.split(", ").map(str::to_owned);
         match kind {
             "quorum" => status.is_quorate = rest == "OK",
             "fencing" => status.is_disarmed = rest.starts_with("disarm"),

@@ -37,7 +37,7 @@ impl Manager {
     }
 
     /// Whether every node that is up has let go of its watchdog.
-    pub fn is_at_rest(&self) -> bool {
+    pub fn is_settled(&self) -> bool {
         self.0["disarm"]["state"] == "disarmed"
     }
 

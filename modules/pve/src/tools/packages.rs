@@ -39,8 +39,8 @@ pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
 /// Whether apt-get would install nothing for it. It names what it would by lines that begin with "Inst".
 fn is_satisfied(node: &Node, text: &str) -> anyhow::Result<bool> {
     let args = ["--simulate", "install", "--no-install-recommends", "--", text];
-    let said = node.run(&Cmd::new("apt-get", args, LOOK))?;
-    Ok(said.is_success() && !said.stdout.lines().any(|line| line.starts_with("Inst ")))
+    let output = node.run(&Cmd::new("apt-get", args, LOOK))?;
+    Ok(output.is_success() && !output.stdout.lines().any(|line| line.starts_with("Inst ")))
 }
 
 /// All packages that dpkg's status file has as installed.

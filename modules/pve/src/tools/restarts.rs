@@ -97,16 +97,16 @@ mod tests {
     fn a_newer_kernel_asks_for_a_reboot_unless_another_is_pinned() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/proc/sys/kernel/osrelease", "6.14.8-2-pve\n");
-        let told = |fake: &Fake| reasons(&fake.node()).unwrap();
-        assert!(told(&fake).is_empty());
+        let reasons_of = |fake: &Fake| reasons(&fake.node()).unwrap();
+        assert!(reasons_of(&fake).is_empty());
         for version in ["6.14.8-2-pve", "6.8.12-15-pve", "6.12.48+deb13-amd64"] {
             fake.write(&format!("/boot/vmlinuz-{version}"), "");
         }
-        assert!(told(&fake).is_empty());
+        assert!(reasons_of(&fake).is_empty());
         fake.write("/boot/vmlinuz-6.14.11-1-pve", "");
-        assert_eq!(told(&fake), ["kernel 6.14.11-1-pve is installed, 6.14.8-2-pve runs"]);
+        assert_eq!(reasons_of(&fake), ["kernel 6.14.11-1-pve is installed, 6.14.8-2-pve runs"]);
         fake.write("/etc/kernel/proxmox-boot-pin", "6.14.8-2-pve\n");
-        assert!(told(&fake).is_empty());
+        assert!(reasons_of(&fake).is_empty());
     }
 
     #[test]

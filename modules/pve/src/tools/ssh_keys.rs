@@ -98,7 +98,7 @@ fn is_whole(key: &str) -> bool {
 }
 
 /// The private key of a file as ssh reads it, where the file has it in another form; an error where ssh could not use it.
-pub fn mended_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
+pub fn repaired_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     let bytes = Zeroizing::new(node.read_bytes(file)?.unwrap_or_default());
     let text = pasted::decode(&bytes);
     ensure!(
@@ -121,8 +121,8 @@ pub fn mended_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Zero
     );
     let lines = pasted::lines(&text);
     // ssh wants the end of the last line, too (sshkey.c, MARK_END).
-    let mended = Zeroizing::new(format!("{}\n", lines.trim()));
-    Ok((mended.as_bytes() != bytes.as_slice()).then_some(mended))
+    let repaired = Zeroizing::new(format!("{}\n", lines.trim()));
+    Ok((repaired.as_bytes() != bytes.as_slice()).then_some(repaired))
 }
 
 /// Fingerprint of a key that is given in base64; `None` when it is none.
@@ -197,16 +197,16 @@ mod tests {
     fn a_private_key_is_mended_where_ssh_could_not_read_it() {
         const KEY: &str = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAA\n-----END OPENSSH PRIVATE KEY-----\n";
         let fake = Fake::standalone("pve2", "10.88.0.12");
-        let mended = |content: &[u8]| {
+        let repaired = |content: &[u8]| {
             fake.write("/root/key", content);
-            mended_private_key(&fake.node(), "/root/key").map(|text| text.map(|text| text.to_string()))
+            repaired_private_key(&fake.node(), "/root/key").map(|text| text.map(|text| text.to_string()))
         };
         for fine in [KEY, "something else"] {
-            assert_eq!(mended(fine.as_bytes()).unwrap(), None);
+            assert_eq!(repaired(fine.as_bytes()).unwrap(), None);
         }
         let utf16: Vec<u8> = format!("\u{feff}{KEY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         for saved in [KEY.replace('\n', "\r\n").as_bytes(), KEY.trim_end().as_bytes(), &utf16] {
-            assert_eq!(mended(saved).unwrap().as_deref(), Some(KEY));
+            assert_eq!(repaired(saved).unwrap().as_deref(), Some(KEY));
         }
         for (wrong, reason) in [
             ("PuTTY-User-Key-File-3: ssh-ed25519\n", "is a key of PuTTY"),
@@ -214,7 +214,7 @@ mod tests {
             (&KEY.replace("G5vbmU", "mFlczI1"), "has a passphrase"),
             ("-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n", "has a passphrase"),
         ] {
-            let error = mended(wrong.as_bytes()).unwrap_err().to_string();
+            let error = repaired(wrong.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");
         }
     }

@@ -59,15 +59,15 @@ fn opens(node: &Node, name: &str, reply: &Reply) -> bool {
 #[test]
 fn every_token_is_listed_as_it_stands() {
     let listed = issue::list(&member().node()).unwrap();
-    let seen = |id: &str| {
+    let observed = |id: &str| {
         let token = listed.iter().find(|token| token.id == id).unwrap();
         json!([token.node, token.state, token.spent_by, token.is_authorised, token.issued_on, token.expires])
     };
     assert_eq!(listed.len(), 4);
-    assert_eq!(seen(UNUSED), json!(["pve4", "unspent", null, true, "pve1", "2026-12-24T20:48:31Z"]));
-    assert_eq!(seen(USED), json!(["pve3", "spent", "pve3", true, "pve1", "2026-12-24T20:48:32Z"]));
-    assert_eq!(seen(FOR_PVECM), json!(["pve5", "unspent", null, true, "pve1", "2026-12-17T21:03:34Z"]));
-    assert_eq!(seen(BEING_ISSUED), json!([null, "unspent", null, false, "pve1", "2026-12-18T20:48:36Z"]));
+    assert_eq!(observed(UNUSED), json!(["pve4", "unspent", null, true, "pve1", "2026-12-24T20:48:31Z"]));
+    assert_eq!(observed(USED), json!(["pve3", "spent", "pve3", true, "pve1", "2026-12-24T20:48:32Z"]));
+    assert_eq!(observed(FOR_PVECM), json!(["pve5", "unspent", null, true, "pve1", "2026-12-17T21:03:34Z"]));
+    assert_eq!(observed(BEING_ISSUED), json!([null, "unspent", null, false, "pve1", "2026-12-18T20:48:36Z"]));
 }
 
 #[test]
@@ -151,9 +151,9 @@ fn tokens_are_revoked_and_nobody_elses_line_goes() {
 fn a_token_that_nobody_got_is_taken_back() {
     let fake = member();
     let node = fake.node();
-    let mut told = Vec::new();
-    issue::take_back_left_over(&node, |token| told.push(token.id)).unwrap();
-    assert_eq!(told, [BEING_ISSUED]);
+    let mut lines = Vec::new();
+    issue::revoke_left_over(&node, |token| lines.push(token.id)).unwrap();
+    assert_eq!(lines, [BEING_ISSUED]);
     assert!(node.list("/var/lib/sddc-pve/issuing").unwrap().is_empty());
     assert!(!node.exists(&format!("{TOKENS}{BEING_ISSUED}")));
 }
@@ -189,11 +189,11 @@ fn a_claim_holds_until_its_time() {
 fn a_responder_tells_what_it_heard() {
     let fake = member();
     let soon = Deadline::after(&fake.node(), Duration::from_secs(5));
-    let told = link_probe::unit::stop(&fake.node(), soon).unwrap().unwrap();
+    let result = link_probe::unit::stop(&fake.node(), soon).unwrap().unwrap();
     let ears: Vec<_> =
-        told.links.iter().map(|ear| (ear.number, ear.address.as_str(), ear.port, ear.is_beside)).collect();
+        result.links.iter().map(|ear| (ear.number, ear.address.as_str(), ear.port, ear.is_beside)).collect();
     assert_eq!(
-        (told.node.as_str(), ears),
+        (result.node.as_str(), ears),
         ("pve1", vec![(0, "10.90.0.11", 5412, true), (1, "10.91.0.11", 5411, true)])
     );
 }

@@ -43,8 +43,8 @@ fn assert_restored(scene: &Scene, fake: &Fake) {
     let manifest =
         scene.below("/var/lib/sddc-pve/snapshots/").find(|file| file.path.ends_with("manifest.json"));
     let manifest = manifest.unwrap();
-    let told: Value = serde_json::from_str(&manifest.text).unwrap();
-    let entries = told["entries"].as_array().unwrap();
+    let stored: Value = serde_json::from_str(&manifest.text).unwrap();
+    let entries = stored["entries"].as_array().unwrap();
     // pmxcfs has its files from its database.
     let is_own = |path: &&str| !path.starts_with("/etc/pve/");
     let mut copies = 0;
@@ -61,7 +61,7 @@ fn assert_restored(scene: &Scene, fake: &Fake) {
         }
     }
     assert!(copies > 3, "the snapshot holds next to nothing");
-    for root in told["roots"].as_array().unwrap().iter().filter_map(Value::as_str).filter(is_own) {
+    for root in stored["roots"].as_array().unwrap().iter().filter_map(Value::as_str).filter(is_own) {
         let is_there = fs::symlink_metadata(fake.path(root)).is_ok();
         assert_eq!(is_there, entries.iter().any(|entry| entry["path"] == root), "{root}");
     }

@@ -169,7 +169,7 @@ fn told_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
         let before = state(&fake);
         fake.on(move |machine, cmd| {
             if cmd.line() == "systemctl start corosync" {
-                machine.is_told_to_end = true;
+                machine.is_terminating = true;
             }
             let is_asked = goes_down && cmd.line() == "systemctl is-system-running";
             let stdout = "stopping\n".to_owned();
@@ -185,7 +185,7 @@ fn told_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
             let other = json!({"cluster_name": "oracle", "material": "x"});
             assert!(call(&fake, other.clone())["msg"].to_string().contains("SIGTERM"));
             assert!(pve::operation::unended(&fake.node()).unwrap().is_some());
-            fake.machine().is_told_to_end = false;
+            fake.machine().is_terminating = false;
             assert!(call(&fake, other)["warnings"].to_string().contains("it was undone first"));
         } else {
             assert_eq!(result["rolled_back"], true, "{result:?}");
@@ -202,7 +202,7 @@ fn what_is_being_undone_is_undone_whoever_tells_it_to_end() {
     let before = state(&fake);
     fake.machine().online = Some(std::collections::BTreeSet::new());
     fake.on(|machine, cmd| {
-        machine.is_told_to_end |= cmd.line() == "systemctl stop corosync pve-cluster";
+        machine.is_terminating |= cmd.line() == "systemctl stop corosync pve-cluster";
         None
     });
     let result = call(&fake, args);

@@ -13,16 +13,16 @@ fn cloud_inits_refusal_goes_where_the_same_key_lets_root_in() {
         fake.write(SHARED_KEYS, format!("{shared}{REFUSAL}{}", REFUSAL.replace("AAAAadmin", "AAAAguest")));
     };
     let line = format!("{SHARED_KEYS} line 4: cloud-init's refusal of root for a key that lets root in here");
-    let fake = mends(spoil, &[&line]);
+    let fake = repairs(spoil, &[&line]);
     assert_eq!(
         fake.machine().read(SHARED_KEYS),
         format!("{shared}{}", REFUSAL.replace("AAAAadmin", "AAAAguest"))
     );
     // Somebody's own command is theirs to remove.
     fake.write("/root/.ssh/authorized_keys2", "ssh-rsa AAAAbackup b\n");
-    let told = call(&fake, false);
-    assert_eq!((&told["changed"], told["notes"].as_array().unwrap().len()), (&json!(false), 1));
+    let result = call(&fake, false);
+    assert_eq!((&result["changed"], result["notes"].as_array().unwrap().len()), (&json!(false), 1));
     let note = "a key that lets root in by /root/.ssh/authorized_keys2 only runs the command of /etc/pve/priv/authorized_keys \
                 line 3, which is read first: remove one of them";
-    assert_eq!(told["notes"][0], note);
+    assert_eq!(result["notes"][0], note);
 }

@@ -14,7 +14,7 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
     (
         "ceph-networks",
         Severity::Error,
-        "Each node has the one address that Ceph needs in its networks, and they stay what they are.",
+        "Each node has the one address that Ceph needs in its networks, and the networks are unchanged.",
     ),
     (
         "ceph-clocks",
@@ -22,7 +22,7 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
         "Each clock is less than 50 ms off its reference: monitors tolerate no more.",
     ),
     ("ceph-memory", Severity::Warning, "Each node has 4 GiB of memory for each OSD."),
-    ("ceph-hosts", Severity::Error, "As many nodes have OSDs as a pool wants copies."),
+    ("ceph-hosts", Severity::Error, "As many nodes have OSDs as a pool needs copies."),
     (
         "ceph-disks",
         Severity::Error,
@@ -32,7 +32,7 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
     (
         "ceph-leaving",
         Severity::Error,
-        "Nodes and OSDs that are to leave Ceph are there, and were checked. It can't be ignored.",
+        "Nodes and OSDs to be removed from Ceph exist, and were checked. It can't be ignored.",
     ),
     (
         "ceph-release",
@@ -58,7 +58,7 @@ pub(super) fn checks(
 ) -> Vec<CheckReport> {
     let (others, addresses) = (other_networks(wanted, plan), address_faults(wanted, plan));
     let networks = match addresses.is_empty() {
-        true => "\"grep network /etc/pve/ceph.conf\" shows those that there are",
+        true => "\"grep network /etc/pve/ceph.conf\" shows the current networks",
         false => {
             "give each of these nodes one address there (/etc/network/interfaces), or choose another network"
         }
@@ -167,8 +167,8 @@ fn several_for_osds(wanted: &Wanted, plan: &Plan) -> Vec<String> {
         return Vec::new();
     }
     vec![format!(
-        "Proxmox VE makes no OSD where ceph.conf names several networks for them ({text}): \"ceph-volume lvm create --data DISK\" on the node \
-         makes one"
+        "Proxmox VE can't create an OSD if ceph.conf names several networks for them ({text}): \"ceph-volume lvm create \
+         --data DISK\" on the node creates one"
     )]
 }
 
@@ -234,7 +234,7 @@ fn clock_faults(wanted: &Wanted, plan: &Plan) -> Vec<String> {
         |host: &&Host| plan.services.get(&host.name).is_some_and(|own| own.contains(&Service::Mon));
     for host in wanted.hosts.iter().filter(has_monitor) {
         match host.facts.as_ref().map(|facts| facts.clock_offset) {
-            Some(None) => faults.push(format!("the clock of {} follows no reference", host.name)),
+            Some(None) => faults.push(format!("the clock of {} is not synchronized", host.name)),
             Some(Some(offset)) if offset.abs() >= CLOCKS => {
                 faults.push(format!("the clock of {} is {:.0} ms off", host.name, offset.abs() * 1e3));
             }
@@ -301,7 +301,7 @@ fn host_faults(wanted: &Wanted, plan: &Plan, hosts: usize) -> Vec<String> {
     let too_large = sizes.into_iter().filter(|(name, size)| *size > hosts && !is_kept(name, *size));
     too_large
         .map(|(name, size)| {
-            format!("pool {name} wants {size} copies on different nodes, and {hosts} have OSDs")
+            format!("pool {name} needs {size} copies on different nodes, and {hosts} have OSDs")
         })
         .collect()
 }

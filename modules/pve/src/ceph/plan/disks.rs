@@ -105,10 +105,10 @@ pub(in crate::ceph) fn find<'d>(
         // It may have been moved with its data, which can be the only copy.
         if let Some((home, _)) = status.osds.iter().find(|(_, ids)| ids.contains(stray)) {
             anyhow::bail!(
-                "{name} has osd.{stray}, and this Ceph has an osd.{stray} on {home}. Compare the cluster fsid that \"ceph-volume lvm list \
-                 {name}\" prints with \"ceph fsid\". If they are the same, the disk holds data of this Ceph: do not wipe it. If it was moved \
-                 here from {home}, \"ceph-volume lvm activate --all\" on {own} starts the OSD. If they differ, the disk is of another Ceph: \
-                 {remedy}"
+                "{name} has osd.{stray}, and this Ceph has an osd.{stray} on {home}. Compare \"ceph fsid\" with the cluster fsid \
+                 in \"ceph-volume lvm list {name}\"\n  \
+                 the same: do not wipe it. If it was moved here, \"ceph-volume lvm activate --all\" on {own} starts the OSD\n  \
+                 different: the disk belongs to another Ceph: {remedy}"
             );
         }
         anyhow::bail!(
@@ -117,7 +117,7 @@ pub(in crate::ceph) fn find<'d>(
         );
     }
     if !disk.osds.is_empty() {
-        disks::ensure_told_apart(all)?;
+        disks::ensure_distinct(all)?;
         return Ok(None);
     }
     ensure_empty(disk, &osd.device, has_ceph_volume)?;

@@ -53,8 +53,8 @@ impl Farewell {
         let of_node = self.of_nodes.entry(node).or_default();
         if !of_node.osds.is_empty() && of_node.successor != successor {
             self.faults.push(format!(
-                "{} and {} of one node do not leave in the same way, as where one of them works and the other has died: name them in one run \
-                 after the other",
+                "{} and {} of one node can't be removed in the same way (for example, one works and the other has failed): \
+                 name them in separate runs",
                 list(&of_node.osds),
                 list(&osds)
             ));
@@ -130,7 +130,7 @@ fn drain(wanted: &Wanted, status: &Status, asked: &str, farewell: &mut Farewell)
                 farewell.unknown.push(name);
             } else {
                 farewell.faults.push(format!(
-                    "Ceph has nothing called {asked}: it has {}. If {asked} was taken away before, leave it out of pve_ceph_drain",
+                    "Ceph has nothing called {asked}: it has {}. If {asked} was removed before, leave it out of pve_ceph_drain",
                     there(status)
                 ));
             }
@@ -213,7 +213,7 @@ fn replace(
     {
         return farewell.faults.push(format!(
             "OSD {asked} works on {device}, which pve_ceph_osds names. If this disk has replaced another, all is done: leave \
-             pve_ceph_replace out. If it is to be replaced, take it off pve_ceph_osds"
+             pve_ceph_replace out. If it is to be replaced, remove it from pve_ceph_osds"
         ));
     }
     farewell.add(name, osds, successor);

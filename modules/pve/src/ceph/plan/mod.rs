@@ -146,8 +146,8 @@ pub fn plan(wanted: &Wanted) -> Plan {
         plan.first = wanted.hosts.iter().find(has_monitor).map(|host| host.name.clone());
     }
     // Ceph that is there and does not answer may know any.
-    let is_told = conf_is_absent || !status.monitors.is_empty();
-    let (osds, refused) = disks::osds(wanted, is_told.then_some(&status));
+    let is_known = conf_is_absent || !status.monitors.is_empty();
+    let (osds, refused) = disks::osds(wanted, is_known.then_some(&status));
     for (name, new) in osds.iter().filter(|(_, new)| !new.is_empty()) {
         plan.osds.insert(name.clone(), new.iter().map(|(osd, _)| osd.clone()).collect());
     }
@@ -220,7 +220,7 @@ fn steps(wanted: &Wanted, plan: &Plan, osds: &Chosen) -> Vec<String> {
     if !plan.let_in.is_empty() {
         steps.push(format!("Proxmox VE's firewall lets Ceph in from {}", plan.let_in.join(", ")));
     }
-    steps.extend(plan.lost.iter().map(|name| format!("Ceph forgets what {name} had, which is gone")));
+    steps.extend(plan.lost.iter().map(|name| format!("remove the lost node {name} from Ceph")));
     for host in &wanted.hosts {
         let Some(facts) = &host.facts else { continue };
         let mut parts = Vec::new();

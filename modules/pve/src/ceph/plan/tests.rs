@@ -95,7 +95,7 @@ fn each_check_fails_for_its_reason() {
         (
             "ceph-clocks",
             |wanted| facts(wanted, 0).clock_offset = None,
-            "the clock of pve1 follows no reference",
+            "the clock of pve1 is not synchronized",
         ),
         (
             "ceph-hosts",
@@ -226,9 +226,9 @@ fn what_the_pools_have_counts_before_the_first_node_is_emptied() {
     }
     assert!(fatal_lines(&plan(&wanted).checks).is_empty());
     wanted.drain = vec!["pve3".to_owned(), "pve4".to_owned()];
-    let told = fatal_lines(&plan(&wanted).checks).concat();
-    assert!(told.contains("pool old wants 3 copies on different nodes, and 2 have OSDs"), "{told}");
-    assert!(!told.contains("pool vm"), "{told}");
+    let message = fatal_lines(&plan(&wanted).checks).concat();
+    assert!(message.contains("pool old wants 3 copies on different nodes, and 2 have OSDs"), "{message}");
+    assert!(!message.contains("pool vm"), "{message}");
 }
 
 #[test]
@@ -390,7 +390,7 @@ fn ceph_forgets_a_node_that_is_gone() {
     let plan = super::plan(&wanted);
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
     assert_eq!((&plan.lost, plan.leaving.len()), (&vec!["pve4".to_owned()], 0));
-    assert_eq!(plan.steps, ["Ceph forgets what pve4 had, which is gone"]);
+    assert_eq!(plan.steps, ["remove the lost node pve4 from Ceph"]);
     // Its OSDs can't be named one by one: nobody can say that they are gone.
     wanted.drain = vec!["osd.3".to_owned()];
     assert!(fatal_lines(&super::plan(&wanted).checks)[0].contains("osd.3 is on pve4, which was not checked"));

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Problem, Seen};
+use super::{Observed, Problem};
 
 const ID: &str = "links-connected";
 const HINT: &str = "check its cable, switch and firewall (UDP 5405 plus the link's number); \"corosync-cfgtool -n\" shows the links";
 
 /// Makes one problem of what several nodes say of links between nodes that answer.
-pub(super) fn merge(found: &mut Vec<Problem>, seen: &[Seen]) {
+pub(super) fn merge(found: &mut Vec<Problem>, observed: &[Observed]) {
     let is_of_peers = |problem: &Problem| problem.id == ID && !problem.about.is_empty();
     let tellers: BTreeSet<&String> =
         found.iter().filter(|problem| is_of_peers(problem)).flat_map(|problem| &problem.seen_by).collect();
-    let cut = cut(seen, &tellers);
+    let cut = cut(observed, &tellers);
     let Some((first, ..)) = cut.first() else { return };
     let (seen_by, severity) = (
         tellers.into_iter().cloned().collect(),
@@ -52,10 +52,10 @@ pub(super) fn merge(found: &mut Vec<Problem>, seen: &[Seen]) {
 }
 
 /// Each link that is down between two nodes that answer: its number and both ends.
-fn cut(seen: &[Seen], tellers: &BTreeSet<&String>) -> BTreeSet<(u8, String, String)> {
-    let answers = |name: &str| seen.iter().any(|node| node.node == name && node.facts.is_some());
+fn cut(observed: &[Observed], tellers: &BTreeSet<&String>) -> BTreeSet<(u8, String, String)> {
+    let answers = |name: &str| observed.iter().any(|node| node.node == name && node.facts.is_some());
     let mut cut = BTreeSet::new();
-    for node in seen.iter().filter(|node| tellers.contains(&node.node)) {
+    for node in observed.iter().filter(|node| tellers.contains(&node.node)) {
         let Some(facts) = &node.facts else { continue };
         let Some(cluster) = &facts.cluster else { continue };
         for link in &facts.links {

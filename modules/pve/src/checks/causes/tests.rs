@@ -7,7 +7,7 @@ use crate::formats::verdict::Finding;
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 
 /// Three nodes with two links, all well.
-fn cluster() -> Vec<Seen> {
+fn cluster() -> Vec<Observed> {
     let nodes = || NODES.iter().zip(1..);
     let listed = nodes().map(|(name, nodeid)| ClusterNode {
         name: (*name).to_owned(),
@@ -24,7 +24,7 @@ fn cluster() -> Vec<Seen> {
         (0..2).map(|number| Link { number, peers: peers(), ..Link::default() }).collect()
     };
     let votes = Quorum { quorate: true, ..Quorum::default() };
-    let node = |(name, id): (&&str, u32)| Seen {
+    let node = |(name, id): (&&str, u32)| Observed {
         node: (*name).to_owned(),
         facts: Some(NodeFacts {
             node: (*name).to_owned(),
@@ -33,20 +33,20 @@ fn cluster() -> Vec<Seen> {
             links: links(id),
             ..NodeFacts::default()
         }),
-        ..Seen::default()
+        ..Observed::default()
     };
     nodes().map(node).collect()
 }
 
-fn fails(node: &mut Seen, id: &str, finding: &str, about: &[&str]) {
+fn fails(node: &mut Observed, id: &str, finding: &str, about: &[&str]) {
     let about = about.iter().map(|name| (*name).to_owned()).collect();
     node.checks.push(CheckReport::new(id, Severity::Error, Finding::failed_by(finding, "do it", about)));
 }
 
 /// The last node does not answer, and the others do not have it either.
-fn without_last() -> Vec<Seen> {
-    let mut seen = cluster();
-    let [first, second, last] = &mut seen[..] else { unreachable!() };
+fn without_last() -> Vec<Observed> {
+    let mut observed = cluster();
+    let [first, second, last] = &mut observed[..] else { unreachable!() };
     (last.facts, last.silence) = (
         None,
         "Failed to connect to the host via ssh: ssh: connect to host 10.88.0.13 port 22: No route to host"
@@ -65,8 +65,8 @@ fn without_last() -> Vec<Seen> {
         fails(node, "ha-links", "not connected: link 0 to pve3", &["pve3"]);
         fails(node, "ha-manager", "it can't run vm:100 (recovery)", &["pve3"]);
     }
-    fails(&mut seen[0], "views-complete", "no view of pve3", &["pve3"]);
-    seen
+    fails(&mut observed[0], "views-complete", "no view of pve3", &["pve3"]);
+    observed
 }
 
 fn ids(problems: &[Problem]) -> Vec<&str> {
@@ -80,9 +80,9 @@ fn a_healthy_cluster_has_no_problem() {
 
 #[test]
 fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
-    let told = problems(&without_last(), &[]);
+    let found = problems(&without_last(), &[]);
     assert_eq!(
-        lines(&told, 2),
+        lines(&found, 2),
         [
             "ERROR pve3 is off, or cut off from the network: No route to host [node-off]",
             "  To do: switch on what is off; where it is on, \"journalctl -b -p err\" at its console says more",
@@ -94,103 +94,104 @@ fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
 
 #[test]
 fn warnings_are_only_named_beside_an_error() {
-    let warning = |seen: &mut [Seen]| {
+    let warning = |observed: &mut [Observed]| {
         let finding = Finding::failed("one link carries all", "add a second");
-        seen[0].checks.push(CheckReport::new("ha-networks", Severity::Warning, finding));
+        observed[0].checks.push(CheckReport::new("ha-networks", Severity::Warning, finding));
     };
-    let mut seen = cluster();
-    warning(&mut seen);
+    let mut observed = cluster();
+    warning(&mut observed);
     let shown = ["WARNING one link carries all [ha-networks, seen by pve1]", "  To do: add a second"];
-    assert_eq!(lines(&problems(&seen, &[]), 3), shown);
-    let mut seen = without_last();
-    warning(&mut seen);
-    let shown = lines(&problems(&seen, &[]), 2);
+    assert_eq!(lines(&problems(&observed, &[]), 3), shown);
+    let mut observed = without_last();
+    warning(&mut observed);
+    let shown = lines(&problems(&observed, &[]), 2);
     assert_eq!(shown.last().unwrap(), "Warnings, shown once no error is left: ha-networks");
     assert!(!shown.concat().contains("one link carries all"), "{shown:?}");
 }
 
 #[test]
 fn what_else_is_wrong_stays_a_problem_of_its_own() {
-    let mut seen = without_last();
+    let mut observed = without_last();
     // An OSD of a node that answers is down as well.
-    fails(&mut seen[0], "ceph-osds", "OSD_DOWN: 2 osds down", &["pve2", "pve3"]);
-    for node in &mut seen[..2] {
+    fails(&mut observed[0], "ceph-osds", "OSD_DOWN: 2 osds down", &["pve2", "pve3"]);
+    for node in &mut observed[..2] {
         fails(node, "time-synchronised", "the clock is not synchronised", &[]);
         fails(node, "clocks-agree", "the clock is off", &[]);
     }
-    let told = problems(&seen, &[]);
-    assert_eq!(ids(&told), ["node-off", "time-synchronised", "ceph-osds"]);
+    let found = problems(&observed, &[]);
+    assert_eq!(ids(&found), ["node-off", "time-synchronised", "ceph-osds"]);
     assert_eq!(
-        (&told[1].seen_by[..], ids(&told[1].follows)),
+        (&found[1].seen_by[..], ids(&found[1].follows)),
         (&["pve1".into(), "pve2".into()][..], vec!["clocks-agree"])
     );
 }
 
 #[test]
 fn without_quorum_the_missing_nodes_are_told_and_not_what_needs_it() {
-    let mut seen = without_last();
-    (seen[1].facts, seen[1].silence, seen[1].checks) = (None, "x: No route to host".into(), Vec::new());
-    seen[0].checks.clear();
-    seen[0].facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes[1].online = Some(false);
-    fails(&mut seen[0], "quorate", "no quorum: 1 of 3 votes, quorum 2", &["pve2", "pve3"]);
-    fails(&mut seen[0], "pmxcfs-writable", "permission denied", &[]);
-    let told = problems(&seen, &[]);
-    assert_eq!(ids(&told), ["node-off"]);
-    assert!(told[0].finding.starts_with("pve2, pve3 are off"), "{told:?}");
-    assert_eq!(ids(&told[0].follows), ["quorate", "pmxcfs-writable"]);
+    let mut observed = without_last();
+    (observed[1].facts, observed[1].silence, observed[1].checks) =
+        (None, "x: No route to host".into(), Vec::new());
+    observed[0].checks.clear();
+    observed[0].facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes[1].online = Some(false);
+    fails(&mut observed[0], "quorate", "no quorum: 1 of 3 votes, quorum 2", &["pve2", "pve3"]);
+    fails(&mut observed[0], "pmxcfs-writable", "permission denied", &[]);
+    let found = problems(&observed, &[]);
+    assert_eq!(ids(&found), ["node-off"]);
+    assert!(found[0].finding.starts_with("pve2, pve3 are off"), "{found:?}");
+    assert_eq!(ids(&found[0].follows), ["quorate", "pmxcfs-writable"]);
 }
 
 #[test]
 fn a_link_that_is_cut_is_told_once_with_the_node_at_its_end() {
-    let mut seen = cluster();
+    let mut observed = cluster();
     for (node, peers) in [(0, vec![3]), (1, vec![3]), (2, vec![1, 2])] {
         let names: Vec<&str> = peers.iter().map(|id| NODES[*id as usize - 1]).collect();
-        fails(&mut seen[node], "links-connected", &format!("link 1 to {}", names.join(" ")), &names);
-        fails(&mut seen[node], "ha-links", &format!("not connected: {}", names.join(" ")), &names);
-        let facts = seen[node].facts.as_mut().unwrap();
+        fails(&mut observed[node], "links-connected", &format!("link 1 to {}", names.join(" ")), &names);
+        fails(&mut observed[node], "ha-links", &format!("not connected: {}", names.join(" ")), &names);
+        let facts = observed[node].facts.as_mut().unwrap();
         for peer in facts.links[1].peers.iter_mut().filter(|peer| peers.contains(&peer.nodeid)) {
             peer.connected = false;
         }
     }
-    let told = problems(&seen, &[]);
-    assert_eq!(ids(&told), ["links-connected"]);
-    assert_eq!((told[0].finding.as_str(), told[0].seen_by.len()), ("link 1 of pve3 is down", 3));
+    let found = problems(&observed, &[]);
+    assert_eq!(ids(&found), ["links-connected"]);
+    assert_eq!((found[0].finding.as_str(), found[0].seen_by.len()), ("link 1 of pve3 is down", 3));
     // One path is not a node's fault.
     for node in [1, 2] {
-        for link in &mut seen[node].facts.as_mut().unwrap().links {
+        for link in &mut observed[node].facts.as_mut().unwrap().links {
             link.peers.iter_mut().filter(|peer| peer.nodeid != 1).for_each(|peer| peer.connected = true);
         }
     }
-    assert_eq!(problems(&seen, &[])[0].finding, "link 1 is down between pve1 and pve3");
+    assert_eq!(problems(&observed, &[])[0].finding, "link 1 is down between pve1 and pve3");
 }
 
 #[test]
 fn a_stopped_corosync_explains_what_the_others_miss() {
-    let mut seen = cluster();
-    seen[2].facts.as_mut().unwrap().quorum = None;
-    seen[2].facts.as_mut().unwrap().links.clear();
-    fails(&mut seen[2], "services-enabled", "corosync is inactive", &[]);
-    fails(&mut seen[2], "quorate", "corosync does not answer", &[]);
-    for node in &mut seen[..2] {
+    let mut observed = cluster();
+    observed[2].facts.as_mut().unwrap().quorum = None;
+    observed[2].facts.as_mut().unwrap().links.clear();
+    fails(&mut observed[2], "services-enabled", "corosync is inactive", &[]);
+    fails(&mut observed[2], "quorate", "corosync does not answer", &[]);
+    for node in &mut observed[..2] {
         node.facts.as_mut().unwrap().links.iter_mut().for_each(|link| link.peers[1].connected = false);
         fails(node, "members-complete", "offline: pve3", &["pve3"]);
         fails(node, "links-connected", "link 0 to pve3 is disconnected", &["pve3"]);
     }
-    let told = problems(&seen, &[]);
-    assert_eq!(ids(&told), ["services-enabled"]);
-    assert_eq!(told[0].seen_by, ["pve3"]);
+    let found = problems(&observed, &[]);
+    assert_eq!(ids(&found), ["services-enabled"]);
+    assert_eq!(found[0].seen_by, ["pve3"]);
 }
 
 #[test]
 fn a_node_that_only_the_controller_misses_is_not_called_off() {
-    let mut seen = cluster();
-    (seen[2].facts, seen[2].silence) = (None, "pve3: Permission denied (publickey).".into());
-    fails(&mut seen[0], "views-complete", "no view of pve3", &["pve3"]);
-    let told = problems(&seen, &[]);
-    assert_eq!(ids(&told), ["node-unreachable"]);
+    let mut observed = cluster();
+    (observed[2].facts, observed[2].silence) = (None, "pve3: Permission denied (publickey).".into());
+    fails(&mut observed[0], "views-complete", "no view of pve3", &["pve3"]);
+    let found = problems(&observed, &[]);
+    assert_eq!(ids(&found), ["node-unreachable"]);
     assert!(
-        told[0].finding.ends_with("the controller can't log in: Permission denied (publickey)."),
-        "{told:?}"
+        found[0].finding.ends_with("the controller can't log in: Permission denied (publickey)."),
+        "{found:?}"
     );
 }
 
@@ -202,35 +203,36 @@ fn what_is_accepted_is_silent_with_all_that_follows_from_it() {
 
 #[test]
 fn what_each_node_was_told_to_accept_still_explains_the_rest_but_nothing_grave() {
-    let mut seen = cluster();
-    fails(&mut seen[0], "ceph-osds", "OSD_DOWN: 1 osds down", &[]);
-    seen[0].checks[0].status = Status::Ignored;
-    fails(&mut seen[0], "ceph-copies", "PG_DEGRADED: degraded", &[]);
-    assert_eq!(problems(&seen, &["ceph-osds".into()]), []);
-    fails(&mut seen[0], "ceph-data", "PG_AVAILABILITY: 3 pgs inactive", &[]);
-    assert_eq!(ids(&problems(&seen, &["ceph-osds".into()])), ["ceph-data"]);
+    let mut observed = cluster();
+    fails(&mut observed[0], "ceph-osds", "OSD_DOWN: 1 osds down", &[]);
+    observed[0].checks[0].status = Status::Ignored;
+    fails(&mut observed[0], "ceph-copies", "PG_DEGRADED: degraded", &[]);
+    assert_eq!(problems(&observed, &["ceph-osds".into()]), []);
+    fails(&mut observed[0], "ceph-data", "PG_AVAILABILITY: 3 pgs inactive", &[]);
+    assert_eq!(ids(&problems(&observed, &["ceph-osds".into()])), ["ceph-data"]);
 }
 
 #[test]
 fn a_node_that_was_removed_is_not_to_be_switched_on() {
-    let mut seen = cluster();
-    for node in &mut seen[..2] {
+    let mut observed = cluster();
+    for node in &mut observed[..2] {
         node.facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes.pop();
     }
-    (seen[2].facts, seen[2].silence) = (None, "ssh: connect to host pve3 port 22: No route to host".into());
-    fails(&mut seen[0], "members-complete", "not listed: pve3", &["pve3"]);
-    let told = problems(&seen, &[]);
-    assert_eq!(ids(&told), ["node-off"]);
-    assert!(told[0].finding.starts_with("pve3 is in the inventory and not in the cluster"), "{told:?}");
-    assert!(told[0].hint.starts_with("take out of the inventory"), "{told:?}");
+    (observed[2].facts, observed[2].silence) =
+        (None, "ssh: connect to host pve3 port 22: No route to host".into());
+    fails(&mut observed[0], "members-complete", "not listed: pve3", &["pve3"]);
+    let found = problems(&observed, &[]);
+    assert_eq!(ids(&found), ["node-off"]);
+    assert!(found[0].finding.starts_with("pve3 is in the inventory and not in the cluster"), "{found:?}");
+    assert!(found[0].hint.starts_with("take out of the inventory"), "{found:?}");
 }
 
 #[test]
 fn of_a_page_that_ssh_writes_the_last_line_is_told() {
-    let mut seen = cluster();
+    let mut observed = cluster();
     let page = "Failed to connect to the host via ssh: @@@@@\r\nOffending key in /root/.ssh/known_hosts: 7\r\nremove it\r\n\
                 Host key verification failed.\r\n";
-    (seen[2].facts, seen[2].silence) = (None, page.into());
-    let told = problems(&seen, &[]);
-    assert!(told[0].finding.ends_with("can't log in: Host key verification failed."), "{told:?}");
+    (observed[2].facts, observed[2].silence) = (None, page.into());
+    let found = problems(&observed, &[]);
+    assert!(found[0].finding.ends_with("can't log in: Host key verification failed."), "{found:?}");
 }

@@ -14,8 +14,8 @@ pub fn lines(problems: &[Problem], answered: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let (errors, others): (Vec<_>, Vec<_>) =
         problems.iter().partition(|problem| problem.severity == Severity::Error);
-    let (told, named) = if errors.is_empty() { (others, Vec::new()) } else { (errors, others) };
-    for problem in told {
+    let (shown, named) = if errors.is_empty() { (others, Vec::new()) } else { (errors, others) };
+    for problem in shown {
         let word = match problem.severity {
             Severity::Error => "ERROR",
             Severity::Warning => "WARNING",

@@ -32,11 +32,11 @@ pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding
     if faults.is_empty() {
         return Finding::passed("root can log in with a key");
     }
-    let tell = |(fault, names): &(String, Vec<&str>)| match names.len() == logins.len() {
+    let describe = |(fault, names): &(String, Vec<&str>)| match names.len() == logins.len() {
         true => fault.clone(),
         false => format!("{fault} for a login from {}", names.join(", ")),
     };
-    let finding = faults.iter().map(tell).collect::<Vec<_>>().join("; ");
+    let finding = faults.iter().map(describe).collect::<Vec<_>>().join("; ");
     let hint = "allow root to log in with keys (PermitRootLogin prohibit-password, PubkeyAuthentication yes, root \
                 among AllowUsers if there are any) and leave AuthorizedKeysFile as it comes: migrations log in as \
                 root";

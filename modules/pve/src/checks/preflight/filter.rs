@@ -22,11 +22,11 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
     };
     let (mut closed, mut missed, mut unsure) = (Vec::new(), Vec::new(), Vec::new());
     let mut look = |packet: Packet, name: &str| {
-        let told = format!("{} {} from {name}", packet.protocol, packet.port);
+        let text = format!("{} {} from {name}", packet.protocol, packet.port);
         match filter.fate(&packet) {
             Fate::Accepted => {}
-            Fate::Dropped => closed.push(told),
-            Fate::Unknown => unsure.push(told),
+            Fate::Dropped => closed.push(text),
+            Fate::Unknown => unsure.push(text),
         }
     };
     for peer in context.peers() {

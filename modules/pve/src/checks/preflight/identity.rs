@@ -87,10 +87,11 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     let Some(now) = facts.name_addresses.iter().find(|address| is_own(address)) else {
         return Finding::skipped("the node's name resolves to none of its addresses");
     };
-    let is_known = |told: &&String| facts.name_addresses.iter().any(|address| is_same(address, told));
-    if let Some(told) = facts.pmxcfs.address.as_ref().filter(|told| !is_known(told)) {
+    let is_known =
+        |candidate: &&String| facts.name_addresses.iter().any(|address| is_same(address, candidate));
+    if let Some(candidate) = facts.pmxcfs.address.as_ref().filter(|candidate| !is_known(candidate)) {
         return Finding::failed(
-            format!("pmxcfs announces this node at {told}, but its name resolves to {now}"),
+            format!("pmxcfs announces this node at {candidate}, but its name resolves to {now}"),
             "systemctl restart pve-cluster, then pvecm updatecerts --force and systemctl reload-or-restart pveproxy",
         );
     }
@@ -186,7 +187,7 @@ pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding
     let mut wrong = Vec::new();
     for path in known_hosts::FILES {
         let content = context.node.read_bytes(path)?.unwrap_or_default();
-        let Some(found) = known_hosts::mend(&content, &identities) else { continue };
+        let Some(found) = known_hosts::repair(&content, &identities) else { continue };
         for conflict in found.conflicts {
             wrong.push(format!("{path} has another {} key of {}", conflict.algorithm, conflict.node));
         }

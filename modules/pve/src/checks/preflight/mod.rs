@@ -140,7 +140,7 @@ pub fn run(
 fn report(check: &Check, context: &Context<'_>) -> CheckReport {
     let is_skipped = !check.is_guard && context.wanted.skip.iter().any(|id| id == check.id);
     let found = match is_skipped {
-        true => Finding::skipped("the task said to skip it"),
+        true => Finding::skipped("skipped as requested"),
         false => (check.run)(context),
     };
     let mut report = CheckReport::new(check.id, check.severity, found);

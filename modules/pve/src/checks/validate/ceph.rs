@@ -15,17 +15,17 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
     (
         "ceph-monitors",
         Severity::Error,
-        "Ceph answers, every monitor has quorum, and their clocks agree. Only where Ceph is in use, as all of these.",
+        "Ceph answers, every monitor has quorum, and their clocks agree. All Ceph checks run only where Ceph is in use.",
     ),
     ("ceph-osds", Severity::Error, "Every OSD is up and in."),
     ("ceph-data", Severity::Error, "All data can be read and written, and none is damaged."),
     (
         "ceph-copies",
         Severity::Error,
-        "All data has all its copies. Ceph makes missing ones by itself, where there is room.",
+        "All data has all its copies. Ceph restores missing ones by itself, where there is space.",
     ),
     ("ceph-space", Severity::Error, "No OSD, pool or monitor is nearly full."),
-    ("ceph-health", Severity::Warning, "Ceph has nothing else to warn of."),
+    ("ceph-health", Severity::Warning, "Ceph has no other warnings."),
 ];
 
 /// Checks of Ceph's own (its manual, "Health checks") by how they begin, each with the check here that tells of it.
@@ -66,14 +66,14 @@ pub(super) fn run(node: &Node, skip: &[String], timeout: Duration) -> Vec<CheckR
     };
     let tree = OnceCell::new();
     let osds = || {
-        tree.get_or_init(|| ask(node, &["osd", "tree", "--format", "json"], timeout)["nodes"].take())
+        tree.get_or_init(|| ceph_json(node, &["osd", "tree", "--format", "json"], timeout)["nodes"].take())
             .as_array()
             .map(Vec::as_slice)
             .unwrap_or_default()
     };
     let check = |(id, severity, _): &(&str, Severity, &str)| {
         let found = match &status {
-            _ if is_skipped(id) => Finding::skipped("the task said to skip it"),
+            _ if is_skipped(id) => Finding::skipped("skipped as requested"),
             Ok(status) => look(id, status, osds, || lost_hosts(node, status, osds(), timeout)),
             Err(error) if *id == "ceph-monitors" => Finding::failed(
                 error.clone(),
@@ -118,7 +118,7 @@ const OF_A_LOST_HOST: [&str; 13] = [
 ];
 
 /// What Ceph answers; nothing where it does not.
-fn ask(node: &Node, args: &[&str], timeout: Duration) -> Value {
+fn ceph_json(node: &Node, args: &[&str], timeout: Duration) -> Value {
     let output = node.run(&ceph::patient(args, timeout)).ok().filter(|output| output.is_success());
     output.and_then(|output| serde_json::from_str(output.stdout.trim()).ok()).unwrap_or_default()
 }
@@ -131,7 +131,7 @@ fn waits(osd: &Value) -> bool {
 /// Hosts of monitors without quorum, and of OSDs that are down or out. Proxmox VE names a monitor after its node.
 fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) -> Vec<String> {
     let mut lost = BTreeSet::new();
-    let dump = ask(node, &["mon", "dump", "--format", "json"], timeout);
+    let dump = ceph_json(node, &["mon", "dump", "--format", "json"], timeout);
     let in_quorum = status["quorum_names"].as_array().map(Vec::as_slice).unwrap_or_default();
     let monitors = dump["mons"].as_array().into_iter().flatten().map(|monitor| &monitor["name"]);
     let names = |value: &Value| value.as_str().map(str::to_owned);
@@ -203,8 +203,8 @@ fn look<'t>(
     }
     let hint = match id {
         "ceph-osds" if is_only_out => {
-            "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" has it get data again, playbooks/ceph.yml -e \
-             pve_ceph_drain=osd.ID takes it away"
+            "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, playbooks/ceph.yml -e \
+             pve_ceph_drain=osd.ID removes it"
         }
         "ceph-osds" => {
             "\"ceph osd tree\" shows where it is: \"systemctl start ceph-osd@ID\" there, or, if its disk has died, playbooks/ceph.yml -e \

@@ -69,7 +69,7 @@ pub(super) fn run(
         ("members-complete", Box::new(|| members::complete(subject))),
         ("config-current", Box::new(|| config_current(subject))),
         ("links-connected", Box::new(|| members::links_connected(subject))),
-        ("address-told", Box::new(|| members::address_told(subject))),
+        ("address-told", Box::new(|| members::announced_address(subject))),
         ("pmxcfs-writable", Box::new(|| pmxcfs_writable(subject))),
         ("certificates", Box::new(|| certificates(subject, view))),
         ("services-enabled", Box::new(|| services_enabled(subject))),
@@ -82,7 +82,7 @@ pub(super) fn run(
         ("views-agree", Box::new(|| unread.map_or_else(|| views_agree(view, expected), Err))),
     ];
     let made = |(id, check): (&str, Made<'_>)| match expected.skip.iter().any(|skipped| skipped == id) {
-        true => report(id, Finding::skipped("the task said to skip it")),
+        true => report(id, Finding::skipped("skipped as requested")),
         false => report(id, check()),
     };
     checks.map(made).into()
@@ -298,16 +298,16 @@ fn replicated(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn views_complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(views) = &subject.expected.views else { return Finding::skipped("no views were given") };
-    let seen: BTreeSet<&str> =
+    let observed: BTreeSet<&str> =
         views.iter().map(|view| view.node.as_str()).chain([subject.facts.node.as_str()]).collect();
     let mut expected: BTreeSet<&str> = match &subject.expected.nodes {
         Some(names) => names.iter().map(String::as_str).collect(),
         None => subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect(),
     };
     expected.retain(|name| !members::may_be_off(subject, name));
-    let missing: Vec<&str> = expected.difference(&seen).copied().collect();
+    let missing: Vec<&str> = expected.difference(&observed).copied().collect();
     if missing.is_empty() {
-        return Finding::passed(format!("{} views", seen.len()));
+        return Finding::passed(format!("{} views", observed.len()));
     }
     Finding::failed_by(
         format!("no view of {}", missing.join(", ")),

@@ -35,7 +35,7 @@ pub(super) fn run(
         Err(error) => return vec![CheckReport::new("ha-manager", Severity::Error, Err(error))],
     };
     let at_work = match is_skipped("ha-manager") {
-        true => Finding::skipped("the task said to skip it"),
+        true => Finding::skipped("skipped as requested"),
         false => manager(node, facts, &config),
     };
     let views = expected.views.iter().flatten();

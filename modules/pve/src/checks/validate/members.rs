@@ -19,7 +19,7 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let listed: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     let mut wrong = Vec::new();
     let mut about = Vec::new();
-    let mut tell = |what: &str, names: Vec<&str>| {
+    let mut report = |what: &str, names: Vec<&str>| {
         if !names.is_empty() {
             about.extend(names.iter().map(|name| (*name).to_owned()));
             wrong.push(format!("{what}: {}", names.join(", ")));
@@ -27,15 +27,15 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     };
     if let Some(names) = &subject.expected.nodes {
         let wanted: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        tell("not listed", wanted.difference(&listed).copied().collect());
-        tell("listed and not expected", listed.difference(&wanted).copied().collect());
+        report("not listed", wanted.difference(&listed).copied().collect());
+        report("listed and not expected", listed.difference(&wanted).copied().collect());
     }
     let nodes = || subject.cluster.nodes.iter();
     let offline = || nodes().filter(|node| node.online != Some(true)).map(|node| node.name.as_str());
-    tell("offline", offline().filter(|name| !may_be_off(subject, name)).collect());
+    report("offline", offline().filter(|name| !may_be_off(subject, name)).collect());
     let is_shown = |name: &str| subject.facts.pmxcfs.online.iter().any(|online| online == name);
     let hidden = nodes().filter(|node| node.online == Some(true) && !is_shown(&node.name));
-    tell("online for corosync and not for pmxcfs", hidden.map(|node| node.name.as_str()).collect());
+    report("online for corosync and not for pmxcfs", hidden.map(|node| node.name.as_str()).collect());
     if let Some(count) = subject.expected.count.filter(|count| *count != listed.len()) {
         wrong.push(format!("{} nodes are listed, {count} are expected", listed.len()));
     }
@@ -108,19 +108,19 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 }
 
 /// pmxcfs looks up its own name when it starts, and tells the others that address for as long as it runs.
-pub(super) fn address_told(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["addresses"])?;
-    let is_address = |told: &&String| told.parse::<IpAddr>().is_ok();
-    let Some(told) = subject.facts.pmxcfs.address.as_ref().filter(is_address) else {
+    let is_address = |candidate: &&String| candidate.parse::<IpAddr>().is_ok();
+    let Some(candidate) = subject.facts.pmxcfs.address.as_ref().filter(is_address) else {
         return Finding::skipped("pmxcfs announces no address");
     };
-    if subject.facts.addresses.iter().any(|own| is_same(&own.address, told)) {
-        return Finding::passed(told.clone());
+    if subject.facts.addresses.iter().any(|own| is_same(&own.address, candidate)) {
+        return Finding::passed(candidate.clone());
     }
     let own: Vec<&str> = subject.facts.addresses.iter().map(|own| own.address.as_str()).collect();
     Finding::failed(
         format!(
-            "pmxcfs announces this node at {told}, which is not one of its addresses ({})",
+            "pmxcfs announces this node at {candidate}, which is not one of its addresses ({})",
             own.join(", ")
         ),
         "playbooks/recover.yml repairs it; by hand: correct /etc/hosts on this node, then systemctl restart \

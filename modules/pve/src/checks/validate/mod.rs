@@ -199,21 +199,21 @@ pub fn wait_until_good(
         let limit = deadline.left(node).clamp(Duration::from_secs(1), program_limit);
         // What was written in worse times may not have come to the others.
         let earlier = last.take().filter(Look::is_good).and_then(|look| look.view?.nonce);
-        let seen = look_again(node, expected, limit, earlier);
+        let observed = look_again(node, expected, limit, earlier);
         looks += 1;
-        let is_good = seen.is_good();
+        let is_good = observed.is_good();
         let since = if is_good { *good_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
         if !is_good {
             good_since = None;
         }
         let is_stable = || {
             let members =
-                seen.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
+                observed.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
             node.monotonic().saturating_sub(since) >= stable_for
                 || corosync_log::unchanged_for(node, members, limit).is_some_and(|calm| calm >= stable_for)
         };
-        let is_over = seen.is_final() || (is_good && is_stable());
-        last = Some(seen);
+        let is_over = observed.is_final() || (is_good && is_stable());
+        last = Some(observed);
         Ok(if is_over { Progress::Done(()) } else { Progress::Pending(String::new()) })
     });
     match last {

@@ -22,7 +22,7 @@ const TOOL_TIME: std::time::Duration = std::time::Duration::from_secs(30);
 /// What is done about what was asked.
 pub enum Served {
     /// It was done, and this is told.
-    Said(String),
+    Output(String),
     /// This program goes on in place of this one, with its standard input and output.
     Becomes(Cmd),
 }
@@ -50,8 +50,8 @@ fn serve_line(node: &Node, id: &str, asked: &str) -> anyhow::Result<Served> {
     super::ensure_in_time(node, &token)?;
     let bound = token.node.as_deref().context("the key is for no node")?;
     match read(asked)? {
-        Demand::Nothing => Ok(Served::Said(String::new())),
-        Demand::Version => Ok(Served::Said(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIME))?.stdout)),
+        Demand::Nothing => Ok(Served::Output(String::new())),
+        Demand::Version => Ok(Served::Output(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIME))?.stdout)),
         Demand::Admission(newcomer) => {
             ensure!(
                 newcomer.name.eq_ignore_ascii_case(bound),
@@ -60,7 +60,7 @@ fn serve_line(node: &Node, id: &str, asked: &str) -> anyhow::Result<Served> {
             );
             let spender = Some((&token, token.public_key.as_str()));
             super::admit(node, &token.cluster_name, newcomer, &token.public_key, spender)?;
-            Ok(Served::Said(String::new()))
+            Ok(Served::Output(String::new()))
         }
         Demand::Files(flags) => {
             ensure!(

@@ -34,7 +34,7 @@ pub(super) fn run(
     password: &SecretString,
     api: Api,
 ) -> anyhow::Result<()> {
-    add(run, request, api, &mut |run| tell(run, request, options, password))
+    add(run, request, api, &mut |run| call_join(run, request, options, password))
 }
 
 /// `pvecm add`, by whatever way `tell` makes it, watched from the copy of the database to the member.
@@ -42,7 +42,7 @@ pub(super) fn add(
     run: &mut Run<'_>,
     request: &Request,
     api: Api,
-    tell: &mut dyn FnMut(&Run<'_>) -> anyhow::Result<Output>,
+    call_join: &mut dyn FnMut(&Run<'_>) -> anyhow::Result<Output>,
 ) -> anyhow::Result<()> {
     run.step("copy the database", |run| {
         let id = run.id().to_owned();
@@ -52,20 +52,20 @@ pub(super) fn add(
     })?;
     run.step("pvecm add", |run| {
         run.mark("pvecm", "add")?;
-        let output = match tell(run) {
+        let output = match call_join(run) {
             Ok(output) => output,
             Err(error) => {
                 stop_what_runs(run.node);
                 return Err(error).with_context(|| task_log(run));
             }
         };
-        let told = output.tail().replace('\n', " | ");
+        let message = output.tail().replace('\n', " | ");
         // Without an authkey it failed before it changed corosync; quorum would be waited for in vain.
         if !run.node.exists(AUTHKEY) {
-            anyhow::bail!("pvecm add did not join the cluster: {told}{}", task_log(run));
+            anyhow::bail!("pvecm add did not join the cluster: {message}{}", task_log(run));
         }
         run.mark("api", "restarted")?;
-        Ok(((), told))
+        Ok(((), message))
     })?;
     // What is left is watched: pvecm add has waited for quorum, or has given up because corosync failed.
     run.step("wait for quorum", |run| {
@@ -83,7 +83,7 @@ pub(super) fn add(
 }
 
 /// Gives pvecm the password: on standard input, or at a terminal, where it asks for a yes to the fingerprint too.
-fn tell(
+fn call_join(
     run: &Run<'_>,
     request: &Request,
     options: &Options,

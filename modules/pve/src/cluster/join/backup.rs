@@ -79,8 +79,8 @@ mod tests {
     fn a_database_that_sqlite3_cant_read_is_kept_as_it_is_and_the_newest_ten_stay() {
         let fake = without_sqlite3();
         let node = fake.node();
-        let told = of_database(&node).unwrap();
-        assert_eq!(contents(&node), ["everything that this node had", "and its log"], "{told}");
+        let message = of_database(&node).unwrap();
+        assert_eq!(contents(&node), ["everything that this node had", "and its log"], "{message}");
         for second in 10..30 {
             fake.write(&format!("{DIR}/config-17000000{second}.db"), "older");
         }

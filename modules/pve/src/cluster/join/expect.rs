@@ -96,7 +96,7 @@ mod tests {
                          established.\nX509 SHA256 key fingerprint is ";
     const ASKED: &str = ".\nAre you sure you want to continue connecting (yes/no)? ";
 
-    fn said(turn: &Turn) -> Option<&str> {
+    fn typed(turn: &Turn) -> Option<&str> {
         match turn {
             Turn::Say(text) => Some(text.expose_secret()),
             _ => None,
@@ -109,9 +109,9 @@ mod tests {
         let mut dialogue = Dialogue::new("10.88.0.11", pin, &password);
         assert!(matches!(dialogue.turn("", true), Turn::Wait));
         let prompt = "Please enter superuser (root) password for '10.88.0.11': ";
-        assert_eq!(said(&dialogue.turn(prompt, false)), Some("geheim"));
+        assert_eq!(typed(&dialogue.turn(prompt, false)), Some("geheim"));
         assert!(matches!(dialogue.turn("******\n", false), Turn::Wait));
-        assert_eq!(said(&dialogue.turn(&format!("******\n{SHOWN}{pin}{ASKED}"), false)), Some("yes"));
+        assert_eq!(typed(&dialogue.turn(&format!("******\n{SHOWN}{pin}{ASKED}"), false)), Some("yes"));
         assert!(matches!(dialogue.turn("Login succeeded.\nwaiting for quorum...", true), Turn::Wait));
         // Asked once more, as after a mistake: what was wrong once stays wrong.
         assert!(matches!(dialogue.turn(prompt, true), Turn::HangUp));

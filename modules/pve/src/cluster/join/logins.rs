@@ -13,17 +13,17 @@ pub(super) fn let_in(run: &mut Run<'_>) -> anyhow::Result<()> {
     }
     run.step("let root's own keys in", |run| {
         authorized_keys::drop_refusals_in(run, &refused)?;
-        let told = format!(
+        let message = format!(
             "{PATH} had cloud-init's refusal of root (\"Please login as the user …\") for a key that lets root in on this node: \
              the line was taken out"
         );
-        run.warn(told.clone());
-        Ok(((), told))
+        run.warn(message.clone());
+        Ok(((), message))
     })
 }
 
 /// Tells of keys that let root in before and only run a command now.
-pub(super) fn tell_of_commands(run: &mut Run<'_>) -> anyhow::Result<()> {
+pub(super) fn report_commands(run: &mut Run<'_>) -> anyhow::Result<()> {
     for shadow in authorized_keys::shadows(run.node)? {
         run.warn(format!(
             "a key that let root in on this node now only runs the command of {PATH} line {}: remove that line, or log in \

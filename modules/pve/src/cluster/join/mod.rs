@@ -128,14 +128,14 @@ impl Request {
     }
 
     /// What is to be had undone elsewhere when this join was undone here.
-    pub(crate) fn take_back(&self) -> Option<token::TakeBack> {
+    pub(crate) fn withdraw(&self) -> Option<token::Withdrawal> {
         let how = match &self.how {
             How::Token(how) => token::Asked::Token(how.clone()),
             How::Ssh(how) => token::Asked::Ssh(how.clone()),
             _ => return None,
         };
         let (cluster_name, node) = (self.cluster_name.clone(), self.node.clone());
-        Some(token::TakeBack { cluster_name, node, links: self.links.clone(), how })
+        Some(token::Withdrawal { cluster_name, node, links: self.links.clone(), how })
     }
 
     /// Name of the credential, for the records.
@@ -214,7 +214,7 @@ pub fn run(run: &mut Run<'_>, request: Request) -> anyhow::Result<Value> {
 fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<Value> {
     // PVE writes the shared keys anew for each node that joins, and may have brought back what was taken out.
     logins::let_in(run)?;
-    logins::tell_of_commands(run)?;
+    logins::report_commands(run)?;
     let result = run.step("look from this side", |run| {
         let view = observe::wait_until_quorate(run.node, cluster_name, &[], run.deadline)?;
         ensure!(

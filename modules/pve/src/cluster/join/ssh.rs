@@ -96,7 +96,7 @@ pub fn user_faults(node: &Node, key: &str) -> anyhow::Result<()> {
         node.exists(key) && node.is_private(key)?,
         "ssh_key {key:?} is missing, or others than root can read it: run the role cluster_admin on this node"
     );
-    ssh_keys::mended_private_key(node, key).map(drop)
+    ssh_keys::repaired_private_key(node, key).map(drop)
 }
 
 pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> anyhow::Result<()> {

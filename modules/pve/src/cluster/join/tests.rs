@@ -73,8 +73,8 @@ fn a_password_is_in_the_orders_of_the_unit_and_in_no_debug_output() {
         votes: None,
     };
     assert!(!format!("{how:?}").contains("Very-Secret"));
-    let told = serde_json::to_string(&how).unwrap();
-    assert!(told.contains("Very-Secret-9!"));
-    let How::Api { password, .. } = serde_json::from_str(&told).unwrap() else { panic!() };
+    let text = serde_json::to_string(&how).unwrap();
+    assert!(text.contains("Very-Secret-9!"));
+    let How::Api { password, .. } = serde_json::from_str(&text).unwrap() else { panic!() };
     assert_eq!(secrecy::ExposeSecret::expose_secret(&password), "Very-Secret-9!");
 }

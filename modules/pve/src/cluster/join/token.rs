@@ -86,7 +86,7 @@ pub(super) fn forget(run: &mut Run<'_>) -> anyhow::Result<()> {
 }
 
 /// After everything was undone here: has the admission taken back, and tells what came of it.
-pub(crate) fn take_back(run: &mut Run<'_>, request: &TakeBack) -> Option<String> {
+pub(crate) fn withdraw(run: &mut Run<'_>, request: &Withdrawal) -> Option<String> {
     run.marked(ASKED)?;
     let withdrawn = run.step("undo the admission", |run| {
         let node = run.node;
@@ -122,7 +122,7 @@ pub(crate) fn take_back(run: &mut Run<'_>, request: &TakeBack) -> Option<String>
 }
 
 /// What taking back needs to know.
-pub struct TakeBack {
+pub struct Withdrawal {
     pub(crate) cluster_name: String,
     pub(crate) node: String,
     pub(crate) links: Vec<LinkAddress>,

@@ -1,15 +1,15 @@
 //! What speaks against a node's absence, whatever runs on it: quorum, other nodes that are out of service, Ceph. Pure.
 
 use super::Request;
+use super::facts::Facts;
 use super::plan::fault;
-use super::sight::Sight;
 use crate::cluster::removal::Fault;
 
 /// Every reason. Without quorum there is no further one.
-pub(super) fn faults(sight: &Sight, request: &Request) -> Vec<Fault> {
+pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Fault> {
     let mut faults = Vec::new();
-    let own = &sight.own;
-    if !sight.standing.is_quorate {
+    let own = &facts.own;
+    if !facts.standing.is_quorate {
         faults.push(fault(
             "no-quorum",
             "the cluster has no quorum: playbooks/recover.yml says what is wrong".to_owned(),
@@ -17,28 +17,28 @@ pub(super) fn faults(sight: &Sight, request: &Request) -> Vec<Fault> {
         return faults;
     }
     let serviced: Vec<&str> =
-        sight.out_of_service.iter().map(String::as_str).filter(|name| name != own).collect();
-    if !sight.standing.is_quorate_without(own) {
+        facts.out_of_service.iter().map(String::as_str).filter(|name| name != own).collect();
+    if !facts.standing.is_quorate_without(own) {
         if !request.is_ignored("quorum-forecast") {
-            faults.push(fault("quorum-forecast", forecast(sight)));
+            faults.push(fault("quorum-forecast", forecast(facts)));
         }
     } else if !request.is_ignored("maintenance-forecast")
-        && sight.standing.hangs_on(&[&serviced[..], &[own.as_str()]].concat())
+        && facts.standing.hangs_on(&[&serviced[..], &[own.as_str()]].concat())
     {
         let text = format!(
-            "{} is out of service already: switched off together with {own}, that costs quorum. Take it back into service first",
+            "{} is out of service already: switching off {own} too would cost quorum. Return it to service first",
             serviced.join(", ")
         );
         faults.push(fault("maintenance-forecast", text));
     }
-    if !sight.ceph.is_empty() && !request.is_ignored("ceph-forecast") {
+    if !facts.ceph.is_empty() && !request.is_ignored("ceph-forecast") {
         let text = format!(
             "without {own} data on Ceph could not be read or written ({}): \"ceph -s\" shows what is missing already",
-            sight.ceph.join("; ")
+            facts.ceph.join("; ")
         );
         faults.push(fault("ceph-forecast", text));
     }
-    if sight.ha.as_ref().is_some_and(|ha| ha.is_disarmed) {
+    if facts.ha.as_ref().is_some_and(|ha| ha.is_disarmed) {
         let text =
             "high availability is disarmed and moves no guest: run \"ha-manager crm-command arm-ha\" first";
         faults.push(fault("ha-disarmed", text.to_owned()));
@@ -46,10 +46,10 @@ pub(super) fn faults(sight: &Sight, request: &Request) -> Vec<Fault> {
     faults
 }
 
-fn forecast(sight: &Sight) -> String {
-    let (expected, online) = sight.standing.votes();
-    let own = sight.standing.nodes.iter().find(|node| node.name == sight.own).map_or(1, |node| node.votes);
-    let absent = sight.standing.absent();
+fn forecast(facts: &Facts) -> String {
+    let (expected, online) = facts.standing.votes();
+    let own = facts.standing.nodes.iter().find(|node| node.name == facts.own).map_or(1, |node| node.votes);
+    let absent = facts.standing.absent();
     let remedy = match absent.is_empty() {
         false => format!("bring {} up first", absent.join(", ")),
         true => {
@@ -58,7 +58,7 @@ fn forecast(sight: &Sight) -> String {
     };
     format!(
         "without {} the others have {} of {expected} votes, and no quorum: {remedy}",
-        sight.own,
+        facts.own,
         online.saturating_sub(own)
     )
 }

@@ -3,6 +3,7 @@
 //!
 //! Every phase may be repeated, and none is undone: a guest that has moved runs well where it is. What was cut off goes on.
 
+mod facts;
 mod forecast;
 mod movement;
 mod obstacles;
@@ -10,7 +11,6 @@ mod plan;
 pub mod reboots;
 mod record;
 pub mod rest;
-mod sight;
 #[cfg(test)]
 mod tests;
 pub mod upgrade;
@@ -30,10 +30,10 @@ use crate::operation::{Run, audit};
 use crate::tools::guests::{self, Kind};
 use crate::tools::{ceph, ha_manager, lrm, names};
 use crate::{Deadline, Node, Progress, ha, observe};
+pub use facts::{Facts, Guest};
 use movement::{migrate, shut_down, start};
 pub use plan::{Plan, plan};
 pub use record::{Moved, Record, Stopped, all as in_maintenance};
-pub use sight::{Guest, Sight};
 
 /// The mark that holds the request.
 const MARK: &str = "maintenance";
@@ -132,7 +132,7 @@ pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
 }
 
 /// Looks at this node. `nodes` tell how much memory the others have left.
-pub fn look(node: &Node, nodes: &[WantedNode]) -> anyhow::Result<Sight> {
+pub fn look(node: &Node, nodes: &[WantedNode]) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let conf = observe::shared_conf(node)?
         .context("this node is not in a cluster: there is nowhere for its guests to go")?;
@@ -143,8 +143,8 @@ pub fn look(node: &Node, nodes: &[WantedNode]) -> anyhow::Result<Sight> {
         let machine = if config.has_clipboard { guests::machine(node, vmid, TOOL_TIMEOUT)? } else { None };
         here.push(Guest { vmid, kind, config, machine });
     }
-    let told = || nodes.iter().filter_map(|node| Some((node.name.clone(), node.facts()?)));
-    Ok(Sight {
+    let reported = || nodes.iter().filter_map(|node| Some((node.name.clone(), node.facts()?)));
+    Ok(Facts {
         guests: here,
         standing: Standing::of(node, &conf)?,
         // Also those that somebody has put there by high availability's own mode.
@@ -155,12 +155,14 @@ pub fn look(node: &Node, nodes: &[WantedNode]) -> anyhow::Result<Sight> {
         storages: node.read("/etc/pve/storage.cfg")?.unwrap_or_default(),
         replication: node.read("/etc/pve/replication.cfg")?.unwrap_or_default(),
         mappings: observe::mappings(node)?,
-        memory: told().filter_map(|(name, facts)| Some((name, facts.memory_available?))).collect(),
-        interfaces: told().filter_map(|(name, facts)| Some((name, facts.interfaces.clone()?))).collect(),
-        hook_scripts: told().filter_map(|(name, facts)| Some((name, facts.hook_scripts.clone()?))).collect(),
-        processors: told().filter_map(|(name, facts)| Some((name, facts.processor.clone()?))).collect(),
-        cpus: told().filter_map(|(name, facts)| Some((name, facts.cpus?))).collect(),
-        id_ranges: told().filter_map(|(name, facts)| Some((name, facts.id_ranges.clone()?))).collect(),
+        memory: reported().filter_map(|(name, facts)| Some((name, facts.memory_available?))).collect(),
+        interfaces: reported().filter_map(|(name, facts)| Some((name, facts.interfaces.clone()?))).collect(),
+        hook_scripts: reported()
+            .filter_map(|(name, facts)| Some((name, facts.hook_scripts.clone()?)))
+            .collect(),
+        processors: reported().filter_map(|(name, facts)| Some((name, facts.processor.clone()?))).collect(),
+        cpus: reported().filter_map(|(name, facts)| Some((name, facts.cpus?))).collect(),
+        id_ranges: reported().filter_map(|(name, facts)| Some((name, facts.id_ranges.clone()?))).collect(),
         controller: controller(node)?,
         ceph: ceph::needs(node, &own)?,
         own,
@@ -179,15 +181,15 @@ fn controller(node: &Node) -> anyhow::Result<Vec<String>> {
 }
 
 /// Whether there is nothing to do.
-pub fn is_done(node: &Node, request: &Request, sight: &Sight) -> anyhow::Result<bool> {
-    let is_marked = sight.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&sight.own));
+pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<bool> {
+    let is_marked = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own));
     Ok(match &request.action {
         Action::Leave => {
-            let is_known = Record::load(node, &sight.own)?.is_some_and(|record| !record.is_back);
-            is_known && sight.guests.is_empty() && (sight.ha.is_none() || is_marked)
+            let is_known = Record::load(node, &facts.own)?.is_some_and(|record| !record.is_back);
+            is_known && facts.guests.is_empty() && (facts.ha.is_none() || is_marked)
         }
-        Action::Return { .. } => Record::load(node, &sight.own)?.is_none() && !is_marked,
-        Action::SendHome { to } => guests_of(node, to, &sight.own)?.is_empty(),
+        Action::Return { .. } => Record::load(node, &facts.own)?.is_none() && !is_marked,
+        Action::SendHome { to } => guests_of(node, to, &facts.own)?.is_empty(),
     })
 }
 
@@ -217,14 +219,14 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     if Record::load(run.node, own)?.is_none_or(|record| record.is_back) {
         return Ok(false);
     }
-    take_back(run, own, true, false)?;
+    return_to_service(run, own, true, false)?;
     let away = Record::load(run.node, own)?.unwrap_or_default().moved;
     let away: Vec<String> = away.iter().map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
     let text = match away.is_empty() {
         true => String::new(),
         false => format!(
-            ". Guests that had left it are well where they are ({}): playbooks/maintenance.yml -e \
-             pve_maintenance={own} -e pve_maintenance_state=absent brings them back",
+            ". Guests that already moved keep running ({}): playbooks/maintenance.yml -e pve_maintenance={own} -e \
+             pve_maintenance_state=absent brings them back",
             away.join(", ")
         ),
     };
@@ -236,7 +238,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     match &request.action {
         Action::Leave => leave(run, request),
         Action::Return { with_guests } => come_back(run, request, *with_guests),
-        Action::SendHome { to } => send_home(run, request, to),
+        Action::SendHome { to } => send_back(run, request, to),
     }
 }
 
@@ -293,7 +295,7 @@ fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
                 // What somebody else has set stays when the node comes back.
                 Ok(true) if !record.is_ceph_waiting => return Ok(((), "it was set before".to_owned())),
                 Err(error) if request.is_ignored("ceph-forecast") => return Ok(((), format!("{error:#}"))),
-                told => told?,
+                result => result?,
             };
             record.is_ceph_waiting = true;
             record.save(run.node, own)?;
@@ -315,20 +317,20 @@ fn ensure_moving(
         attempts.insert(attempt);
         ensure!(
             attempts.len() < ATTEMPTS,
-            "{sid} can't be taken from {own}: {ATTEMPTS} migrations failed. \"journalctl -u pve-ha-lrm\" on {own} says why"
+            "{sid} can't be moved off {own}: {ATTEMPTS} migrations failed. \"journalctl -u pve-ha-lrm\" on {own} says why"
         );
     }
     Ok(())
 }
 
 fn come_back(run: &mut Run<'_>, request: &Request, with_guests: bool) -> anyhow::Result<Value> {
-    let moved = take_back(run, &request.own, with_guests, true)?;
+    let moved = return_to_service(run, &request.own, with_guests, true)?;
     Ok(json!({ "moved": moved, "stopped": [] }))
 }
 
 /// Gives the node back, and returns the guests that are to come home. High availability brings its own back by itself: who is patient
 /// waits for that.
-fn take_back(
+fn return_to_service(
     run: &mut Run<'_>,
     own: &str,
     with_guests: bool,
@@ -337,7 +339,7 @@ fn take_back(
     if has_ha(run.node)? {
         run.step("give the node back to high availability", |run| {
             ha_manager::set_maintenance(run.node, own, false, TOOL_TIMEOUT)?;
-            let what = format!("high availability to take {own} back, and to bring its guests back");
+            let what = format!("high availability to use {own} again, and to bring its guests back");
             // It decides a round later who goes home: who is at rest in two looks that are further apart is at rest.
             let mut rests_since = None;
             run.deadline.wait(run.node, &what, LOOK, || {
@@ -350,8 +352,8 @@ fn take_back(
                     return Ok(Progress::Pending(if moving.is_empty() { mode } else { moving.join(", ") }));
                 }
                 let since = *rests_since.get_or_insert(run.node.monotonic());
-                let is_at_rest = run.node.monotonic().saturating_sub(since) >= HA_ROUNDS;
-                Ok(match is_at_rest {
+                let is_settled = run.node.monotonic().saturating_sub(since) >= HA_ROUNDS;
+                Ok(match is_settled {
                     true => Progress::Done(((), "none of its guests is moving".to_owned())),
                     false => Progress::Pending("it may still move guests".to_owned()),
                 })
@@ -368,9 +370,9 @@ fn take_back(
         })?;
     }
     let places = observe::all_guests(run.node)?;
-    let is_home = |vmid: u32| places.get(own).is_some_and(|here| here.iter().any(|found| found.vmid == vmid));
+    let is_here = |vmid: u32| places.get(own).is_some_and(|here| here.iter().any(|found| found.vmid == vmid));
     // A container whose migration was cut off is off, and never left.
-    let never_left = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_home(guest.vmid));
+    let never_left = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_here(guest.vmid));
     let never_left: Vec<Stopped> =
         never_left.map(|guest| Stopped { vmid: guest.vmid, kind: guest.kind }).collect();
     let mut failed = Vec::new();
@@ -413,7 +415,7 @@ fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved>> {
     Ok(record.moved.into_iter().filter(|guest| guest.to == own && here.contains(&guest.vmid)).collect())
 }
 
-fn send_home(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
+fn send_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
     let own = &request.own;
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     if !Standing::of(run.node, &conf)?.online.contains(to) {

@@ -27,23 +27,26 @@ pub(super) fn migrate(
         return Ok(((), "it is not here any more".to_owned()));
     }
     let left = run.deadline.left(node);
-    ensure!(!left.is_zero(), "the time is up, and it runs on {own}: run again to continue");
+    ensure!(!left.is_zero(), "timed out, and it runs on {own}: run again to continue");
     // To a node with a replica goes only what has changed since.
     let jobs = node.read("/etc/pve/replication.cfg")?.unwrap_or_default();
     let local_disks = local_disks || replication::replicates(&jobs, &vmid.to_string(), to);
     let begun = node.monotonic();
     let output = guests::migrate(node, guest.kind, vmid, to, local_disks, left)?;
     let title = format!("{} {vmid}", guest.kind.word());
-    let said = output.tail().replace('\n', " | ");
-    ensure!(observe::guests(node, to)?.contains(&vmid), "{title} did not migrate, and runs on {own}: {said}");
+    let message = output.tail().replace('\n', " | ");
+    ensure!(
+        observe::guests(node, to)?.contains(&vmid),
+        "{title} did not migrate, and runs on {own}: {message}"
+    );
     if output.is_success() {
         return Ok(((), format!("it is on {to}")));
     }
     // The configuration goes before the guest is started there (PVE/LXC/Migrate.pm, `final_cleanup`).
     let is_running = guests::runs_on(node, to, guest.kind, vmid)
-        .with_context(|| format!("{title} is on {to}, and may not run there ({said})"))?;
+        .with_context(|| format!("{title} is on {to}, and may not run there ({message})"))?;
     if is_running {
-        run.warn(format!("{title} runs on {to}, and its migration left something to tidy up: {said}"));
+        run.warn(format!("{title} runs on {to}, and its migration left something to tidy up: {message}"));
         return Ok(((), format!("it is on {to}")));
     }
     // Disks that were copied take as long again.
@@ -51,12 +54,12 @@ pub(super) fn migrate(
     let back = guests::fetch(node, to, guest.kind, vmid, own, limit)?;
     ensure!(
         is_here(node, own, vmid)?,
-        "{title} does not start on {to} ({said}), is off there, and does not come back to {own}: {}",
+        "{title} does not start on {to} ({message}), is off there, and does not come back to {own}: {}",
         back.tail().replace('\n', " | ")
     );
     start(run, own, &Stopped { vmid, kind: guest.kind })
-        .with_context(|| format!("{title} does not start on {to} ({said}), and came back to {own}"))?;
-    bail!("{title} does not start on {to}, and runs on {own} again: {said}")
+        .with_context(|| format!("{title} does not start on {to} ({message}), and came back to {own}"))?;
+    bail!("{title} does not start on {to}, and runs on {own} again: {message}")
 }
 
 /// Shuts a guest down, and never takes its power.
@@ -66,10 +69,14 @@ pub(super) fn shut_down(run: &mut Run<'_>, own: &str, stop: &Stopped) -> anyhow:
         return Ok(((), "it was off".to_owned()));
     }
     let patience = run.deadline.left(run.node).min(SHUTDOWN);
-    let said = guests::shut_down(run.node, stop.kind, stop.vmid, patience)?.tail();
+    let message = guests::shut_down(run.node, stop.kind, stop.vmid, patience)?.tail();
     // One of high availability is shut down after the program has ended.
-    let what =
-        format!("{} {} to shut down (it said: {})", stop.kind.word(), stop.vmid, said.replace('\n', " | "));
+    let what = format!(
+        "{} {} to shut down (it said: {})",
+        stop.kind.word(),
+        stop.vmid,
+        message.replace('\n', " | ")
+    );
     run.deadline.within(run.node, patience).wait(run.node, &what, LOOK, || {
         Ok(if is_running(run.node)? {
             Progress::Pending("it is still running, and is not powered off".to_owned())
@@ -89,9 +96,9 @@ pub(super) fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Re
     if is_running(run.node)? {
         return Ok(((), "it runs".to_owned()));
     }
-    let said = guests::start(run.node, guest.kind, guest.vmid, run.deadline.left(run.node))?.tail();
+    let message = guests::start(run.node, guest.kind, guest.vmid, run.deadline.left(run.node))?.tail();
     let what =
-        format!("{} {} to run (it said: {})", guest.kind.word(), guest.vmid, said.replace('\n', " | "));
+        format!("{} {} to run (it said: {})", guest.kind.word(), guest.vmid, message.replace('\n', " | "));
     run.deadline.within(run.node, Duration::from_secs(60)).wait(run.node, &what, LOOK, || {
         Ok(match is_running(run.node)? {
             true => Progress::Done(((), "it runs".to_owned())),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::sight::{Guest, Sight};
+use super::facts::{Facts, Guest};
 use crate::formats::guest_config::{IdMap, Part, Volume};
 use crate::formats::{replication, storages};
 use crate::tools::guests::Kind;
@@ -13,16 +13,16 @@ const CLIPBOARD: (u32, u32) = (10, 1);
 
 /// A guest, as it is asked about.
 pub(super) struct Case<'a> {
-    sight: &'a Sight,
+    facts: &'a Facts,
     guest: &'a Guest,
     /// Storages of this node, and whether each is shared.
     storages: BTreeMap<String, bool>,
 }
 
 impl<'a> Case<'a> {
-    pub(super) fn new(sight: &'a Sight, guest: &'a Guest) -> Self {
-        let storages = storages::of_node(&sight.storages, &sight.own).into_iter().collect();
-        Self { sight, guest, storages }
+    pub(super) fn new(facts: &'a Facts, guest: &'a Guest) -> Self {
+        let storages = storages::of_node(&facts.storages, &facts.own).into_iter().collect();
+        Self { facts, guest, storages }
     }
 
     fn is_local(&self, storage: &str) -> bool {
@@ -46,19 +46,19 @@ impl<'a> Case<'a> {
 
     /// Whether it has a replication job, also one that is disabled, as `check_for_existing_jobs` asks.
     fn is_replicated(&self) -> bool {
-        replication::has_jobs(&self.sight.replication, &self.guest.vmid.to_string())
+        replication::has_jobs(&self.facts.replication, &self.guest.vmid.to_string())
     }
 
     fn has_replica(&self, node: &str) -> bool {
-        replication::replicates(&self.sight.replication, &self.guest.vmid.to_string(), node)
+        replication::replicates(&self.facts.replication, &self.guest.vmid.to_string(), node)
     }
 
     /// What keeps it here, whichever node it is to go to.
     pub(super) fn anywhere(&self) -> Vec<String> {
         let config = &self.guest.config;
         let bound = config.devices.iter().filter(|device| self.is_bound(device)).chain(&config.bonds);
-        let mut why: Vec<String> = bound.map(|device| format!("it has {device} of this node")).collect();
-        if !self.is_machine() && self.sight.is_controller(self.guest) {
+        let mut why: Vec<String> = bound.map(|device| format!("it uses {device} of this node")).collect();
+        if !self.is_machine() && self.facts.is_controller(self.guest) {
             why.push(
                 "this playbook runs in it, or reaches the nodes through it, and it stops while it moves: run the playbook from another host"
                     .to_owned(),
@@ -66,7 +66,7 @@ impl<'a> Case<'a> {
         }
         // Proxmox VE asks that of the node that has the guest, too (PVE/Storage.pm, `storage_check_enabled`).
         let closed = self.used().into_iter().filter(|id| !self.storages.contains_key(*id));
-        why.extend(closed.map(|id| match storages::has(&self.sight.storages, id) {
+        why.extend(closed.map(|id| match storages::has(&self.facts.storages, id) {
             true => format!("storage {id}, which it uses, is disabled or not for this node: enable it (pvesm set {id} --disable 0)"),
             false => format!("storage {id}, which it uses, does not exist: remove that disk or image from its hardware"),
         }));
@@ -80,7 +80,7 @@ impl<'a> Case<'a> {
         why.extend(
             config.lock.iter().map(|lock| {
                 format!(
-                    "it is locked ({lock}): wait until that has ended. If nothing works on it any more, \"{} unlock {}\" removes the lock",
+                    "it is locked ({lock}): wait until that has finished. If nothing works on it any more, \"{} unlock {}\" removes the lock",
                     self.guest.kind.program(),
                     self.guest.vmid
                 )
@@ -88,9 +88,9 @@ impl<'a> Case<'a> {
         );
         why.extend(self.clipboard());
         let content = if self.is_machine() { "images" } else { "rootdir" };
-        let is_refused = |id: &&String| !storages::takes(&self.sight.storages, id, content);
+        let is_refused = |id: &&String| !storages::takes(&self.facts.storages, id, content);
         why.extend(config.storages.iter().filter(is_refused).map(|id| {
-            format!("its disks are on {id}, which takes none of its kind any more: add {content} to the content of that storage")
+            format!("its disks are on {id}, which no longer allows that content type: add {content} to the content of that storage")
         }));
         let mut others =
             config.others.iter().filter(|one| one.part != Part::Unused && self.is_local(&one.storage));
@@ -98,14 +98,14 @@ impl<'a> Case<'a> {
         why.extend(others.clone().find(|one| one.is_image).map(|one| {
             let (whose, remedy) = match one.part {
                 Part::Snapshot => ("a snapshot of it", "remove that snapshot"),
-                _ => ("a change that waits for its restart", "revert that change"),
+                _ => ("a pending change", "revert that change"),
             };
             format!("{whose} has a CD image on {}, which is local: {remedy}", one.storage)
         }));
         why.extend(config.other_paths.first().map(|(part, path)| match part {
             Part::Snapshot => format!("a snapshot of it has {path} of this node: remove that snapshot"),
             _ => {
-                format!("a change that waits for its restart has {path} of this node: revert that change")
+                format!("a pending change has {path} of this node: revert that change")
             }
         }));
         let clone = config
@@ -115,15 +115,15 @@ impl<'a> Case<'a> {
             .find(|one| one.is_clone && self.is_local(&one.storage));
         why.extend(clone.map(|one| {
             format!(
-                "its disk {} is a linked clone on {}, which is local: move that disk to another storage, which makes it whole",
+                "its disk {} is a linked clone on {}, which is local: move that disk to another storage, which makes it a full clone",
                 one.key, one.storage
             )
         }));
         let foreign = config.volumes.iter().chain(&config.others).find(|one| self.is_foreign(one));
         why.extend(foreign.map(|one| {
             format!(
-                "its disk {} on {}, which is local, has the name of a disk of guest {}, and Proxmox VE copies none of another guest: move \
-                 that disk to another storage, which gives it a name of its own",
+                "its disk {} on {}, which is local, has the name of a disk of guest {}, and Proxmox VE does not copy another \
+                 guest's disks: move that disk to another storage, which gives it a name of its own",
                 one.key,
                 one.storage,
                 one.owner.unwrap_or_default()
@@ -132,7 +132,8 @@ impl<'a> Case<'a> {
         let snapshot = others.find(|one| one.part == Part::Snapshot && !one.is_image && self.is_stuck(one));
         why.extend(snapshot.map(|one| {
             format!(
-                "it has snapshots of disks on {}, which is local, and Proxmox VE moves them with no {} that runs: remove them, or shut it down",
+                "it has snapshots of disks on {}, which is local, and Proxmox VE can't move them with a running {}: remove \
+                 them, or shut it down",
                 one.storage,
                 self.guest.kind.word()
             )
@@ -143,10 +144,10 @@ impl<'a> Case<'a> {
     /// Whether a device is one that it can't take along, nor find on any other node.
     fn is_bound(&self, device: &str) -> bool {
         if let Some(path) = path_of(device) {
-            return !storages::has_path(&self.sight.storages, &self.sight.own, path);
+            return !storages::has_path(&self.facts.storages, &self.facts.own, path);
         }
         !self
-            .sight
+            .facts
             .mappings
             .of(device)
             .is_some_and(|mapped| device.starts_with("hostpci") && mapped.moves_live())
@@ -169,8 +170,8 @@ impl<'a> Case<'a> {
             self.guest.config.has_clipboard && machine.and_then(version).is_none_or(|it| it < CLIPBOARD);
         is_kept.then(|| {
             format!(
-                "its clipboard is that of VNC, with which no machine before version 10.1 moves, and it runs as {}: \
-                 restart it with a later one, or without that clipboard",
+                "it uses the VNC clipboard, which prevents migration before machine version 10.1, and it runs as {}: restart \
+                 it with a later one, or without that clipboard",
                 machine.unwrap_or("an unknown one")
             )
         })
@@ -183,7 +184,7 @@ impl<'a> Case<'a> {
             true => {
                 !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_made_anew
             }
-            false => !storages::moves_snapshots(&self.sight.storages, &disk.storage),
+            false => !storages::moves_snapshots(&self.facts.storages, &disk.storage),
         }
     }
 
@@ -191,31 +192,31 @@ impl<'a> Case<'a> {
     pub(super) fn lacks(&self, node: &str) -> Vec<String> {
         let config = &self.guest.config;
         let there: Vec<String> =
-            storages::of_node(&self.sight.storages, node).into_iter().map(|(id, _)| id).collect();
+            storages::of_node(&self.facts.storages, node).into_iter().map(|(id, _)| id).collect();
         let is_missing =
             |id: &&str| self.storages.contains_key(*id) && !there.iter().any(|other| other == id);
         let mut lacks: Vec<String> =
             self.used().into_iter().filter(is_missing).map(|id| format!("storage {id}")).collect();
-        if !self.sight.interfaces.is_empty() {
+        if !self.facts.interfaces.is_empty() {
             let has = |bridge: &String| {
-                self.sight.interfaces.get(node).is_some_and(|interfaces| interfaces.contains(bridge))
+                self.facts.interfaces.get(node).is_some_and(|interfaces| interfaces.contains(bridge))
             };
             lacks.extend(config.bridges.iter().filter(|bridge| !has(bridge)).cloned());
         }
         lacks.extend(
             config.hook_script.iter().filter(|script| !self.has_script(node, &there, script)).cloned(),
         );
-        let elsewhere = config.devices.iter().filter(|device| match self.sight.mappings.of(device) {
+        let elsewhere = config.devices.iter().filter(|device| match self.facts.mappings.of(device) {
             Some(mapped) => !mapped.is_on(node),
             None => path_of(device).is_some_and(|path| {
-                let has_path = |name: &str| storages::has_path(&self.sight.storages, name, path);
-                has_path(&self.sight.own) && !has_path(node)
+                let has_path = |name: &str| storages::has_path(&self.facts.storages, name, path);
+                has_path(&self.facts.own) && !has_path(node)
             }),
         });
         lacks.extend(elsewhere.cloned());
         lacks.extend(self.lacks_processor(node));
         // `config_to_command` of PVE/QemuServer.pm refuses more.
-        let cpus = self.sight.cpus.get(node).filter(|cpus| self.is_machine() && **cpus < config.cpus);
+        let cpus = self.facts.cpus.get(node).filter(|cpus| self.is_machine() && **cpus < config.cpus);
         lacks.extend(cpus.map(|cpus| format!("{} CPUs (it has {cpus})", config.cpus)));
         lacks.extend(self.lacks_ids(node));
         lacks
@@ -223,8 +224,8 @@ impl<'a> Case<'a> {
 
     /// A machine that sees its node's processor may crash on another one, which QEMU does not check (PVE/QemuServer/CPUConfig.pm, `enforce`).
     fn lacks_processor(&self, node: &str) -> Option<String> {
-        let processors = &self.sight.processors;
-        let (own, other) = (processors.get(&self.sight.own)?, processors.get(node)?);
+        let processors = &self.facts.processors;
+        let (own, other) = (processors.get(&self.facts.own)?, processors.get(node)?);
         let missing: Vec<&str> =
             own.iter().filter(|word| !other.contains(word)).map(String::as_str).collect();
         let is_asked = self.guest.config.has_host_processor && !missing.is_empty();
@@ -236,8 +237,8 @@ impl<'a> Case<'a> {
 
     /// Without them a container does not start (newuidmap(1)), and is off there.
     fn lacks_ids(&self, node: &str) -> Option<String> {
-        let ranges = &self.sight.id_ranges;
-        let (own, other) = (ranges.get(&self.sight.own)?, ranges.get(node)?);
+        let ranges = &self.facts.id_ranges;
+        let (own, other) = (ranges.get(&self.facts.own)?, ranges.get(node)?);
         let missing =
             self.guest.config.id_maps.iter().find(|map| is_within(map, own) && !is_within(map, other))?;
         let file = if missing.kind == 'g' { "/etc/subgid" } else { "/etc/subuid" };
@@ -246,10 +247,10 @@ impl<'a> Case<'a> {
 
     fn has_script(&self, node: &str, there: &[String], script: &str) -> bool {
         let storage = script.split(':').next().unwrap_or_default();
-        if !self.is_local(storage) || self.sight.hook_scripts.is_empty() {
+        if !self.is_local(storage) || self.facts.hook_scripts.is_empty() {
             return there.iter().any(|id| id == storage);
         }
-        self.sight.hook_scripts.get(node).is_some_and(|scripts| scripts.iter().any(|one| one == script))
+        self.facts.hook_scripts.get(node).is_some_and(|scripts| scripts.iter().any(|one| one == script))
     }
 
     /// Local storages whose disks would be copied as a whole to a node.

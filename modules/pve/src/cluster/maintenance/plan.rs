@@ -1,7 +1,7 @@
 //! What becomes of each guest of a node that goes out of service, and what speaks against it. Pure.
 
+use super::facts::{Facts, Guest};
 use super::record::{Moved, Stopped};
-use super::sight::{Guest, Sight};
 use super::way::{Way, take_room, way};
 use super::{Request, forecast};
 use crate::cluster::removal::Fault;
@@ -28,22 +28,22 @@ pub(super) fn fault(id: &'static str, text: String) -> Fault {
 }
 
 /// The plan; or everything that speaks against it.
-pub fn plan(sight: &Sight, request: &Request) -> Result<Plan, Vec<Fault>> {
-    let mut faults = forecast::faults(sight, request);
-    if !sight.standing.is_quorate {
+pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
+    let mut faults = forecast::faults(facts, request);
+    if !facts.standing.is_quorate {
         return Err(faults);
     }
-    let own = &sight.own;
-    let is_free = |name: &&str| *name != own && !sight.in_maintenance.iter().any(|other| other == name);
+    let own = &facts.own;
+    let is_free = |name: &&str| *name != own && !facts.in_maintenance.iter().any(|other| other == name);
     let others: Vec<&str> =
-        sight.standing.up().into_iter().map(|node| node.name.as_str()).filter(is_free).collect();
-    let mut memory = sight.memory.clone();
+        facts.standing.up().into_iter().map(|node| node.name.as_str()).filter(is_free).collect();
+    let mut memory = facts.memory.clone();
     let mut plan = Plan::default();
-    let mut guests: Vec<&Guest> = sight.guests.iter().collect();
+    let mut guests: Vec<&Guest> = facts.guests.iter().collect();
     // The largest first: it fits in the fewest places.
     guests.sort_by_key(|guest| (std::cmp::Reverse(guest.config.memory), guest.vmid));
     for guest in guests {
-        match way(sight, request, guest, &others, &memory) {
+        match way(facts, request, guest, &others, &memory) {
             Ok(Way::Managed(nodes)) => {
                 if let Some(text) = take_room(&mut memory, &nodes, guest.config.memory)
                     && !request.is_ignored(MEMORY_FORECAST)
@@ -55,7 +55,7 @@ pub fn plan(sight: &Sight, request: &Request) -> Result<Plan, Vec<Fault>> {
                     faults.push(fault(MEMORY_FORECAST, text));
                 }
                 plan.managed.push(guest.sid());
-                plan.report.push(format!("{} leaves by high availability", guest.title()));
+                plan.report.push(format!("{} is moved by high availability", guest.title()));
             }
             Ok(Way::To(to)) => {
                 take_room(&mut memory, &[to.as_str()], guest.config.memory);
@@ -63,7 +63,7 @@ pub fn plan(sight: &Sight, request: &Request) -> Result<Plan, Vec<Fault>> {
                 plan.report.push(format!("{} migrates to {to}{how}", guest.title()));
                 plan.moves.push(Moved { vmid: guest.vmid, kind: guest.kind, to });
             }
-            Err(why) if request.shut_down.contains(&guest.vmid) && is_forced(sight, guest) => {
+            Err(why) if request.shut_down.contains(&guest.vmid) && is_forced(facts, guest) => {
                 let text = format!(
                     "{} can't move ({}), and high availability powers off a guest that does not shut down in time: \
                      release it first with \"ha-manager set {} --state ignored\"",
@@ -73,7 +73,7 @@ pub fn plan(sight: &Sight, request: &Request) -> Result<Plan, Vec<Fault>> {
                 );
                 faults.push(fault("guest-stays", text));
             }
-            Err(_) if request.shut_down.contains(&guest.vmid) && sight.is_controller(guest) => {
+            Err(_) if request.shut_down.contains(&guest.vmid) && facts.is_controller(guest) => {
                 let text = format!(
                     "{} can't be shut down: this playbook runs in it, or reaches the nodes through it. Run the playbook from another host",
                     guest.title()
@@ -93,7 +93,7 @@ pub fn plan(sight: &Sight, request: &Request) -> Result<Plan, Vec<Fault>> {
 }
 
 /// Whether high availability would shut it down: of a virtual machine it takes the power in the end (PVE/HA/Resources/PVEVM.pm).
-fn is_forced(sight: &Sight, guest: &Guest) -> bool {
-    let state = sight.ha.as_ref().and_then(|ha| ha.services.get(&guest.sid()));
+fn is_forced(facts: &Facts, guest: &Guest) -> bool {
+    let state = facts.ha.as_ref().and_then(|ha| ha.services.get(&guest.sid()));
     guest.kind == Kind::Qemu && state.is_some_and(|(_, state)| state != "ignored")
 }

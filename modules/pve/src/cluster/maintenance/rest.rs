@@ -19,9 +19,11 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
         }
         let dead = status.nodes.iter().filter(|(_, state)| state.starts_with("old timestamp"));
         found.extend(dead.map(|(name, _)| format!("high availability has no status of {name}")));
-        found.extend(status.moving().into_iter().map(|service| format!("high availability is at {service}")));
         found.extend(
-            status.failed().into_iter().map(|service| format!("high availability has given up {service}")),
+            status.moving().into_iter().map(|service| format!("high availability is busy with {service}")),
+        );
+        found.extend(
+            status.failed().into_iter().map(|service| format!("high availability has given up on {service}")),
         );
     }
     found.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
@@ -29,7 +31,7 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
 }
 
 /// Waits until all is at rest.
-pub fn wait_until_at_rest(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+pub fn wait_until_idle(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "high availability and Ceph to settle", LOOK, || {
         let found = unrest(node)?;
         Ok(if found.is_empty() { Progress::Done(()) } else { Progress::Pending(found.join("; ")) })

@@ -138,8 +138,8 @@ fn next_release(changes: &[Change]) -> Option<String> {
         let (from, to) = (packages::major(change.from.as_deref()?)?, packages::major(change.to.as_deref()?)?);
         (from != to).then(|| {
             format!(
-                "the package sources have {product} {to}, and this node has {from}. That is another release, and no update: {guide}. To \
-                 update release {from}, give the sources its name again"
+                "the package sources have {product} {to}, and this node has {from}. That is another release, not an update: \
+                 {guide}. To update release {from}, give the sources its name again"
             )
         })
     })

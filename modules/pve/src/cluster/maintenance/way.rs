@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Request;
+use super::facts::{Facts, Guest};
 use super::obstacles::Case;
 use super::plan::MEMORY_FORECAST;
-use super::sight::{Guest, Sight};
 use crate::formats::ha_config::{apart, choice};
 
 /// States of resources that take no place (PVE/HA/Usage.pm, `get_used_service_nodes`).
@@ -21,22 +21,22 @@ pub(super) enum Way<'a> {
 
 /// The way of a guest, or why it has none.
 pub(super) fn way<'a>(
-    sight: &Sight,
+    facts: &Facts,
     request: &Request,
     guest: &Guest,
     others: &[&'a str],
     memory: &BTreeMap<String, u64>,
 ) -> Result<Way<'a>, Vec<String>> {
-    let case = Case::new(sight, guest);
+    let case = Case::new(facts, guest);
     let mut why = case.anywhere();
-    let services = sight.ha.as_ref().map(|ha| &ha.services);
+    let services = facts.ha.as_ref().map(|ha| &ha.services);
     let state = services.and_then(|services| services.get(&guest.sid())).map(|(_, state)| state.as_str());
     if let Some(state) = state.filter(|state| *state != "ignored") {
-        let nodes = choice_of(sight, guest, others);
+        let nodes = choice_of(facts, guest, others);
         if state == "error" {
             why.push(format!(
-                "high availability has given it up: \"ha-manager set {0} --state ignored\" has it let go, and \"--state started\" later takes \
-                 it up anew (\"disabled\" would stop it)",
+                "high availability has given up on it: \"ha-manager set {0} --state ignored\" releases it, and \"--state \
+                 started\" later manages it again (\"disabled\" would stop it)",
                 guest.sid()
             ));
         }
@@ -79,16 +79,16 @@ pub(super) fn way<'a>(
 }
 
 /// Nodes among which high availability chooses when this one is out of service.
-fn choice_of<'a>(sight: &Sight, guest: &Guest, others: &[&'a str]) -> Vec<&'a str> {
+fn choice_of<'a>(facts: &Facts, guest: &Guest, others: &[&'a str]) -> Vec<&'a str> {
     let sid = guest.sid();
-    let apart = apart(&sight.rules, &sid);
+    let apart = apart(&facts.rules, &sid);
     // Where one is that it must not meet, it does not go.
     let is_taken = |name: &str| {
-        let services = sight.ha.iter().flat_map(|ha| &ha.services);
+        let services = facts.ha.iter().flat_map(|ha| &ha.services);
         let mut there = services.filter(|(_, (at, state))| at == name && !OFF.contains(&state.as_str()));
         there.any(|(other, _)| apart.contains(other.as_str()))
     };
-    let mut nodes = choice(&sight.rules, &sid, others);
+    let mut nodes = choice(&facts.rules, &sid, others);
     nodes.retain(|name| !is_taken(name));
     nodes
 }
@@ -110,7 +110,7 @@ fn unfit_choice(case: &Case<'_>, request: &Request, nodes: &[&str]) -> Vec<Strin
     let copied = nodes.iter().map(|name| case.copied(name)).find(|copied| !copied.is_empty());
     if let Some(copied) = copied.filter(|_| !request.local_disks) {
         why.push(format!(
-            "its disks are on {}, which is local, and high availability copies them: pve_maintenance_local_disks=true lets it",
+            "its disks are on {}, which is local, and high availability copies them: pve_maintenance_local_disks=true allows that",
             copied.join(", ")
         ));
     }

@@ -10,8 +10,8 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Dec
     if !cluster.quorum.quorate {
         return behind;
     }
-    let seen = recovery::diagnose(&request.cluster_name, &request.nodes);
-    for found in seen.diagnoses.iter().filter(|found| found.id == "older-configuration") {
+    let observed = recovery::diagnose(&request.cluster_name, &request.nodes);
+    for found in observed.diagnoses.iter().filter(|found| found.id == "older-configuration") {
         let is_safe = found.action == recovery::Action::Adopt;
         let decision = match is_safe {
             true => Decision {

@@ -47,7 +47,7 @@ pub struct Request {
 }
 
 /// What a member sees.
-pub struct Sight {
+pub struct Facts {
     /// This node.
     pub own: String,
     /// corosync.conf as pmxcfs has it.
@@ -64,7 +64,7 @@ pub struct Sight {
     pub has_certificate: bool,
 }
 
-impl Sight {
+impl Facts {
     /// Whether there is nothing of a device here.
     pub fn is_clean(&self, node: &Node) -> bool {
         self.conf.qdevice_votes() == 0 && !self.is_running() && !self.daemon.is_enabled() && !node.exists(DIR)
@@ -99,10 +99,10 @@ impl Sight {
 }
 
 /// Looks at a member.
-pub fn look(node: &Node, request: &Request) -> anyhow::Result<Sight> {
+pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let conf = shared_conf(node, request)?;
-    Ok(Sight {
+    Ok(Facts {
         conf,
         status: quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default(),
         is_ha_active: gather::is_ha_active(node, &own)?,
@@ -118,14 +118,14 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Sight> {
 pub fn request_certificate(
     node: &Node,
     request: &Request,
-    sight: &Sight,
+    facts: &Facts,
     deadline: Deadline,
 ) -> anyhow::Result<String> {
     let authority = request.authority.as_deref().context("ca is needed: what state=serving returned")?;
     // Sound, or nothing is removed.
     database::fingerprint(authority)?;
     // It would go on with the certificate that it has read.
-    if sight.is_running() {
+    if facts.is_running() {
         services::systemctl(node, &["stop", UNIT], deadline.left(node))?;
     }
     remove_dir(node)?;
@@ -137,11 +137,11 @@ pub fn request_certificate(
 pub fn set_up(
     node: &Node,
     request: &Request,
-    sight: &Sight,
+    facts: &Facts,
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
     let mut done = Vec::new();
-    if !sight.is_certified(request) {
+    if !facts.is_certified(request) {
         let certificate = request.certificate.as_deref();
         let certificate = certificate
             .context("this node has no certificate for the QNetd host: ask for one with state=requested")?;
@@ -157,8 +157,8 @@ pub fn set_up(
         done.push(format!("device at {} in corosync.conf", request.host));
         done.extend(outgrown.iter().map(|line| format!("\"{line}\" taken out of it")));
     }
-    let begun = begin(node, sight, deadline).and_then(|told| {
-        done.extend(told);
+    let begun = begin(node, facts, deadline).and_then(|lines| {
+        done.extend(lines);
         wait(node, deadline, VOTING)
     });
     match (begun, added) {
@@ -166,7 +166,7 @@ pub fn set_up(
         (Err(error), Some(outgrown)) => {
             let own_time = Deadline::after(node, Duration::from_secs(60));
             let undone = match take_down_to(node, request, &outgrown, own_time) {
-                Ok(told) => format!("it was undone: {}", told.join(", ")),
+                Ok(lines) => format!("it was undone: {}", lines.join(", ")),
                 Err(undo) => format!("and it could not be undone: {undo:#}: run with state=absent"),
             };
             bail!("{error:#}; {undone}")
@@ -176,9 +176,9 @@ pub fn set_up(
 }
 
 /// corosync must know of the device before its daemon asks for it.
-fn begin(node: &Node, sight: &Sight, deadline: Deadline) -> anyhow::Result<Option<String>> {
+fn begin(node: &Node, facts: &Facts, deadline: Deadline) -> anyhow::Result<Option<String>> {
     wait(node, deadline, CURRENT)?;
-    if sight.daemon.is_active() && sight.daemon.is_enabled() {
+    if facts.daemon.is_active() && facts.daemon.is_enabled() {
         return Ok(None);
     }
     // One that failed often enough is started no more until this.
@@ -244,8 +244,8 @@ fn take_down_to(
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
     let mut done = Vec::new();
-    let sight = look(node, request)?;
-    if sight.is_running() || sight.daemon.is_enabled() {
+    let facts = look(node, request)?;
+    if facts.is_running() || facts.daemon.is_enabled() {
         services::systemctl(node, &["disable", "--now", UNIT], deadline.left(node))?;
         let _ = services::systemctl(node, &["reset-failed", UNIT], TOOL_TIMEOUT);
         done.push(format!("{UNIT} stopped and disabled"));
@@ -258,7 +258,7 @@ fn take_down_to(
     let is_other = |(nodeid, flags): &&(u32, String)| *nodeid != status.nodeid && flags.starts_with("A,");
     match status.qdevices.iter().find(is_other) {
         Some((nodeid, _)) => {
-            let nodes = sight.conf.nodes();
+            let nodes = facts.conf.nodes();
             let other = nodes.iter().find(|node| node.nodeid == *nodeid).map_or("", |node| &node.name);
             done.push(format!("left in corosync.conf until {UNIT} of {other} is stopped too"));
         }

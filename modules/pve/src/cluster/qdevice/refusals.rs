@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{PORT, Request, Sight, UNIT, address};
+use super::{Facts, PORT, Request, UNIT, address};
 use crate::Node;
 use crate::formats::corosync_conf::ConfNode;
 use crate::formats::network::is_same;
@@ -22,22 +22,22 @@ pub struct Fault {
 }
 
 /// Every reason against adding the device, or against what is left to do on this member.
-pub fn against_setup(node: &Node, sight: &Sight, request: &Request) -> anyhow::Result<Vec<Fault>> {
+pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Fault>> {
     let mut faults = Vec::new();
-    let nodes = sight.conf.nodes();
+    let nodes = facts.conf.nodes();
     let host = request.host.as_str();
-    let mut tell = |is_so: bool, id: &'static str, text: String| {
+    let mut refuse_if = |is_so: bool, id: &'static str, text: String| {
         if is_so {
             faults.push(Fault { id, text });
         }
     };
-    tell(
-        !sight.daemon.is_installed(),
+    refuse_if(
+        !facts.daemon.is_installed(),
         "not-installed",
         format!("{UNIT} is not installed on this node: apt-get install {UNIT}"),
     );
-    match sight.conf.qdevice_host() {
-        Some(other) => tell(
+    match facts.conf.qdevice_host() {
+        Some(other) => refuse_if(
             other != host,
             "other-device",
             format!(
@@ -46,13 +46,13 @@ pub fn against_setup(node: &Node, sight: &Sight, request: &Request) -> anyhow::R
             ),
         ),
         None => {
-            tell(
-                sight.conf.qdevice_votes() > 0,
+            refuse_if(
+                facts.conf.qdevice_votes() > 0,
                 "other-device",
                 "the cluster has a quorum device of another model: remove it first".to_owned(),
             );
-            let (count, votes) = (nodes.len(), sight.conf.expected_votes());
-            tell(
+            let (count, votes) = (nodes.len(), facts.conf.expected_votes());
+            refuse_if(
                 count % 2 == 1 || votes % 2 == 1,
                 "odd-votes",
                 format!(
@@ -63,12 +63,12 @@ pub fn against_setup(node: &Node, sight: &Sight, request: &Request) -> anyhow::R
             );
         }
     }
-    for finding in sight.wanted(request).findings() {
+    for finding in facts.wanted(request).findings() {
         // Each names what to change.
-        tell(true, "corosync-conf", finding);
+        refuse_if(true, "corosync-conf", finding);
     }
-    let offline = offline(sight);
-    tell(
+    let offline = offline(facts);
+    refuse_if(
         !offline.is_empty(),
         "nodes-offline",
         format!(
@@ -76,14 +76,14 @@ pub fn against_setup(node: &Node, sight: &Sight, request: &Request) -> anyhow::R
             offline.join(", ")
         ),
     );
-    tell(
-        !sight.status.quorum.quorate,
+    refuse_if(
+        !facts.status.quorum.quorate,
         "no-quorum",
         "the cluster has no quorum: bring its nodes up first".to_owned(),
     );
     let address = address(request)?;
     let is_own = |node: &ConfNode| node.links.values().any(|own| is_same(own, host));
-    tell(
+    refuse_if(
         nodes.iter().any(is_own),
         "host-is-member",
         format!("{host} is an address of a member: use a host outside of the cluster"),
@@ -91,7 +91,7 @@ pub fn against_setup(node: &Node, sight: &Sight, request: &Request) -> anyhow::R
     if let Err(error) = node.connect(SocketAddr::new(address, PORT), Duration::from_secs(5)) {
         // Before QNetd was told to serve, a host that says no is one that is there.
         let is_to_come = request.authority.is_none() && error.kind() == ErrorKind::ConnectionRefused;
-        tell(
+        refuse_if(
             !is_to_come,
             "qnetd-unreachable",
             format!(
@@ -104,15 +104,15 @@ pub fn against_setup(node: &Node, sight: &Sight, request: &Request) -> anyhow::R
 }
 
 /// Every reason against taking the device away.
-pub fn against_removal(sight: &Sight) -> Vec<Fault> {
-    if sight.conf.qdevice_votes() == 0 {
+pub fn against_removal(facts: &Facts) -> Vec<Fault> {
+    if facts.conf.qdevice_votes() == 0 {
         return Vec::new();
     }
     let mut faults = Vec::new();
-    let nodes = sight.conf.nodes();
-    let is_online = |node: &&ConfNode| sight.status.quorum.members.contains(&node.nodeid);
+    let nodes = facts.conf.nodes();
+    let is_online = |node: &&ConfNode| facts.status.quorum.members.contains(&node.nodeid);
     let up: Vec<&ConfNode> = nodes.iter().filter(is_online).collect();
-    let options = Options { device: None, ..sight.conf.quorum_options() };
+    let options = Options { device: None, ..facts.conf.quorum_options() };
     let (online, expected) = (votes(up.iter().copied()), options.expected(&nodes));
     let needed = options.quorum(&nodes, up.len());
     if online < needed {
@@ -121,23 +121,23 @@ pub fn against_removal(sight: &Sight) -> Vec<Fault> {
             text: format!(
                 "removing the device would cost quorum ({online} of {expected} votes left, {needed} needed): bring the other \
                  members up first ({})",
-                offline(sight).join(", ")
+                offline(facts).join(", ")
             ),
         });
     }
     // Its daemons stop first, and only with quorum can it be taken out of the configuration then.
-    let with_device = sight.conf.expected_votes() + sight.conf.qdevice_votes();
+    let with_device = facts.conf.expected_votes() + facts.conf.qdevice_votes();
     if online >= needed && online < with_device / 2 + 1 {
         faults.push(Fault {
             id: "quorum-forecast",
             text: format!(
                 "removing the device would cost quorum meanwhile ({online} of {with_device} votes left): bring the other \
                  members up first ({})",
-                offline(sight).join(", ")
+                offline(facts).join(", ")
             ),
         });
     }
-    if sight.is_ha_active {
+    if facts.is_ha_active {
         faults.push(Fault { id: "ha-active", text: format!("high availability is active on this node, and without \
                                                             the device the next node that fails may cost quorum, and \
                                                             this one be fenced: {DISARM}"
@@ -147,10 +147,10 @@ pub fn against_removal(sight: &Sight) -> Vec<Fault> {
 }
 
 /// Listed nodes that are not members now.
-pub fn offline(sight: &Sight) -> Vec<String> {
+pub fn offline(facts: &Facts) -> Vec<String> {
     let mut names = Vec::new();
-    for node in sight.conf.nodes() {
-        if !sight.status.quorum.members.contains(&node.nodeid) {
+    for node in facts.conf.nodes() {
+        if !facts.status.quorum.members.contains(&node.nodeid) {
             names.push(node.name);
         }
     }

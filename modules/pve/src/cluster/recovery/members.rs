@@ -8,7 +8,12 @@ use crate::tools::services::OF_A_MEMBER;
 const BEFORE_SERVICES: [&str; 2] = ["address-not-local", "duplicate-nodeid"];
 
 /// Nodes whose id another one had before them.
-pub(super) fn duplicates(seen: &mut Picture, conf: &ClusterConfig, known: &[&NodeFacts], truth: &NodeFacts) {
+pub(super) fn duplicates(
+    diagnosis: &mut Picture,
+    conf: &ClusterConfig,
+    known: &[&NodeFacts],
+    truth: &NodeFacts,
+) {
     // Its corosync runs; or its join has ended, as a certificate shows.
     let rank = |listed: &&ClusterNode| {
         let facts = known.iter().find(|facts| facts.node == listed.name);
@@ -30,7 +35,7 @@ pub(super) fn duplicates(seen: &mut Picture, conf: &ClusterConfig, known: &[&Nod
                  playbooks/rejoin.yml -e pve_rejoin={name}"
             ),
         };
-        seen.add(
+        diagnosis.add(
             Action::Person,
             "duplicate-nodeid",
             name,
@@ -42,7 +47,7 @@ pub(super) fn duplicates(seen: &mut Picture, conf: &ClusterConfig, known: &[&Nod
 
 /// Who sees whom, where nobody is quorate.
 pub(super) fn no_quorum(
-    seen: &mut Picture,
+    diagnosis: &mut Picture,
     members: &[(&NodeFacts, &ClusterConfig)],
     conf: &ClusterConfig,
     truth: &NodeFacts,
@@ -59,13 +64,19 @@ pub(super) fn no_quorum(
     let sees = online(truth);
     if sees.is_empty() {
         let finding = "corosync runs on no member that could be asked";
-        seen.add(Action::Person, "no-quorum", "", finding, "quorum comes with the remedies for them below");
+        diagnosis.add(
+            Action::Person,
+            "no-quorum",
+            "",
+            finding,
+            "quorum comes with the remedies for them below",
+        );
         return;
     }
     let expected = sees.len();
     // Each change of the list has corosync count anew, and the next one needs quorum again.
     let and_then = format!("; pvecm expected {expected} && pvecm delnode ");
-    seen.add(
+    diagnosis.add(
         Action::Person,
         "no-quorum",
         "",
@@ -82,7 +93,7 @@ pub(super) fn no_quorum(
 
 /// Whether a node has no key, or one of another size than the members whose corosync runs: nothing else helps it.
 pub(super) fn lost_key(
-    seen: &mut Picture,
+    diagnosis: &mut Picture,
     facts: &NodeFacts,
     conf: &ClusterConfig,
     holder: Option<&NodeFacts>,
@@ -109,13 +120,13 @@ pub(super) fn lost_key(
          reset-failed corosync; systemctl restart corosync'",
         holder.node
     );
-    seen.add(Action::Person, "authkey-differs", &facts.node, finding, remedy);
+    diagnosis.add(Action::Person, "authkey-differs", &facts.node, finding, remedy);
     true
 }
 
 /// A node that the cluster lists and that could be asked.
 pub(super) fn listed_node(
-    seen: &mut Picture,
+    diagnosis: &mut Picture,
     facts: &NodeFacts,
     conf: &ClusterConfig,
     is_online: bool,
@@ -149,7 +160,7 @@ pub(super) fn listed_node(
         };
         let finding =
             "the cluster lists it, and it is not in a cluster: an unfinished join, or a new installation";
-        seen.add(action, "half-member", name, finding, remedy);
+        diagnosis.add(action, "half-member", name, finding, remedy);
         return;
     };
     if own.name != conf.name {
@@ -182,27 +193,27 @@ pub(super) fn listed_node(
             "its corosync.conf is out of date (version {has}, the cluster has {newest}), so corosync keeps \
                      it out"
         );
-        seen.add(action, "older-configuration", name, finding, remedy);
+        diagnosis.add(action, "older-configuration", name, finding, remedy);
         return;
     }
     // corosync would not start, or not where anybody finds it, before that is mended.
-    if seen.diagnoses.iter().any(|found| found.node == name && BEFORE_SERVICES.contains(&found.id)) {
+    if diagnosis.diagnoses.iter().any(|found| found.node == name && BEFORE_SERVICES.contains(&found.id)) {
         return;
     }
     // With two of one id it starts nowhere.
     let can_start = |unit: &&str| {
-        *unit != "corosync" || !seen.diagnoses.iter().any(|found| found.id == "duplicate-nodeid")
+        *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == "duplicate-nodeid")
     };
     let stopped: Vec<&str> =
         OF_A_MEMBER.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
     if !stopped.is_empty() && facts.operation.is_none() {
         let stopped = stopped.join(" ");
         let (finding, remedy) = (format!("{stopped} not running"), format!("systemctl start {stopped}"));
-        seen.add(Action::Start, "service-down", name, finding, remedy);
+        diagnosis.add(Action::Start, "service-down", name, finding, remedy);
     } else if !is_online && is_active("corosync") {
         let down = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
         let down: Vec<&str> = down.map(|link| link.address.as_str()).collect();
-        seen.add(
+        diagnosis.add(
             Action::Person,
             "cut-off",
             name,
@@ -211,8 +222,8 @@ pub(super) fn listed_node(
              compare what \"sha256sum /etc/corosync/authkey\" says here and on another member",
         );
     } else if is_online && facts.fingerprint.is_none() {
-        seen.add(
-            Action::Mend,
+        diagnosis.add(
+            Action::Repair,
             "incomplete-member",
             name,
             "it is a member and has no certificate, as of a join that failed at its end",

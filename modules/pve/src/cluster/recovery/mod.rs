@@ -35,7 +35,8 @@ pub enum Action {
     /// Start the node's pmxcfs anew, which looks up its own address then.
     Restart,
     /// Mend the node's certificate and keys, as `pve_cluster_trust` does.
-    Mend,
+    #[serde(rename = "mend")]
+    Repair,
     /// Take the node off the list if it never came up, as `pve_cluster_member` does on a member.
     Withdraw,
 }
@@ -91,10 +92,10 @@ impl Picture {
 
 /// Diagnoses a cluster.
 pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
-    let mut seen = Picture::default();
+    let mut diagnosis = Picture::default();
     let known: Vec<&NodeFacts> = nodes.iter().filter_map(WantedNode::facts).collect();
     for node in nodes.iter().filter(|node| node.facts().is_none()) {
-        seen.add(
+        diagnosis.add(
             Action::Person,
             "unreachable",
             &node.name,
@@ -111,7 +112,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
         known.into_iter().partition(|facts| !facts.unknown.is_empty());
     for facts in &busy {
         let why: Vec<&str> = facts.unknown.values().map(String::as_str).collect();
-        seen.add(
+        diagnosis.add(
             Action::Person,
             "not-known",
             &facts.node,
@@ -120,7 +121,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
         );
     }
     for facts in &known {
-        alone(&mut seen, cluster, facts, &known);
+        alone(&mut diagnosis, cluster, facts, &known);
     }
     let members: Vec<(&NodeFacts, &ClusterConfig)> = known
         .iter()
@@ -134,15 +135,15 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
         (is_quorate(facts), conf.config_version, facts.fingerprint.is_some(), facts.quorum.is_some())
     };
     let truth = members.iter().max_by_key(rank);
-    let Some((truth, conf)) = truth.copied() else { return seen };
+    let Some((truth, conf)) = truth.copied() else { return diagnosis };
     // Whoever runs corosync with it has the cluster's key.
     let has_key = |facts: &&NodeFacts| facts.quorum.is_some() && facts.authkey_bytes.is_some();
     let key_holder = std::iter::once(truth).chain(members.iter().map(|(facts, _)| *facts)).find(has_key);
     let has_quorum = is_quorate(truth);
     let is_asked = |listed: &ClusterNode| known.iter().any(|facts| facts.node == listed.name);
     let is_certain = has_quorum || conf.nodes.iter().all(is_asked);
-    seen.member = Some(truth.node.clone());
-    seen.newest = is_certain.then(|| conf.text.clone());
+    diagnosis.member = Some(truth.node.clone());
+    diagnosis.newest = is_certain.then(|| conf.text.clone());
 
     let sees = online(truth);
     if has_quorum {
@@ -150,7 +151,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
         let is_apart = |facts: &NodeFacts| !online(facts).iter().any(|id| sees.contains(id));
         let other = members.iter().find(|(facts, _)| is_quorate(facts) && is_apart(facts));
         if let Some((other, _)) = other {
-            seen.add(
+            diagnosis.add(
                 Action::Person,
                 "two-quorate-parts",
                 "",
@@ -160,14 +161,14 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             );
         }
     } else {
-        no_quorum(&mut seen, &members, conf, truth);
+        no_quorum(&mut diagnosis, &members, conf, truth);
     }
-    duplicates(&mut seen, conf, &known, truth);
+    duplicates(&mut diagnosis, conf, &known, truth);
     let is_strange = |listed: &&ClusterNode| {
         !sees.contains(&listed.nodeid) && !nodes.iter().any(|node| node.name == listed.name)
     };
     for listed in conf.nodes.iter().filter(is_strange) {
-        seen.add(
+        diagnosis.add(
             Action::Person,
             "unknown-node",
             &listed.name,
@@ -179,7 +180,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
         );
     }
     for (listed, has) in conf.behind() {
-        seen.add(
+        diagnosis.add(
             Action::Reload,
             "not-reloaded",
             &listed.name,
@@ -189,13 +190,13 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
     }
     for facts in &known {
         match conf.nodes.iter().find(|listed| listed.name == facts.node) {
-            Some(_) if lost_key(&mut seen, facts, conf, key_holder) => {}
+            Some(_) if lost_key(&mut diagnosis, facts, conf, key_holder) => {}
             Some(listed) => {
-                listed_node(&mut seen, facts, conf, sees.contains(&listed.nodeid), is_certain);
-                old_address(&mut seen, facts);
+                listed_node(&mut diagnosis, facts, conf, sees.contains(&listed.nodeid), is_certain);
+                old_address(&mut diagnosis, facts);
             }
-            None if facts.listed_as().is_some() => renamed(&mut seen, facts),
-            None if members.iter().any(|(member, _)| member.node == facts.node) => seen.add(
+            None if facts.listed_as().is_some() => renamed(&mut diagnosis, facts),
+            None if members.iter().any(|(member, _)| member.node == facts.node) => diagnosis.add(
                 Action::Person,
                 "removed",
                 &facts.node,
@@ -208,13 +209,13 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             None => {}
         }
     }
-    seen
+    diagnosis
 }
 
 /// A member under a name that the cluster does not know. Its guests lie below the one that it knows.
-fn renamed(seen: &mut Picture, facts: &NodeFacts) {
+fn renamed(diagnosis: &mut Picture, facts: &NodeFacts) {
     let (name, former) = (&facts.node, facts.listed_as().map_or("", |listed| listed.name.as_str()));
-    seen.add(
+    diagnosis.add(
         Action::Person,
         "renamed",
         name,
@@ -227,13 +228,13 @@ fn renamed(seen: &mut Picture, facts: &NodeFacts) {
 }
 
 /// pmxcfs tells the others an address that the node has no more.
-fn old_address(seen: &mut Picture, facts: &NodeFacts) {
+fn old_address(diagnosis: &mut Picture, facts: &NodeFacts) {
     let is_own = |address: &String| facts.addresses.iter().any(|own| is_same(&own.address, address));
     // That its links are on it is told already.
-    let is_told =
-        seen.diagnoses.iter().any(|found| found.node == facts.node && found.id == "address-not-local");
-    let told = facts.pmxcfs.address.as_ref().filter(|told| !is_told && !is_own(told));
-    let Some(told) = told else { return };
+    let is_reported =
+        diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "address-not-local");
+    let reported = facts.pmxcfs.address.as_ref().filter(|reported| !is_reported && !is_own(reported));
+    let Some(reported) = reported else { return };
     let (action, remedy) = match facts.name_addresses.first().is_some_and(is_own) {
         true => {
             (Action::Restart, "systemctl restart pve-cluster, which looks up the address of the node's name")
@@ -243,8 +244,8 @@ fn old_address(seen: &mut Picture, facts: &NodeFacts) {
             "give the node's name its present address in its /etc/hosts, then systemctl restart pve-cluster",
         ),
     };
-    let finding = format!("pmxcfs announces it at {told}, which is not one of its addresses");
-    seen.add(action, "old-address", &facts.node, finding, remedy);
+    let finding = format!("pmxcfs announces it at {reported}, which is not one of its addresses");
+    diagnosis.add(action, "old-address", &facts.node, finding, remedy);
 }
 
 fn online(facts: &NodeFacts) -> &[u32] {
@@ -272,7 +273,7 @@ fn has_others_fenced(known: &[&NodeFacts], facts: &NodeFacts) -> bool {
 }
 
 /// What a node's own facts tell.
-fn alone(seen: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFacts]) {
+fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFacts]) {
     let name = facts.node.as_str();
     if let Some(operation) = &facts.operation {
         let (action, remedy) = match has_others_fenced(known, facts) {
@@ -283,7 +284,7 @@ fn alone(seen: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFac
             ),
             false => (Action::Settle, "finish or undo it by its journal, if its process is gone"),
         };
-        seen.add(
+        diagnosis.add(
             action,
             "unfinished-operation",
             name,
@@ -292,7 +293,7 @@ fn alone(seen: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFac
         );
     }
     if let Some(problem) = &facts.cluster_problem {
-        seen.add(
+        diagnosis.add(
             Action::Person,
             "broken-configuration",
             name,
@@ -306,7 +307,7 @@ fn alone(seen: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFac
         return;
     }
     match &facts.cluster {
-        Some(conf) if conf.name != cluster => seen.add(
+        Some(conf) if conf.name != cluster => diagnosis.add(
             Action::Person,
             "other-cluster",
             name,
@@ -324,7 +325,7 @@ fn alone(seen: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFac
                 _ => format!("playbooks/rejoin.yml -e pve_rejoin={name}"),
             };
             if let Some(address) = own.and_then(|listed| listed.links.values().find(is_strange)) {
-                seen.add(
+                diagnosis.add(
                     Action::Person,
                     "address-not-local",
                     name,
@@ -351,7 +352,7 @@ fn alone(seen: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFac
                     ),
                 ),
             };
-            seen.add(Action::Person, "remnants", name, finding, remedy);
+            diagnosis.add(Action::Person, "remnants", name, finding, remedy);
         }
         None => {}
     }

@@ -173,7 +173,7 @@ fn what_pve_accepts_and_then_breaks_is_named() {
     let strange = one(&|facts| facts.addresses[0].address = "10.88.0.77".into());
     assert_eq!(strange, [is("address-not-local", "pve1", Action::Person)]);
     let incomplete = one(&|facts| facts.fingerprint = None);
-    assert_eq!(incomplete, [is("incomplete-member", "pve1", Action::Mend)]);
+    assert_eq!(incomplete, [is("incomplete-member", "pve1", Action::Repair)]);
     let garbage = one(&|facts| {
         facts.cluster_problem = Some("cannot read \"/etc/pve/corosync.conf\": line 1".into());
     });
@@ -199,12 +199,13 @@ fn a_member_that_lost_corosyncs_key_gets_it_from_another() {
     let mut without = member("pve2", &text, &[]);
     (without.quorum, without.authkey_bytes) = (None, None);
     without.services.get_mut("corosync").unwrap().active = "failed".into();
-    let told = picture(vec![member("pve1", &text, &[]), without.clone()], &[]);
-    let ids: Vec<(&str, &str)> = told.diagnoses.iter().map(|found| (found.id, found.node.as_str())).collect();
+    let diagnosis = picture(vec![member("pve1", &text, &[]), without.clone()], &[]);
+    let ids: Vec<(&str, &str)> =
+        diagnosis.diagnoses.iter().map(|found| (found.id, found.node.as_str())).collect();
     assert_eq!(ids, [("no-quorum", ""), ("authkey-differs", "pve2")]);
-    assert_eq!(told.diagnoses[0].finding, "no member is quorate; those that see each other: pve1");
+    assert_eq!(diagnosis.diagnoses[0].finding, "no member is quorate; those that see each other: pve1");
     assert_eq!(
-        told.diagnoses[1].remedy,
+        diagnosis.diagnoses[1].remedy,
         "on pve1: scp -p /etc/corosync/authkey root@10.88.0.12:/etc/corosync/authkey && ssh root@10.88.0.12 'systemctl \
          reset-failed corosync; systemctl restart corosync'"
     );
@@ -212,9 +213,9 @@ fn a_member_that_lost_corosyncs_key_gets_it_from_another() {
     let (text, two) = (golden::file_in(THREE), ["pve1", "pve2"]);
     let mut facts: Vec<NodeFacts> = two.iter().map(|name| member(name, &text, &two)).collect();
     facts.push(NodeFacts { authkey_bytes: Some(128), ..member("pve3", &text, &[]) });
-    let told = picture(facts, &[]);
+    let diagnosis = picture(facts, &[]);
     let finding = "/etc/corosync/authkey has 128 bytes, on pve2 it has 256: corosync accepts only members with the same key";
-    assert_eq!(told.diagnoses[0].finding, finding);
+    assert_eq!(diagnosis.diagnoses[0].finding, finding);
 }
 
 /// A node was renamed, and its guests lie below its former name.
@@ -226,8 +227,8 @@ fn nobody_is_advised_to_remove_guests() {
         "/etc/pve/.vmlist",
         r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "lxc", "version": 1}}}"#,
     );
-    let told = picture(vec![gather(&fake.node(), std::time::Duration::from_secs(1))], &[]);
-    let [found] = &told.diagnoses[..] else { panic!("{told:?}") };
+    let diagnosis = picture(vec![gather(&fake.node(), std::time::Duration::from_secs(1))], &[]);
+    let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert!(
         found.finding.ends_with("mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
         "{found:?}"
@@ -241,8 +242,8 @@ fn a_member_that_was_renamed_is_no_removed_one() {
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
     facts[2].node = "pve-999".to_owned();
-    let told = picture(facts, &[]);
-    let [found] = &told.diagnoses[..] else { panic!("{told:?}") };
+    let diagnosis = picture(facts, &[]);
+    let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert_eq!((found.id, found.node.as_str(), found.action), ("renamed", "pve-999", Action::Person));
     assert!(found.finding.contains("has it as pve3") && !found.remedy.contains("playbooks"), "{found:?}");
 }
@@ -289,21 +290,26 @@ fn who_took_a_node_id_is_told_from_who_had_it() {
         joining.services.get_mut("corosync").unwrap().active = "failed".into();
         let mut quorate = holding.clone();
         quorate.state = ClusterState::Member;
-        let told = picture(vec![joining.clone(), quorate], &[]);
+        let diagnosis = picture(vec![joining.clone(), quorate], &[]);
         let ids: Vec<(&str, &str)> =
-            told.diagnoses.iter().map(|found| (found.id, found.node.as_str())).collect();
+            diagnosis.diagnoses.iter().map(|found| (found.id, found.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
         assert!(
-            told.diagnoses[0].remedy.starts_with(&format!("playbooks/rejoin.yml -e pve_rejoin={joiner}"))
+            diagnosis.diagnoses[0]
+                .remedy
+                .starts_with(&format!("playbooks/rejoin.yml -e pve_rejoin={joiner}"))
         );
         // Its corosync was started anew, and failed too.
         let mut down = holding;
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);
         down.services.get_mut("corosync").unwrap().active = "failed".into();
-        let told = picture(vec![joining, down], &[]);
-        assert_eq!(told.nodes(Action::Person), ["", joiner], "{told:?}");
-        assert!(told.nodes(Action::Start).is_empty(), "{told:?}");
-        assert!(!told.diagnoses[0].remedy.contains("pvecm expected"), "{told:?}");
-        assert!(told.diagnoses[1].remedy.contains(&format!(" name: {joiner}[^-a-zA-Z0-9]")), "{told:?}");
+        let diagnosis = picture(vec![joining, down], &[]);
+        assert_eq!(diagnosis.nodes(Action::Person), ["", joiner], "{diagnosis:?}");
+        assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
+        assert!(!diagnosis.diagnoses[0].remedy.contains("pvecm expected"), "{diagnosis:?}");
+        assert!(
+            diagnosis.diagnoses[1].remedy.contains(&format!(" name: {joiner}[^-a-zA-Z0-9]")),
+            "{diagnosis:?}"
+        );
     }
 }

@@ -19,7 +19,7 @@ const HA_FILES: [&str; 2] = ["/etc/pve/ha/rules.cfg", "/etc/pve/ha/groups.cfg"];
 /// The lock under which PVE changes them (PVE/HA/Config.pm, `cfs_lock_domain`).
 const HA_LOCK: &str = "domain-ha";
 /// Where a node's name may stand for reasons that only its administrator knows, with the keys that hold names of nodes.
-const TOLD_ONLY: [(&str, &[&str]); 3] = [
+const REPORTED_ONLY: [(&str, &[&str]); 3] = [
     ("/etc/pve/storage.cfg", &["nodes"]),
     ("/etc/pve/jobs.cfg", &["node"]),
     ("/etc/pve/replication.cfg", &["target", "source"]),
@@ -101,7 +101,7 @@ pub(super) fn find(node: &Node, name: &str, addresses: &[String]) -> anyhow::Res
             format!("{file}: {section:?} names no other node than {name:?}, and is left as it is: change or remove it")
         }));
     }
-    for (path, keys) in TOLD_ONLY {
+    for (path, keys) in REPORTED_ONLY {
         let text = node.read(path)?.unwrap_or_default();
         if text.lines().any(|line| is_named(line, keys, name)) {
             found.notes.push(format!("{path} names {name:?}, and is left as it is"));

@@ -17,7 +17,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(2);
 
 /// The node as this member sees it.
 #[derive(Debug, Default)]
-pub struct Sight {
+pub struct Facts {
     /// As the cluster lists it; `None` where it does not.
     pub listed: Option<ConfNode>,
     /// It was admitted and has never come up.
@@ -51,7 +51,7 @@ pub struct Sight {
 }
 
 /// Looks at a node of this member's cluster.
-pub fn look(node: &Node, request: &Request) -> anyhow::Result<Sight> {
+pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let cluster = conf.cluster_name().unwrap_or_default();
     ensure!(
@@ -76,37 +76,37 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Sight> {
     addresses.sort();
     addresses.dedup();
 
-    let mut sight = Sight {
+    let mut facts = Facts {
         is_half: listed.is_some() && !is_online && !has_been_up(name),
         guests: observe::guests(node, name)?,
         replication: replication_to(&node.read("/etc/pve/replication.cfg")?.unwrap_or_default(), name),
         leftovers: leftovers::find(node, name, &addresses)?,
         addresses,
-        ..Sight::default()
+        ..Facts::default()
     };
     if let Some(listed) = &listed {
         let links = cfgtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().links;
         let is_up = |link: &&crate::formats::facts::Link| {
             link.peers.iter().any(|peer| peer.nodeid == listed.nodeid && peer.connected)
         };
-        sight.connected = links.iter().filter(is_up).map(|link| link.number).collect();
+        facts.connected = links.iter().filter(is_up).map(|link| link.number).collect();
         let others = standing.nodes.iter().map(|other| &other.name).filter(|other| {
             *other != name && !standing.online.contains(*other) && !request.also_stopped.contains(other)
         });
-        sight.pending = others.filter(|other| !has_been_up(other)).cloned().collect();
+        facts.pending = others.filter(|other| !has_been_up(other)).cloned().collect();
         let manager = lrm::Manager::read(node)?;
-        sight.ha_placed = manager.placed_on(name);
-        sight.is_ha_recovering = manager.is_recovering(node, name);
-        sight.is_ha_silent = lrm::has_sign(node, name)?;
+        facts.ha_placed = manager.placed_on(name);
+        facts.is_ha_recovering = manager.is_recovering(node, name);
+        facts.is_ha_silent = lrm::has_sign(node, name)?;
         // "unknown" in the HA manager's record is no proof: it comes a minute before fencing begins (PVE/HA/NodeStatus.pm).
-        sight.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
+        facts.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
         if !request.is_proven_stopped {
-            sight.answers = answers(node, &sight.addresses);
+            facts.answers = answers(node, &facts.addresses);
         }
     }
-    sight.listed = listed;
-    sight.standing = standing;
-    Ok(sight)
+    facts.listed = listed;
+    facts.standing = standing;
+    Ok(facts)
 }
 
 /// Ids of the jobs of replication.cfg whose target is the node.

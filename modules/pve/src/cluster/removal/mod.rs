@@ -22,7 +22,7 @@ use crate::operation::{Run, copies};
 use crate::tools::quorumtool;
 use crate::{Progress, observe};
 pub use leftovers::{Edit, Leftovers};
-pub use look::{Sight, answers, look};
+pub use look::{Facts, answers, look};
 pub use refusals::{Fault, IGNORABLE, refusals, will_end};
 
 /// Where copies of a removed node's directory are kept.
@@ -67,9 +67,9 @@ impl Request {
 /// Removes the node.
 pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let mut request = request.clone();
-    let sight = look(run.node, &request)?;
+    let facts = look(run.node, &request)?;
     // Once it is not listed any more, nothing tells its addresses.
-    request.addresses.clone_from(&sight.addresses);
+    request.addresses.clone_from(&facts.addresses);
     run.mark(MARK, &serde_json::to_string(&request)?)?;
     phases(run, &request)
 }
@@ -85,8 +85,8 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let deadline = run.deadline.within(run.node, LOCK_TIME);
     let lock = ClusterLock::take_for(run, LOCK, deadline)?;
     // What was seen before the lock was held may be over.
-    let sight = look(run.node, request)?;
-    let faults: Vec<String> = refusals(&sight, request).into_iter().map(|fault| fault.to_string()).collect();
+    let facts = look(run.node, request)?;
+    let faults: Vec<String> = refusals(&facts, request).into_iter().map(|fault| fault.to_string()).collect();
     ensure!(faults.is_empty(), "{}", faults.join("; "));
     let copy = run.step("keep a copy of its files", |run| {
         let dir = request.directory();
@@ -97,7 +97,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         };
         Ok((kept.clone(), kept.unwrap_or_else(|| "there are none".to_owned())))
     })?;
-    if sight.listed.is_some() {
+    if facts.listed.is_some() {
         run.step(&format!("remove {} from the cluster", request.name), |run| take_off(run, request))?;
     }
     lock.renew_for(run)?;
@@ -106,12 +106,12 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         Ok(((), cleaned.join(", ")))
     })?;
     drop(lock);
-    let seen = look(run.node, request)?;
+    let observed = look(run.node, request)?;
     ensure!(
-        seen.listed.is_none() && seen.leftovers.is_clean(),
+        observed.listed.is_none() && observed.leftovers.is_clean(),
         "something of {:?} has come back meanwhile: {}: run again",
         request.name,
-        seen.leftovers.paths().join(", ")
+        observed.leftovers.paths().join(", ")
     );
     let version = observe::shared_conf(run.node)?.and_then(|conf| conf.config_version());
     Ok(json!({ "removed": request.name, "copy": copy, "config_version": version }))
@@ -122,14 +122,14 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
 fn take_off(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let (node, name) = (run.node, &request.name);
     loop {
-        let said = delist::ask(run, name)?;
+        let message = delist::ask(run, name)?;
         match wait_until_off(run, name) {
             Ok(()) => {
                 reload::wait_until_loaded(node, run.deadline.within(node, LOCK_TIME))?;
-                return Ok(((), said));
+                return Ok(((), message));
             }
-            Err(_) if said.contains("lock") && !run.deadline.is_over(node) => {}
-            Err(error) => return Err(error.context(format!("pvecm delnode did not remove it: {said}"))),
+            Err(_) if message.contains("lock") && !run.deadline.is_over(node) => {}
+            Err(error) => return Err(error.context(format!("pvecm delnode did not remove it: {message}"))),
         }
     }
 }

@@ -121,7 +121,7 @@ pub fn failed(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
 
 fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     run.step("keep root's keys on this node", |run| {
-        let told = sshd::keep_own_keys(run.node)?;
+        let message = sshd::keep_own_keys(run.node)?;
         // What let other nodes in for the cluster's sake is no key of this node's.
         let is_own = |line: &str| !is_key_of(line, &request.others) && !authorized_keys::is_token(line);
         let removed = filter(run.node, sshd::OWN_KEYS, is_own)?;
@@ -131,7 +131,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
                         /root/.ssh/authorized_keys2";
             run.warn(text.to_owned());
         }
-        Ok(((), format!("{told}; {removed} of other nodes left out")))
+        Ok(((), format!("{message}; {removed} of other nodes left out")))
     })?;
     let copy = run.step("keep a copy of /etc/pve", |run| {
         // Nothing is mounted after a crash in the middle: what there is to copy was copied then.

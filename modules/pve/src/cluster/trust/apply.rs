@@ -20,8 +20,8 @@ const TRIES: u32 = 3;
 /// returns that.
 pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Plan> {
     let lock = ClusterLock::take(node, LOCK, deadline)?;
-    let sight = look(node, request, deadline)?;
-    let todo = plan(&sight)?;
+    let facts = look(node, request, deadline)?;
+    let todo = plan(&facts)?;
     for edit in &todo.edits {
         write(node, edit)?;
     }
@@ -36,7 +36,7 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
             sshd::link_to_shared_keys(node, authorized_keys::PATH)?;
         }
         if todo.certificate.as_ref().is_some_and(|fault| fault.kind == FaultKind::BadKey) {
-            node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", sight.own))?;
+            node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", facts.own))?;
         }
         update_certificates(node, request, &todo, &lock, deadline)?;
     }
@@ -70,14 +70,14 @@ fn update_certificates(
 ) -> anyhow::Result<()> {
     let mut args = vec!["updatecerts"];
     args.extend(todo.certificate.as_ref().map(|_| "--force"));
-    let (mut left, mut said) = (Vec::new(), String::new());
+    let (mut left, mut message) = (Vec::new(), String::new());
     for _ in 0..TRIES {
         let cmd = Cmd::new("pvecm", args.iter().copied(), deadline.left(node).max(Duration::from_secs(1)));
-        said = node.run(&cmd)?.tail().replace('\n', " | ");
+        message = node.run(&cmd)?.tail().replace('\n', " | ");
         lock.renew();
-        let seen = look::look_at_files(node, request)?;
-        left = seen.key_faults;
-        left.extend(seen.certificate.fault.map(|fault| fault.text));
+        let observed = look::look_at_files(node, request)?;
+        left = observed.key_faults;
+        left.extend(observed.certificate.fault.map(|fault| fault.text));
         if left.is_empty() {
             return Ok(());
         }
@@ -85,7 +85,7 @@ fn update_certificates(
             break;
         }
     }
-    bail!("\"pvecm {}\" did not repair it: {}; it said: {said}", args.join(" "), left.join("; "))
+    bail!("\"pvecm {}\" did not repair it: {}; it said: {message}", args.join(" "), left.join("; "))
 }
 
 /// Proven by the certificate that it shows afterwards.
@@ -95,10 +95,10 @@ fn reload_api(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         ["reload-or-restart", "pveproxy"],
         deadline.left(node).max(Duration::from_secs(1)),
     );
-    let said = node.run(&cmd)?;
+    let output = node.run(&cmd)?;
     let address = names::own_address(node)?;
-    observe::wait_for_api(node, address, deadline).map(drop).with_context(|| match said.is_success() {
+    observe::wait_for_api(node, address, deadline).map(drop).with_context(|| match output.is_success() {
         true => "pveproxy was reloaded".to_owned(),
-        false => format!("pveproxy could not be reloaded: {}", said.tail().replace('\n', " | ")),
+        false => format!("pveproxy could not be reloaded: {}", output.tail().replace('\n', " | ")),
     })
 }

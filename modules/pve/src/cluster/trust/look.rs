@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
-use super::{Api, KnownHosts, Request, Sight};
+use super::{Api, Facts, KnownHosts, Request};
 use crate::credential::authorized_keys;
 use crate::formats::corosync_conf::ConfNode;
 use crate::formats::facts::{NodeFacts, Service};
@@ -23,27 +23,27 @@ const API_PATIENCE: Duration = Duration::from_secs(15);
 const ROOT_KEY: &str = "/root/.ssh/id_rsa.pub";
 
 /// Looks at this node. An error where it is no quorate member of that cluster: nothing in /etc/pve could be mended.
-pub fn look(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Sight> {
-    let mut sight = look_at_files(node, request)?;
-    match &sight.certificate.fault {
+pub fn look(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Facts> {
+    let mut facts = look_at_files(node, request)?;
+    match &facts.certificate.fault {
         Some(fault) => {
             let days = if fault.kind == FaultKind::EndsSoon { request.renew_days } else { 0 };
-            sight.authority_fault = node_certificate::authority_fault(node, days, TOOL_TIMEOUT)?;
+            facts.authority_fault = node_certificate::authority_fault(node, days, TOOL_TIMEOUT)?;
         }
-        None => sight.api = served(node, deadline),
+        None => facts.api = served(node, deadline),
     }
-    Ok(sight)
+    Ok(facts)
 }
 
 /// The same without the authority and the API.
-pub(super) fn look_at_files(node: &Node, request: &Request) -> anyhow::Result<Sight> {
+pub(super) fn look_at_files(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let members = members(node, &own, &request.cluster_name)?;
     let (identities, unverified) = identities(node, request, &own, &members)?;
     let (key_faults, key_notes) = root_keys(node, &own, &members, &identities)?;
     let certificate = node_certificate::look(node, &own, request.renew_days, TOOL_TIMEOUT)?;
     let files = known_hosts_files(node, &members)?;
-    Ok(Sight {
+    Ok(Facts {
         own,
         identities,
         unverified,
@@ -87,8 +87,8 @@ fn identities(
     let (mut known, mut unverified) = (Vec::new(), Vec::new());
     let own_facts = own_facts(node)?;
     for member in members {
-        let told = request.nodes.iter().find(|wanted| wanted.name == member.name);
-        let facts = if member.name == own { Some(&own_facts) } else { told.and_then(WantedNode::facts) };
+        let entry = request.nodes.iter().find(|wanted| wanted.name == member.name);
+        let facts = if member.name == own { Some(&own_facts) } else { entry.and_then(WantedNode::facts) };
         let Some(facts) = facts.filter(|facts| !facts.host_keys.is_empty()) else {
             unverified.push(member.name.clone());
             continue;
@@ -99,8 +99,8 @@ fn identities(
             member.name,
             facts.node
         );
-        let mut identity = match told {
-            Some(told) => Identity::of(told, facts),
+        let mut identity = match entry {
+            Some(entry) => Identity::of(entry, facts),
             None => Identity::of(&WantedNode { name: member.name.clone(), ..WantedNode::default() }, facts),
         };
         member.links.values().for_each(|address| identity.add_name(address));

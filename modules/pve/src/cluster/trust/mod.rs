@@ -9,7 +9,7 @@ mod look;
 
 use crate::credential::authorized_keys::{self, Shadow};
 use crate::formats::inventory::WantedNode;
-use crate::formats::known_hosts::{self, Conflict, Identity, Mended};
+use crate::formats::known_hosts::{self, Conflict, Identity, Repaired};
 use crate::observe::node_certificate::{Fault, FaultKind, State};
 use crate::tools::sshd;
 pub use apply::apply;
@@ -27,7 +27,7 @@ pub struct Request {
 }
 
 /// What was found on this node.
-pub struct Sight {
+pub struct Facts {
     /// This node's name.
     pub own: String,
     /// Members whose host keys are known, this one among them.
@@ -140,9 +140,9 @@ const NEW_AUTHORITY: &str = "a new authority makes every node's certificate fore
                              every node";
 
 /// What follows from what was found. An error where it can't be mended here without harm elsewhere.
-pub fn plan(sight: &Sight) -> anyhow::Result<Plan> {
-    let mut plan = Plan { keys: sight.key_faults.clone(), notes: sight.key_notes.clone(), ..Plan::default() };
-    for shadow in &sight.shadows {
+pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
+    let mut plan = Plan { keys: facts.key_faults.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
+    for shadow in &facts.shadows {
         match shadow.is_refusal {
             true => plan.refusals.push(shadow.clone()),
             false => plan.notes.push(format!(
@@ -153,8 +153,9 @@ pub fn plan(sight: &Sight) -> anyhow::Result<Plan> {
             )),
         }
     }
-    for KnownHosts { path, content, link } in &sight.files {
-        let Some(Mended { content: after, conflicts }) = known_hosts::mend(content, &sight.identities) else {
+    for KnownHosts { path, content, link } in &facts.files {
+        let Some(Repaired { content: after, conflicts }) = known_hosts::repair(content, &facts.identities)
+        else {
             continue;
         };
         match link {
@@ -165,7 +166,7 @@ pub fn plan(sight: &Sight) -> anyhow::Result<Plan> {
             )),
         }
     }
-    match (&sight.certificate.fault, &sight.authority_fault) {
+    match (&facts.certificate.fault, &facts.authority_fault) {
         (fault, None) => plan.certificate.clone_from(fault),
         (None, Some(_)) => {}
         // It is good as long as it lasts, and a new one would last no longer.
@@ -174,7 +175,7 @@ pub fn plan(sight: &Sight) -> anyhow::Result<Plan> {
         }
         (Some(fault), Some(authority)) => anyhow::bail!("{}, and {authority}: {NEW_AUTHORITY}", fault.text),
     }
-    match &sight.api {
+    match &facts.api {
         Api::Right => {}
         Api::Other(shown) => {
             plan.api = Some(format!("the API shows {shown}, which is not the node's certificate"))

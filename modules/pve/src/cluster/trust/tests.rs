@@ -3,9 +3,9 @@
 use super::*;
 use crate::formats::facts::HostKey;
 
-fn sight() -> Sight {
+fn facts() -> Facts {
     let key = HostKey { algorithm: "ssh-rsa".into(), key: "R2".into(), fingerprint: String::new() };
-    Sight {
+    Facts {
         own: "pve1".into(),
         identities: vec![Identity {
             node: "pve2".into(),
@@ -25,40 +25,40 @@ fn sight() -> Sight {
 
 #[test]
 fn a_member_that_is_as_it_should_be_gives_no_work() {
-    let mut sight = sight();
-    sight.key_notes = vec!["a key of root@pve9".into()];
-    sight.api = Api::Silent("no answer".into());
-    let plan = plan(&sight).unwrap();
+    let mut facts = facts();
+    facts.key_notes = vec!["a key of root@pve9".into()];
+    facts.api = Api::Silent("no answer".into());
+    let plan = plan(&facts).unwrap();
     assert!(!plan.has_work());
     assert_eq!(plan.notes, ["a key of root@pve9", "no answer"]);
 }
 
 #[test]
 fn a_link_to_elsewhere_is_told_and_not_written() {
-    let mut sight = sight();
+    let mut facts = facts();
     let wrong = b"pve2 ssh-rsa OLD\n".to_vec();
-    sight.files = vec![KnownHosts {
+    facts.files = vec![KnownHosts {
         path: "/root/.ssh/known_hosts".into(),
         content: wrong,
         link: Some("/srv/hosts".into()),
     }];
-    let told = plan(&sight).unwrap();
-    assert!(!told.has_work());
+    let planned = plan(&facts).unwrap();
+    assert!(!planned.has_work());
     assert_eq!(
-        told.notes,
+        planned.notes,
         ["/root/.ssh/known_hosts is a link to /srv/hosts, which has another key of pve2: correct it there"]
     );
-    sight.files[0].link = None;
-    assert_eq!(plan(&sight).unwrap().lines(), ["/root/.ssh/known_hosts line 1: another ssh-rsa key of pve2"]);
+    facts.files[0].link = None;
+    assert_eq!(plan(&facts).unwrap().lines(), ["/root/.ssh/known_hosts line 1: another ssh-rsa key of pve2"]);
 }
 
 #[test]
 fn without_an_authority_no_certificate_is_made() {
-    let mut sight = sight();
-    sight.authority_fault = Some("the authority is missing".into());
-    assert!(plan(&sight).is_ok(), "a good certificate needs no authority");
-    sight.certificate.fault = Some(Fault { kind: FaultKind::Bad, text: "the certificate expired".into() });
-    let error = plan(&sight).err().unwrap().to_string();
+    let mut facts = facts();
+    facts.authority_fault = Some("the authority is missing".into());
+    assert!(plan(&facts).is_ok(), "a good certificate needs no authority");
+    facts.certificate.fault = Some(Fault { kind: FaultKind::Bad, text: "the certificate expired".into() });
+    let error = plan(&facts).err().unwrap().to_string();
     assert!(error.starts_with("the certificate expired, and the authority is missing: "), "{error}");
     assert!(error.contains("\"pvecm updatecerts --force\" on every node"), "{error}");
 }

@@ -98,8 +98,8 @@ fn an_administrators_change_in_between_stays() {
     fake.write("/etc/.shadow.sddc.x7Gk2a", BEFORE);
     assert!(restore_as_unit(&fake.node()).unwrap().contains("the change stays"));
     assert_eq!(fake.machine().read(SHADOW), changed);
-    let told = fake.machine().read(audit::LOG);
-    assert!(told.contains("end_temporary_password") && told.contains("changed_by_others"), "{told}");
+    let trail = fake.machine().read(audit::LOG);
+    assert!(trail.contains("end_temporary_password") && trail.contains("changed_by_others"), "{trail}");
     clean(&fake);
 }
 

@@ -146,7 +146,7 @@ fn what_pve_does_not_read_is_found_with_its_line_and_what_to_write() {
     let (text, _) = conf("12-three-nodes/pve1-files/corosync-conf-pve");
     let findings =
         |from: &str, to: &str| CorosyncConf::parse(&text.replacen(from, to, 1)).unwrap().findings();
-    let told = |line: &str, what: &str, instead: &str| {
+    let describe = |line: &str, what: &str, instead: &str| {
         vec![format!(
             "line {line}, \"{what}\": corosync reads it, and PVE's own tools stop there: write {instead}"
         )]
@@ -154,19 +154,19 @@ fn what_pve_does_not_read_is_found_with_its_line_and_what_to_write() {
     let address = "ring0_addr: 10.88.0.11";
     assert_eq!(
         findings(address, "ring0_addr:10.88.0.11"),
-        told("11", "ring0_addr:10.88.0.11", "\"ring0_addr: 10.88.0.11\"")
+        describe("11", "ring0_addr:10.88.0.11", "\"ring0_addr: 10.88.0.11\"")
     );
     assert_eq!(
         findings(address, "ring0_addr : 10.88.0.11"),
-        told("11", "ring0_addr : 10.88.0.11", "\"ring0_addr: 10.88.0.11\"")
+        describe("11", "ring0_addr : 10.88.0.11", "\"ring0_addr: 10.88.0.11\"")
     );
-    assert_eq!(findings("node {", "node{"), told("7", "node{", "\"node {\""));
+    assert_eq!(findings("node {", "node{"), describe("7", "node{", "\"node {\""));
     assert_eq!(
         findings("oracle", "Home Lab"),
-        told("32", "cluster_name: Home Lab", "a value without blanks")
+        describe("32", "cluster_name: Home Lab", "a value without blanks")
     );
     let twice = "  logger_subsys {\n    subsys: KNET\n  }\n  logger_subsys {\n    subsys: QUORUM\n  }\n}\n";
-    assert_eq!(findings("}\n", twice), told("9", "logger_subsys", "one section of that name only"));
+    assert_eq!(findings("}\n", twice), describe("9", "logger_subsys", "one section of that name only"));
     // And what PVE reads.
     for (from, to) in [
         ("  interface {\n    linknumber: 0", "  interface {\n    bindnetaddr: 10.88.0.0\n    ringnumber: 0"),

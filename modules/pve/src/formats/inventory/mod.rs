@@ -78,7 +78,7 @@ impl WantedNode {
     }
 
     /// Its name for a message, with what it is called where it was asked for.
-    pub fn told(&self) -> String {
+    pub fn describe(&self) -> String {
         match &self.host {
             Some(host) if *host != self.name => format!("{} ({host} of the inventory)", self.name),
             _ => self.name.clone(),

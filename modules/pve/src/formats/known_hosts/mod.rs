@@ -46,7 +46,7 @@ pub struct Conflict {
 
 /// A file as it should be, and what was wrong with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mended {
+pub struct Repaired {
     /// New content.
     pub content: Vec<u8>,
     /// What was wrong.
@@ -91,7 +91,7 @@ fn is_of_one_host(name: &str) -> bool {
 
 /// The content without contradictions; `None` where there are none. A wrong key is replaced by the right one, or goes
 /// where the right one is known already. A key of a type that the node has no key of is no contradiction.
-pub fn mend(content: &[u8], known: &[Identity]) -> Option<Mended> {
+pub fn repair(content: &[u8], known: &[Identity]) -> Option<Repaired> {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
     // Name and key of what is right already: nothing is written twice.
     let mut right: Vec<(&str, &str)> = Vec::new();
@@ -104,20 +104,20 @@ pub fn mend(content: &[u8], known: &[Identity]) -> Option<Mended> {
             }
         }
     }
-    let mut mended = Mended { content: Vec::with_capacity(content.len()), conflicts: Vec::new() };
+    let mut repaired = Repaired { content: Vec::with_capacity(content.len()), conflicts: Vec::new() };
     for (index, line) in lines.iter().enumerate() {
         match parse(line).and_then(|entry| replacement(&entry, known, &mut right)) {
-            None => mended.content.extend_from_slice(line),
+            None => repaired.content.extend_from_slice(line),
             Some((texts, node, algorithm)) => {
-                mended.content.extend_from_slice(texts.join("\n").as_bytes());
+                repaired.content.extend_from_slice(texts.join("\n").as_bytes());
                 if !texts.is_empty() && line.ends_with(b"\n") {
-                    mended.content.push(b'\n');
+                    repaired.content.push(b'\n');
                 }
-                mended.conflicts.push(Conflict { line: index + 1, node, algorithm });
+                repaired.conflicts.push(Conflict { line: index + 1, node, algorithm });
             }
         }
     }
-    (!mended.conflicts.is_empty()).then_some(mended)
+    (!repaired.conflicts.is_empty()).then_some(repaired)
 }
 
 /// The content without these exact names and addresses; `None` where it has none of them. A line that names no other host

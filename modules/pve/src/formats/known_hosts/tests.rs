@@ -27,18 +27,18 @@ fn two() -> Vec<Identity> {
     ]
 }
 
-fn mended(text: &str) -> String {
-    String::from_utf8(mend(text.as_bytes(), &two()).expect("a conflict").content).unwrap()
+fn repaired(text: &str) -> String {
+    String::from_utf8(repair(text.as_bytes(), &two()).expect("a conflict").content).unwrap()
 }
 
 #[test]
 fn a_wrong_key_is_replaced_and_its_line_is_else_the_same() {
-    assert_eq!(mended("pve2 ssh-rsa OLD"), "pve2 ssh-rsa R2");
+    assert_eq!(repaired("pve2 ssh-rsa OLD"), "pve2 ssh-rsa R2");
     assert_eq!(
-        mended(" pve2,10.88.0.12\tssh-rsa  OLD  root@x \r\n"),
+        repaired(" pve2,10.88.0.12\tssh-rsa  OLD  root@x \r\n"),
         " pve2,10.88.0.12 ssh-rsa R2  root@x \r\n"
     );
-    assert_eq!(mended("# a\nPVE2 ssh-rsa OLD\nz ssh-rsa OLD\n"), "# a\nPVE2 ssh-rsa R2\nz ssh-rsa OLD\n");
+    assert_eq!(repaired("# a\nPVE2 ssh-rsa OLD\nz ssh-rsa OLD\n"), "# a\nPVE2 ssh-rsa R2\nz ssh-rsa OLD\n");
 }
 
 #[test]
@@ -54,27 +54,30 @@ fn what_is_no_contradiction_stays_byte_for_byte() {
         // A type that the node has no key of, and lines that are none.
         "pve3 ssh-ed25519 OLD\npve2\npve2 ssh-rsa\n|1|x ssh-rsa OLD\n|1||= ssh-rsa OLD\n",
     ] {
-        assert_eq!(mend(text.as_bytes(), &two()), None, "{text}");
+        assert_eq!(repair(text.as_bytes(), &two()), None, "{text}");
     }
     let mut bytes = b"\xff\xfe pve2 ssh-rsa OLD\n".to_vec();
-    assert_eq!(mend(&bytes, &two()), None);
+    assert_eq!(repair(&bytes, &two()), None);
     bytes.extend(b"pve2 ssh-rsa OLD\n");
-    assert_eq!(mend(&bytes, &two()).unwrap().content, b"\xff\xfe pve2 ssh-rsa OLD\npve2 ssh-rsa R2\n");
+    assert_eq!(repair(&bytes, &two()).unwrap().content, b"\xff\xfe pve2 ssh-rsa OLD\npve2 ssh-rsa R2\n");
 }
 
 #[test]
 fn a_wrong_key_beside_the_right_one_goes() {
-    assert_eq!(mended("pve2 ssh-rsa OLD\npve2 ssh-rsa R2\n"), "pve2 ssh-rsa R2\n");
-    assert_eq!(mended("pve2 ssh-rsa OLD\npve2 ssh-rsa OLDER\n"), "pve2 ssh-rsa R2\n");
-    assert_eq!(mended("pve2,10.88.0.12 ssh-rsa R2\n10.88.0.12 ssh-rsa OLD"), "pve2,10.88.0.12 ssh-rsa R2\n");
+    assert_eq!(repaired("pve2 ssh-rsa OLD\npve2 ssh-rsa R2\n"), "pve2 ssh-rsa R2\n");
+    assert_eq!(repaired("pve2 ssh-rsa OLD\npve2 ssh-rsa OLDER\n"), "pve2 ssh-rsa R2\n");
+    assert_eq!(
+        repaired("pve2,10.88.0.12 ssh-rsa R2\n10.88.0.12 ssh-rsa OLD"),
+        "pve2,10.88.0.12 ssh-rsa R2\n"
+    );
 }
 
 #[test]
 fn hosts_that_share_a_line_keep_the_key_that_is_theirs() {
-    assert_eq!(mended("pve2,backup ssh-rsa OLD x\n"), "backup ssh-rsa OLD x\npve2 ssh-rsa R2 x\n");
-    assert_eq!(mended("pve3,10.88.0.12 ssh-rsa R3\n"), "pve3 ssh-rsa R3\n10.88.0.12 ssh-rsa R2\n");
-    assert_eq!(mended("pve2,pve3 ssh-rsa OLD"), "pve2 ssh-rsa R2\npve3 ssh-rsa R3");
-    let found = mend(b"\npve2,pve3 ssh-rsa OLD", &two()).unwrap().conflicts;
+    assert_eq!(repaired("pve2,backup ssh-rsa OLD x\n"), "backup ssh-rsa OLD x\npve2 ssh-rsa R2 x\n");
+    assert_eq!(repaired("pve3,10.88.0.12 ssh-rsa R3\n"), "pve3 ssh-rsa R3\n10.88.0.12 ssh-rsa R2\n");
+    assert_eq!(repaired("pve2,pve3 ssh-rsa OLD"), "pve2 ssh-rsa R2\npve3 ssh-rsa R3");
+    let found = repair(b"\npve2,pve3 ssh-rsa OLD", &two()).unwrap().conflicts;
     assert_eq!(found, [Conflict { line: 2, node: "pve2, pve3".into(), algorithm: "ssh-rsa".into() }]);
 }
 
@@ -82,16 +85,16 @@ fn hosts_that_share_a_line_keep_the_key_that_is_theirs() {
 fn hashed_hosts_are_known_by_their_hash() {
     let lines: Vec<&str> = HASHED.lines().collect();
     let expected = format!("{}\n{}\n{}\n", lines[0].replace(OTHER, REAL), lines[1], lines[2]);
-    assert_eq!(mended(HASHED), expected);
-    assert_eq!(mend(expected.as_bytes(), &two()), None);
-    assert_eq!(mended(&format!("{HASHED}pve2 ssh-ed25519 {REAL}\n")).lines().count(), 3);
+    assert_eq!(repaired(HASHED), expected);
+    assert_eq!(repair(expected.as_bytes(), &two()), None);
+    assert_eq!(repaired(&format!("{HASHED}pve2 ssh-ed25519 {REAL}\n")).lines().count(), 3);
 }
 
 #[test]
 fn a_name_that_two_nodes_claim_is_nobodys() {
     let mut known = two();
     known[1].names.push("10.88.0.12".to_owned());
-    assert_eq!(mend(b"10.88.0.12 ssh-rsa OLD\n", &known), None);
+    assert_eq!(repair(b"10.88.0.12 ssh-rsa OLD\n", &known), None);
 }
 
 #[test]

@@ -78,13 +78,13 @@ fn parts_have_quorum_as_corosync_says() {
 #[test]
 fn what_starts_badly_is_a_fault() {
     let faults = |text: &str, votes: &[u32]| options(text).faults(&nodes(votes));
-    let told = |line: &str, count: u8, why: &str| {
+    let describe = |line: &str, count: u8, why: &str| {
         vec![format!("quorum has \"{line}\" with {count} nodes: {why}: take that line out")]
     };
     let apart = "parts of the cluster that don't see each other would each have quorum";
-    assert_eq!(faults("expected_votes: 2", &[1, 1, 1, 1]), told("expected_votes: 2", 4, apart));
-    assert_eq!(faults("expected_votes: 3", &[1, 1, 1, 1]), told("expected_votes: 3", 4, apart));
-    assert_eq!(faults("two_node: 1, wait_for_all: 0", &[1, 1, 1]), told("two_node: 1", 3, apart));
+    assert_eq!(faults("expected_votes: 2", &[1, 1, 1, 1]), describe("expected_votes: 2", 4, apart));
+    assert_eq!(faults("expected_votes: 3", &[1, 1, 1, 1]), describe("expected_votes: 3", 4, apart));
+    assert_eq!(faults("two_node: 1, wait_for_all: 0", &[1, 1, 1]), describe("two_node: 1", 3, apart));
     let beside = "corosync does not start with it beside a quorum device";
     for line in [
         "two_node: 1",
@@ -93,7 +93,7 @@ fn what_starts_badly_is_a_fault() {
         "expected_votes: 2",
         "allow_downscale: 1",
     ] {
-        assert_eq!(faults(&format!("{line}, {DEVICE}"), &[1, 1]), told(line, 2, beside));
+        assert_eq!(faults(&format!("{line}, {DEVICE}"), &[1, 1]), describe(line, 2, beside));
     }
     assert_eq!(faults("auto_tie_breaker: 1, last_man_standing: 1", &[1, 1, 1]).len(), 1);
     assert_eq!(faults(DEVICE, &[2, 1]).len(), 1);

@@ -5,7 +5,7 @@ use super::Mesh;
 use crate::formats::verdict::Finding;
 
 /// So many of a kind are told one by one.
-const TOLD: usize = 8;
+const SHOWN: usize = 8;
 /// So many nodes are named.
 const NAMED: usize = 4;
 
@@ -34,8 +34,8 @@ impl Groups {
 }
 
 fn listed(mut lines: Vec<String>) -> String {
-    let more = lines.len().saturating_sub(TOLD);
-    lines.truncate(TOLD);
+    let more = lines.len().saturating_sub(SHOWN);
+    lines.truncate(SHOWN);
     if more > 0 {
         lines.push(format!("and {more} more"));
     }
@@ -132,11 +132,11 @@ fn pairs<'m>(
     mesh.paths().filter_map(move |(row, path)| {
         let trip = path.round_trip?;
         let back = mesh.path(&path.to, &row.node, path.link).and_then(|back| back.round_trip);
-        let is_told = match back {
+        let is_reported = match back {
             Some(back) => (value(&trip), &row.node) > (value(&back), &path.to),
             None => true,
         };
-        is_told.then(|| (format!("link {}: {} - {}", path.link, row.node, path.to), trip))
+        is_reported.then(|| (format!("link {}: {} - {}", path.link, row.node, path.to), trip))
     })
 }
 
@@ -144,11 +144,11 @@ pub(super) fn link_latency(mesh: &Mesh) -> Finding {
     let limit = mesh.limits.latency;
     let (mut fails, mut warns) = (Vec::new(), Vec::new());
     for (pair, trip) in pairs(mesh, |trip| trip.fastest) {
-        let told = format!("{pair} {:.1} ms at best, {:.1} ms median", trip.fastest, trip.median);
+        let message = format!("{pair} {:.1} ms at best, {:.1} ms median", trip.fastest, trip.median);
         if trip.fastest >= limit {
-            fails.push(told);
+            fails.push(message);
         } else if trip.median >= WELL.min(limit) {
-            warns.push(told);
+            warns.push(message);
         }
     }
     let hint = format!(
@@ -180,11 +180,11 @@ pub(super) fn link_loss(mesh: &Mesh) -> Finding {
             (Some(heard), ..) => figures::loss(path.sent, heard),
             (None, ..) => path.loss,
         };
-        let told = || format!("link {link}: {lost:.1} % of what {from} sends to {to} is lost");
+        let describe = || format!("link {link}: {lost:.1} % of what {from} sends to {to} is lost");
         if !mesh.reaches(from, to, link) || lost == 0.0 {
             continue;
         }
-        if lost >= mesh.limits.loss { fails.push(told()) } else { warns.push(told()) }
+        if lost >= mesh.limits.loss { fails.push(describe()) } else { warns.push(describe()) }
     }
     let hint = "look for errors on the way (\"ip -statistics link\"), full queues, duplex and bond modes";
     judged(fails, warns, "nothing is lost", hint)

@@ -160,7 +160,7 @@ fn a_dead_host_is_told_from_a_blocked_one_and_from_a_cut_cable() {
 
 #[test]
 fn other_reasons_for_silence_are_told() {
-    let told = |silence: Silence, way_back: bool| {
+    let findings_of = |silence: Silence, way_back: bool| {
         let mut mesh = good();
         block(&mut mesh, "pve1", "pve2", Some(silence));
         if !way_back {
@@ -176,9 +176,9 @@ fn other_reasons_for_silence_are_told() {
         (Silence::Refused, format!("what pve1 sends to {target} is rejected")),
     ];
     for (silence, text) in cases {
-        assert_eq!(told(silence, true), format!("Error links-pass link 0: {text}"));
+        assert_eq!(findings_of(silence, true), format!("Error links-pass link 0: {text}"));
     }
-    let both = told(Silence::Dropped, false);
+    let both = findings_of(Silence::Dropped, false);
     assert!(
         both.contains("nothing from pve1 reaches pve2 (10.88.0.12, UDP 5405), nor does anything"),
         "{both}"
@@ -217,9 +217,9 @@ fn a_slow_pair_is_told_once() {
         let trip = RoundTrip { fastest: 15.0, median: 15.0, p99: 30.0, jitter: 6.0 };
         to(&mut mesh, from, other).round_trip = Some(trip);
     }
-    let told = unmet(&mesh);
+    let found = unmet(&mesh);
     assert_eq!(
-        told,
+        found,
         [
             "Error link-latency link 0: pve2 - pve1 15.0 ms at best, 15.0 ms median",
             "Warning link-jitter link 0: pve2 - pve1 differ by 6.0 ms from one to the next, up to 30.0 ms",
@@ -295,8 +295,8 @@ fn many_nodes_are_counted_and_many_findings_cut() {
         silenced(&mut row.paths[0], Some(Silence::Dropped));
         mesh.rows.push(row);
     }
-    let told = unmet(&mesh).concat();
-    assert!(told.contains("nothing from 30 nodes (pve10, pve11, pve12, pve13, …) reaches pve3"), "{told}");
+    let found = unmet(&mesh).concat();
+    assert!(found.contains("nothing from 30 nodes (pve10, pve11, pve12, pve13, …) reaches pve3"), "{found}");
     for name in &names {
         to(&mut mesh, name, "pve3").path_mtu = Some(1000 + name.len() as u32);
         to(&mut mesh, name, "pve3").round_trip = Some(RoundTrip { fastest: 20.0, ..RoundTrip::default() });

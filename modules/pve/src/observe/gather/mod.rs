@@ -44,15 +44,15 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
 
     let answers = ask(node, &facts.node, timeout);
     let mut unknown = BTreeMap::new();
-    facts.addresses = told("addresses", answers.addresses, &mut unknown, problems);
-    facts.name_addresses = told("name_addresses", answers.name_addresses, &mut unknown, problems);
+    facts.addresses = or_default("addresses", answers.addresses, &mut unknown, problems);
+    facts.name_addresses = or_default("name_addresses", answers.name_addresses, &mut unknown, problems);
     facts.address = keep(address::own(node, &facts), problems);
-    facts.services = told("services", answers.services, &mut unknown, problems);
-    let status = told("quorum", answers.quorum, &mut unknown, problems);
+    facts.services = or_default("services", answers.services, &mut unknown, problems);
+    let status = or_default("quorum", answers.quorum, &mut unknown, problems);
     let qdevice_votes = status.as_ref().and_then(|status| status.qdevice_votes);
     let quorum = status.map(|status| status.quorum);
-    let links = told("links", answers.links, &mut unknown, problems);
-    let versions = told("config_versions", answers.config_versions, &mut unknown, problems);
+    let links = or_default("links", answers.links, &mut unknown, problems);
+    let versions = or_default("config_versions", answers.config_versions, &mut unknown, problems);
     facts.unknown = unknown;
 
     facts.machine_id = keep(node.read("/etc/machine-id"), problems).map(|id| id.trim().to_owned());
@@ -136,7 +136,7 @@ fn keep<T: Default>(result: anyhow::Result<T>, problems: &mut Vec<String>) -> T 
 }
 
 /// The same of a fact that a program tells, which is noted as not known.
-fn told<T: Default>(
+fn or_default<T: Default>(
     fact: &str,
     result: anyhow::Result<T>,
     unknown: &mut BTreeMap<String, String>,

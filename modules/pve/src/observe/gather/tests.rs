@@ -173,9 +173,9 @@ fn guests_below_a_former_name_are_this_nodes() {
     assert_eq!(facts.guests, [Guest { vmid: 100, kind: "qemu".into() }]);
     let [trace] = &facts.remnants[..] else { panic!("{:?}", facts.remnants) };
     assert_eq!((trace.id.as_str(), trace.path.as_str()), ("former-name", "/etc/pve/nodes/pve"));
-    let told = "the configuration of guests 100 of this node, below a name that it had before: mv \
+    let message = "the configuration of guests 100 of this node, below a name that it had before: mv \
                 /etc/pve/nodes/pve/qemu-server/*.conf /etc/pve/nodes/pve1/qemu-server/";
-    assert_eq!(trace.detail, told);
+    assert_eq!(trace.detail, message);
     assert!(!crate::formats::facts::what_to_do(&facts.remnants).contains("remove what is named"));
 }
 
@@ -325,13 +325,13 @@ fn a_quorum_device_is_told_with_its_host_and_what_it_casts() {
     let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.machine().install_qdevice();
     fake.write("/etc/corosync/qdevice/net/nssdb/Cluster Cert", "");
-    let told = |fake: &Fake| {
+    let read = |fake: &Fake| {
         let cluster = gather(&fake.node(), Duration::from_secs(1)).cluster.unwrap();
         (cluster.qdevice, cluster.qdevice_host, cluster.qdevice_votes)
     };
-    assert_eq!(told(&fake), (true, Some("10.88.0.30".to_owned()), None));
+    assert_eq!(read(&fake), (true, Some("10.88.0.30".to_owned()), None));
     fake.machine().start("corosync-qdevice.service");
-    assert_eq!(told(&fake), (true, Some("10.88.0.30".to_owned()), Some(1)));
+    assert_eq!(read(&fake), (true, Some("10.88.0.30".to_owned()), Some(1)));
 }
 
 #[test]

@@ -250,8 +250,12 @@ mod tests {
             })
         });
         append(&fake.node(), entry("succeeded")).unwrap_err();
-        let said: serde_json::Value = serde_json::from_str(&logged.lock().unwrap()).unwrap();
-        assert_eq!((said["result"].as_str(), said.get("previous")), (Some("succeeded"), None), "{said}");
+        let output: serde_json::Value = serde_json::from_str(&logged.lock().unwrap()).unwrap();
+        assert_eq!(
+            (output["result"].as_str(), output.get("previous")),
+            (Some("succeeded"), None),
+            "{output}"
+        );
     }
 
     #[test]

@@ -44,7 +44,7 @@ pub fn read(node: &Node) -> anyhow::Result<Trail> {
             match (entry.as_ref().and_then(previous), &expected) {
                 (None, _) => trail.findings.push(format!("{place} is not a valid entry")),
                 (Some(first), None) => trail.is_complete = first == NO_LINE,
-                (Some(told), Some(hash)) if told != hash => trail.findings.push(format!(
+                (Some(recorded), Some(hash)) if recorded != hash => trail.findings.push(format!(
                     "{place} does not follow the line before it: one of the two was changed, or lines between them were \
                      removed"
                 )),
@@ -115,9 +115,9 @@ fn missing(trail: &Trail, journal: &[Value]) -> usize {
 /// is no journal, or it has forgotten. Those that no file took carry no hash and are no part of the trail.
 fn in_journal(node: &Node) -> Vec<Value> {
     let args = ["_UID=0", "-t", "sddc-pve", "-n", "500", "-o", "cat", "--no-pager", "-q"];
-    let said =
+    let printed =
         node.run(&Cmd::new("journalctl", args, TIMEOUT)).map(|output| output.stdout).unwrap_or_default();
-    let entries = said.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let entries = printed.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     entries.filter(|entry| previous(entry).is_some()).collect()
 }
 

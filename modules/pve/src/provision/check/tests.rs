@@ -102,7 +102,10 @@ fn whoever_names_a_disk_that_may_be_another_is_told() {
         "filter = {ID_MODEL = \"SSD\", ID_SERIAL = \"S1\"}\nfilter-match = \"all\"",
     ] {
         let (faults, remark) = found(setup);
-        assert!(faults.is_empty() && remark.is_some_and(|told| told.contains("ID_SERIAL_SHORT=")), "{setup}");
+        assert!(
+            faults.is_empty() && remark.is_some_and(|remark_text| remark_text.contains("ID_SERIAL_SHORT=")),
+            "{setup}"
+        );
     }
     for setup in
         ["filter.id_serial = \"S1\"", "filter.ID_MODEL = \"x[\"", "disk-list = [\"sda\", \"sda\"]", ""]

@@ -44,8 +44,8 @@ fn call(method: &str, path: &str, body: &str) -> Call {
 
 fn ask(fake: &Fake, call: &Call) -> (u16, String) {
     let medium = Some("http://10.10.1.10/pve/auto.iso".to_owned());
-    let said = answer(&fake.node(), &Terms { medium, token: Some(TOKEN.into()) }, call);
-    (said.status, said.body.expose_secret().to_owned())
+    let response = answer(&fake.node(), &Terms { medium, token: Some(TOKEN.into()) }, call);
+    (response.status, response.body.expose_secret().to_owned())
 }
 
 /// What `proxmox-fetch-answer` sends.
@@ -128,8 +128,8 @@ fn the_report_brings_host_keys_and_the_node_is_ready_when_its_api_answers() {
 fn an_installer_without_tokens_reports_by_the_address_that_it_was_told() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
-    let untold = report("");
-    assert_eq!(ask(&fake, &Call { path: "/installed/node1/token1".into(), ..untold }).0, 200);
+    let anonymous = report("");
+    assert_eq!(ask(&fake, &Call { path: "/installed/node1/token1".into(), ..anonymous }).0, 200);
 }
 
 #[test]
@@ -157,11 +157,12 @@ fn who_does_not_come_in_time_has_failed_and_says_what_was_seen_last() {
     assert_eq!(phases(&fake).matches("\"failed\"").count(), 2);
     assert_eq!(ask(&fake, &question("52:54:00:12:00:01")).0, 403);
     let now = order::now(&fake.node());
-    let told: Vec<String> = order::all(&fake.node()).unwrap().iter().map(|order| order.detail(now)).collect();
-    assert!(told[0].starts_with("its machine has not asked for its answer within 1 min"), "{told:?}");
+    let lines: Vec<String> =
+        order::all(&fake.node()).unwrap().iter().map(|order| order.detail(now)).collect();
+    assert!(lines[0].starts_with("its machine has not asked for its answer within 1 min"), "{lines:?}");
     assert!(
-        told[1].contains("not reported that it is installed within 1 min; last seen: 10.10.1.99 took"),
-        "{told:?}"
+        lines[1].contains("not reported that it is installed within 1 min; last seen: 10.10.1.99 took"),
+        "{lines:?}"
     );
     arm(&fake, 1);
     assert_eq!(ask(&fake, &question("52:54:00:12:00:01")).0, 200);
@@ -215,16 +216,16 @@ fn with_serial(number: &str) -> Call {
 #[test]
 fn who_has_the_medium_and_a_mac_address_is_not_the_machine() {
     let stranger = with_open_medium(None, "52:54:00:99:00:01");
-    let (status, said) = ask(&stranger, &question("52:54:00:12:00:01"));
-    assert!(status == 403 && said.contains("pve_install_serial") && !said.contains("answer 1\n"), "{said}");
+    let (status, body) = ask(&stranger, &question("52:54:00:12:00:01"));
+    assert!(status == 403 && body.contains("pve_install_serial") && !body.contains("answer 1\n"), "{body}");
     assert!(phases(&stranger).contains("waiting"));
     // Who waits is told, and still is when the machine was seen again.
     order_of(&stranger, |order, now| order.note(now, "it starts"));
-    let mut told = String::new();
-    order_of(&stranger, |order, now| told = order.detail(now));
+    let mut text = String::new();
+    order_of(&stranger, |order, now| text = order.detail(now));
     let refused = "10.10.1.99 was refused, since others can read the medium, and it asked from the card 52:54:00:99:00:01, not from \
                    52:54:00:12:00:01: if it is the machine, set pve_install_serial";
-    assert!(told.contains(refused) && told.contains("last seen: it starts"), "{told}");
+    assert!(text.contains(refused) && text.contains("last seen: it starts"), "{text}");
     let routed = with_open_medium(None, "52:54:00:12:00:01");
     routed.write("/proc/net/arp", "");
     assert_eq!(ask(&routed, &question("52:54:00:12:00:01")).0, 403);
@@ -241,8 +242,8 @@ fn who_has_the_medium_and_a_mac_address_is_not_the_machine() {
 #[test]
 fn a_serial_number_is_not_found_by_trying() {
     let fake = with_open_medium(Some("abc123"), "52:54:00:99:00:01");
-    let untold = Call { bearer: None, ..with_serial("x1") };
-    (0..30).for_each(|_| assert_eq!(ask(&fake, &untold).0, 404));
+    let anonymous = Call { bearer: None, ..with_serial("x1") };
+    (0..30).for_each(|_| assert_eq!(ask(&fake, &anonymous).0, 404));
     for number in 0..MOST_MISSES {
         assert!(phases(&fake).contains("waiting"));
         assert_eq!(ask(&fake, &with_serial(&format!("x{number}"))).0, 404);
@@ -267,15 +268,15 @@ fn a_machine_that_boots_the_medium_again_is_told_apart() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
     assert_eq!(ask(&fake, &report("token1")).0, 200);
-    let (status, said) = ask(&fake, &question("52:54:00:12:00:01"));
+    let (status, body) = ask(&fake, &question("52:54:00:12:00:01"));
     assert!(
-        status == 403 && said.contains("node1 is installed") && said.contains("take the medium out"),
-        "{said}"
+        status == 403 && body.contains("node1 is installed") && body.contains("take the medium out"),
+        "{body}"
     );
-    assert!(!said.contains("pve_reinstall"), "{said}");
+    assert!(!body.contains("pve_reinstall"), "{body}");
     let now = order::now(&fake.node());
-    let told = order::all(&fake.node()).unwrap().remove(0).detail(now);
-    assert!(told.contains("boots the installer's medium again: take the medium out"), "{told}");
+    let detail = order::all(&fake.node()).unwrap().remove(0).detail(now);
+    assert!(detail.contains("boots the installer's medium again: take the medium out"), "{detail}");
     // Once the medium is out, the node comes up.
     fake.date_of_peer("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
     look_for_nodes(&fake.node()).unwrap();
@@ -289,8 +290,8 @@ fn what_broke_off_is_not_said_to_have_had_no_time() {
     ask(&fake, &question("52:54:00:12:00:01"));
     order::disarm(&fake.node(), "node2").unwrap();
     for order in order::all(&fake.node()).unwrap() {
-        let told = order.detail(order::now(&fake.node()));
-        assert!(!told.contains("0 min"), "{told}");
+        let detail = order.detail(order::now(&fake.node()));
+        assert!(!detail.contains("0 min"), "{detail}");
     }
 }
 
@@ -298,10 +299,10 @@ fn what_broke_off_is_not_said_to_have_had_no_time() {
 fn a_machine_keeps_no_other_address_than_the_inventory_has() {
     let fake = host();
     order_of(&fake, |order, _| order.is_by_dhcp = true);
-    let (status, said) = ask(&fake, &question("52:54:00:12:00:01"));
+    let (status, body) = ask(&fake, &question("52:54:00:12:00:01"));
     assert!(
-        status == 403 && said.contains("DHCP gave its machine 10.10.1.99, and the inventory has 10.10.1.21"),
-        "{said}"
+        status == 403 && body.contains("DHCP gave its machine 10.10.1.99, and the inventory has 10.10.1.21"),
+        "{body}"
     );
     let own = Call { peer: "10.10.1.21".parse().unwrap(), ..question("52:54:00:12:00:01") };
     assert_eq!(ask(&fake, &own), (200, "answer 1".to_owned()));
@@ -326,6 +327,6 @@ fn the_machine_of_another_node_is_not_wiped_whatever_number_its_board_shows() {
 fn an_outdated_medium_is_noted_where_somebody_waits() {
     let fake = with_open_medium(None, "52:54:00:12:00:01");
     note_distrust(&fake.node(), "10.10.1.99".parse().unwrap()).unwrap();
-    let told = order::all(&fake.node()).unwrap().remove(0).detail(order::now(&fake.node()));
-    assert!(told.contains("prepare it anew"), "{told}");
+    let detail = order::all(&fake.node()).unwrap().remove(0).detail(order::now(&fake.node()));
+    assert!(detail.contains("prepare it anew"), "{detail}");
 }

@@ -86,7 +86,7 @@ fn what_the_inventory_says_goes_before_the_file() {
 fn what_is_left_out_is_said_at_once_and_no_secret_with_it() {
     let refused = |node: &Wanted, is_open: bool| made(node, is_open).err().unwrap_or_default().join("\n");
     let bare = Wanted { answer: None, ssh_keys: Vec::new(), ..node("") };
-    let told = refused(&bare, false);
+    let message = refused(&bare, false);
     for word in [
         "pve_install_domain",
         "pve_install_mail",
@@ -94,12 +94,12 @@ fn what_is_left_out_is_said_at_once_and_no_secret_with_it() {
         "pve_install_password",
         "pve_install_ssh_keys",
     ] {
-        assert!(told.contains(word), "{word}: {told}");
+        assert!(message.contains(word), "{word}: {message}");
     }
     let file = "[global]\nfqdn = \"a.example.com\"\nmailto = \"a@example.com\"\nroot-password = \"{{ Secret12 }}\"\n\
                 [disk-setup]\ndisk-list = [\"sda\"]\n";
-    let told = refused(&node(file), false);
-    assert!(told.contains("placeholder") && !told.contains("Secret12"), "{told}");
+    let message = refused(&node(file), false);
+    assert!(message.contains("placeholder") && !message.contains("Secret12"), "{message}");
     // Whoever reads the medium could read the password, too.
     assert!(refused(&node(&file.replace(['{', '}'], "")), true).contains("set pve_install_password"));
     let uuid =

@@ -45,8 +45,8 @@ fn an_empty_disk_has_its_lasting_name() {
     assert_eq!(disk.names, [BY_ID, "/dev/disk/by-id/wwn-0x5000"]);
     let found = find(std::slice::from_ref(&disk), "/dev/disk/by-id/wwn-0x5000").unwrap();
     assert_eq!(found, &disk);
-    let told = find(std::slice::from_ref(&disk), "/dev/sdb").unwrap_err().to_string();
-    assert_eq!(told, format!("/dev/sdb may be another disk after a boot: name it {BY_ID}"));
+    let message = find(std::slice::from_ref(&disk), "/dev/sdb").unwrap_err().to_string();
+    assert_eq!(message, format!("/dev/sdb may be another disk after a boot: name it {BY_ID}"));
     assert!(find(&[disk], "/dev/disk/by-id/x").is_err());
 }
 
@@ -59,27 +59,31 @@ fn a_disk_of_osds_is_known() {
 #[test]
 fn an_osd_on_two_disks_is_of_two_cephs() {
     let disk = |path: &str, osds: &[u32]| Disk { path: path.into(), osds: osds.into(), ..Disk::default() };
-    assert!(ensure_told_apart(&[disk("a", &[3, 4]), disk("b", &[5]), disk("c", &[])]).is_ok());
-    let error = ensure_told_apart(&[disk("a", &[3]), disk("b", &[5]), disk("c", &[4, 3])]).unwrap_err();
+    assert!(ensure_distinct(&[disk("a", &[3, 4]), disk("b", &[5]), disk("c", &[])]).is_ok());
+    let error = ensure_distinct(&[disk("a", &[3]), disk("b", &[5]), disk("c", &[4, 3])]).unwrap_err();
     assert!(error.to_string().starts_with("osd.3 seems to be on a and on c"), "{error}");
 }
 
 #[test]
 fn no_command_is_told_for_a_disk_that_somebody_uses() {
-    for (fault, is_told) in [
+    for (fault, is_reported) in [
         ("there is ext4 on it", true),
         ("it is used by LVM", true),
         ("it is mounted", false),
         ("the configuration of guest 100 names it", false),
     ] {
         let disk = Disk { fault: Some(fault.to_owned()), ..Disk::default() };
-        assert_eq!(remedy(&disk, BY_ID, true).contains(&format!("--destroy {BY_ID} ")), is_told, "{fault}");
+        assert_eq!(
+            remedy(&disk, BY_ID, true).contains(&format!("--destroy {BY_ID} ")),
+            is_reported,
+            "{fault}"
+        );
         // A node that was just installed.
-        let told = remedy(&disk, BY_ID, false);
-        assert_eq!(told.contains(&format!("wipefs --all {BY_ID} ")), is_told, "{fault}");
+        let message = remedy(&disk, BY_ID, false);
+        assert_eq!(message.contains(&format!("wipefs --all {BY_ID} ")), is_reported, "{fault}");
         assert!(
-            !told.contains("ceph-volume") && told.contains("vgremove") == fault.contains("LVM"),
-            "{told}"
+            !message.contains("ceph-volume") && message.contains("vgremove") == fault.contains("LVM"),
+            "{message}"
         );
     }
 }
@@ -119,10 +123,10 @@ fn nobody_is_told_to_wipe_what_is_in_use() {
 #[test]
 fn the_databases_of_osds_are_no_old_data() {
     for entry in [r#","used":"LVM","db":3"#, r#","used":"LVM","wal":"2""#] {
-        let told = remedy(&only(&with_disk(entry)), BY_ID, true);
+        let message = remedy(&only(&with_disk(entry)), BY_ID, true);
         assert!(
-            told.starts_with("OSDs have their databases on it") && told.contains("name another disk"),
-            "{told}"
+            message.starts_with("OSDs have their databases on it") && message.contains("name another disk"),
+            "{message}"
         );
     }
 }
@@ -143,8 +147,8 @@ fn two_nodes_see_one_disk_where_all_its_names_agree() {
 #[test]
 fn a_partition_is_answered_with_its_disk() {
     let disk = only(&with_disk(""));
-    let told = find(&[disk], &format!("{BY_ID}-part1")).unwrap_err().to_string();
-    assert!(told.ends_with(&format!("is a partition: name the whole disk, {BY_ID}")), "{told}");
+    let message = find(&[disk], &format!("{BY_ID}-part1")).unwrap_err().to_string();
+    assert!(message.ends_with(&format!("is a partition: name the whole disk, {BY_ID}")), "{message}");
 }
 
 #[test]
@@ -184,8 +188,8 @@ fn a_disk_that_a_guest_has_is_never_empty() {
     ] {
         let fake = with_disk("");
         fake.write(path, format!("name: web\n{line}\n"));
-        let told = is_named.then_some("the configuration of guest 100 names it");
-        assert_eq!(only(&fake).fault.as_deref(), told, "{line}");
+        let expected = is_named.then_some("the configuration of guest 100 names it");
+        assert_eq!(only(&fake).fault.as_deref(), expected, "{line}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! The ways into a node: what is told of each, word by word.
 
-use super::depth::{passes, told};
+use super::depth::{passes, reports};
 use super::*;
 use crate::credential::authorized_keys;
 use crate::formats::facts::ClusterState;
@@ -37,9 +37,9 @@ fn a_command_of_the_cluster_for_a_key_that_lets_in_here() {
         "keys that let root in here would only run a command in the cluster: {KEY}, by /etc/pve/priv/authorized_keys line 3 of \
          pve2"
     );
-    told(forced(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
+    reports(forced(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
     // What a plan hands on has no state.
-    told(forced(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
+    reports(forced(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
     passes(forced(ClusterState::Standalone), "root-keys-kept", Purpose::Join);
 }
 
@@ -53,7 +53,7 @@ fn a_proxy_that_does_not_know_the_nodes() {
     let office = "ALLOW_FROM=\"192.0.2.0/28\"\nDENY_FROM=\"all\"\n";
     let finding =
         "pveproxy refuses 10.88.0.11, 10.88.0.12, 10.88.0.13, which are nodes: /etc/default/pveproxy";
-    told(move |fake, _| fake.write(PROXY, office), "api-open-to-nodes", Severity::Error, finding);
+    reports(move |fake, _| fake.write(PROXY, office), "api-open-to-nodes", Severity::Error, finding);
     assert_eq!(
         hint(office),
         "ALLOW_FROM=\"192.0.2.0/28,10.88.0.11,10.88.0.12,10.88.0.13\" in /etc/default/pveproxy, then systemctl restart \
@@ -62,7 +62,7 @@ fn a_proxy_that_does_not_know_the_nodes() {
     assert!(hint("DENY_FROM=all\nPOLICY=deny\n").contains("and none of them in DENY_FROM"));
     let listen = |fake: &Fake, _: &mut Wanted| fake.write(PROXY, "LISTEN_IP=192.0.2.7\n");
     let finding = "the API is on 192.0.2.7 only, and the nodes ask for it on 10.88.0.11: LISTEN_IP in /etc/default/pveproxy";
-    told(listen, "api-open-to-nodes", Severity::Error, finding);
+    reports(listen, "api-open-to-nodes", Severity::Error, finding);
 }
 
 #[test]
@@ -73,10 +73,10 @@ fn names_that_cloud_init_takes_back() {
                    is then on 127.0.1.1, and pve-cluster does not start";
     let managed =
         |fake: &Fake, _: &mut Wanted| fake.write(CONFIG, format!("manage_etc_hosts: localhost\n{MODULES}"));
-    told(managed, "hosts-kept", Severity::Warning, finding);
+    reports(managed, "hosts-kept", Severity::Warning, finding);
     let renamed = |fake: &Fake, _: &mut Wanted| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
     let finding = "cloud-init calls the node \"debian\" when it boots: /etc/cloud/cloud.cfg";
-    told(renamed, "hosts-kept", Severity::Warning, finding);
+    reports(renamed, "hosts-kept", Severity::Warning, finding);
     let by_template = |fake: &Fake, _: &mut Wanted| {
         fake.write(CONFIG, format!("manage_etc_hosts: true\n{MODULES}"));
         let template = "10.88.0.11 {{hostname}}\n10.88.0.12 pve2\n10.88.0.13 pve3\n";

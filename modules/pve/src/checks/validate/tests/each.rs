@@ -29,8 +29,8 @@ const CASES: &[Case] = &[
     Case("links-connected", |fake, _| _ = fake.machine().cut.insert((0, 2))),
     Case("address-told", |fake, _| {
         let mut machine = fake.machine();
-        let told = machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.77");
-        machine.members = Some(told);
+        let describe = machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.77");
+        machine.members = Some(describe);
     }),
     Case("pmxcfs-writable", |fake, _| {
         std::fs::remove_dir_all(fake.path("/etc/pve/priv/lock")).unwrap();

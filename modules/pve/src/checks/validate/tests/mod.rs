@@ -42,9 +42,13 @@ fn fatal(fake: &Fake, expected: &Expected) -> BTreeMap<String, String> {
     unmet(fake, expected, CheckReport::is_fatal)
 }
 
-fn unmet(fake: &Fake, expected: &Expected, is_told: fn(&CheckReport) -> bool) -> BTreeMap<String, String> {
+fn unmet(
+    fake: &Fake,
+    expected: &Expected,
+    is_reported: fn(&CheckReport) -> bool,
+) -> BTreeMap<String, String> {
     let look = look(&fake.node(), expected, Duration::from_secs(1));
-    look.checks.into_iter().filter(is_told).map(|check| (check.id, check.finding)).collect()
+    look.checks.into_iter().filter(is_reported).map(|check| (check.id, check.finding)).collect()
 }
 
 fn fails(spoil: impl FnOnce(&Fake, &mut Expected), id: &str, finding: &str) {
@@ -200,8 +204,8 @@ fn views_of_all_members_must_agree() {
     }
     let mut comparing = expected(&ALL);
     let views = vec![view(&one), view(&two), view(&third)];
-    for seen in &views {
-        one.write(&format!("/etc/pve/priv/sddc-pve-seen/{}", seen.node), seen.nonce.clone().unwrap());
+    for observed in &views {
+        one.write(&format!("/etc/pve/priv/sddc-pve-seen/{}", observed.node), observed.nonce.clone().unwrap());
     }
     comparing.views = Some(views);
     assert_eq!(fatal(&one, &comparing), BTreeMap::new());

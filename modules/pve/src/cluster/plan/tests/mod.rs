@@ -350,8 +350,8 @@ fn high_availability_is_disarmed_where_it_may_be_and_quorum_is_at_stake() {
         for (first, action) in [(alone(), Nothing), (fresh("pve1"), Create)] {
             let plan = played(vec![with_ha(first, active), fresh("pve2"), fresh("pve3")]);
             assert_eq!(actions(&plan), [action, Join, Join]);
-            let told = plan.notes.iter().filter(|note| note.contains("is disarmed until")).count();
-            assert!(plan.disarms && told == 1, "{:?}", plan.notes);
+            let notes = plan.notes.iter().filter(|note| note.contains("is disarmed until")).count();
+            assert!(plan.disarms && notes == 1, "{:?}", plan.notes);
         }
     }
     assert!(!played(vec![alone(), fresh("pve2")]).disarms, "without high availability");

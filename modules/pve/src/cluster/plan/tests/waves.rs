@@ -75,11 +75,11 @@ fn a_node_that_is_refused_does_not_hold_the_others_up() {
 
 #[test]
 fn advice_is_given_and_stops_nothing() {
-    let told = |count: u8| plan(&request(many(count))).notes.join("\n");
-    assert!(told(2).starts_with("two nodes: when either fails"), "{}", told(2));
-    assert!(told(4).starts_with("4 nodes with 4 votes: an even number"), "{}", told(4));
-    assert!(told(3).starts_with("one link: when its network fails"), "{}", told(3));
-    assert_eq!(told(1), "");
+    let notes_of = |count: u8| plan(&request(many(count))).notes.join("\n");
+    assert!(notes_of(2).starts_with("two nodes: when either fails"), "{}", notes_of(2));
+    assert!(notes_of(4).starts_with("4 nodes with 4 votes: an even number"), "{}", notes_of(4));
+    assert!(notes_of(3).starts_with("one link: when its network fails"), "{}", notes_of(3));
+    assert_eq!(notes_of(1), "");
 }
 
 #[test]

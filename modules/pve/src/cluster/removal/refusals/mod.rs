@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{Request, Sight};
+use super::{Facts, Request};
 use crate::tools::ceph;
 
 /// Ids that a caller may ignore.
@@ -31,20 +31,20 @@ impl fmt::Display for Fault {
 }
 
 /// Every reason against it, none ignored that may not be.
-pub fn refusals(sight: &Sight, request: &Request) -> Vec<Fault> {
+pub fn refusals(facts: &Facts, request: &Request) -> Vec<Fault> {
     let all = [
         own_node(request),
-        guests(sight, request),
-        no_quorum(sight, request),
-        forecast(sight, request),
-        online(sight, request),
-        answers(sight, request),
-        ha_placed(sight, request),
-        ha_armed(sight, request),
-        ceph_services(sight, request),
-        replication(sight, request),
-        qdevice(sight),
-        pending(sight),
+        guests(facts, request),
+        no_quorum(facts, request),
+        forecast(facts, request),
+        online(facts, request),
+        answers(facts, request),
+        ha_placed(facts, request),
+        ha_armed(facts, request),
+        ceph_services(facts, request),
+        replication(facts, request),
+        qdevice(facts),
+        pending(facts),
     ];
     let is_ignored =
         |fault: &Fault| IGNORABLE.contains(&fault.id) && request.ignore.iter().any(|id| id == fault.id);
@@ -53,18 +53,18 @@ pub fn refusals(sight: &Sight, request: &Request) -> Vec<Fault> {
 
 /// Whether these reasons end by themselves, so that it is worth to wait: nothing answers at the node's addresses, and corosync or
 /// high availability has not noticed yet. `waited` for so long already.
-pub fn will_end(sight: &Sight, request: &Request, faults: &[Fault], waited: Duration) -> bool {
+pub fn will_end(facts: &Facts, request: &Request, faults: &[Fault], waited: Duration) -> bool {
     let goes = |vmid: &u32| {
-        request.guests.contains(vmid) || sight.ha_placed.iter().any(|id| id.ends_with(&format!(":{vmid}")))
+        request.guests.contains(vmid) || facts.ha_placed.iter().any(|id| id.ends_with(&format!(":{vmid}")))
     };
     let ends = |fault: &Fault| match fault.id {
         "node-online" => waited < NOTICE,
-        "ha-active" => sight.is_ha_silent,
-        "ha-resources" => sight.is_ha_recovering,
-        "guests" => sight.is_ha_recovering && sight.guests.iter().all(goes),
+        "ha-active" => facts.is_ha_silent,
+        "ha-resources" => facts.is_ha_recovering,
+        "guests" => facts.is_ha_recovering && facts.guests.iter().all(goes),
         _ => false,
     };
-    !faults.is_empty() && !sight.addresses.is_empty() && sight.answers.is_empty() && faults.iter().all(ends)
+    !faults.is_empty() && !facts.addresses.is_empty() && facts.answers.is_empty() && faults.iter().all(ends)
 }
 
 fn fault(id: &'static str, text: String) -> Option<Fault> {
@@ -82,8 +82,8 @@ fn own_node(request: &Request) -> Option<Fault> {
     )
 }
 
-fn guests(sight: &Sight, request: &Request) -> Option<Fault> {
-    let unnamed = sight.guests.iter().filter(|vmid| !request.guests.contains(vmid));
+fn guests(facts: &Facts, request: &Request) -> Option<Fault> {
+    let unnamed = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
     let unnamed: Vec<String> = unnamed.map(u32::to_string).collect();
     (!unnamed.is_empty()).then_some(())?;
     fault(
@@ -99,11 +99,11 @@ fn guests(sight: &Sight, request: &Request) -> Option<Fault> {
     )
 }
 
-fn no_quorum(sight: &Sight, request: &Request) -> Option<Fault> {
-    let is_needed = sight.listed.is_some() || sight.leftovers.is_in_cluster();
-    (is_needed && !sight.standing.is_quorate).then_some(())?;
-    let (expected, online) = sight.standing.votes();
-    if sight.listed.is_none() {
+fn no_quorum(facts: &Facts, request: &Request) -> Option<Fault> {
+    let is_needed = facts.listed.is_some() || facts.leftovers.is_in_cluster();
+    (is_needed && !facts.standing.is_quorate).then_some(())?;
+    let (expected, online) = facts.standing.votes();
+    if facts.listed.is_none() {
         // Who was off while the list changed has the older configuration, with which corosync does not stay.
         return fault(
             "no-quorum",
@@ -126,10 +126,10 @@ fn no_quorum(sight: &Sight, request: &Request) -> Option<Fault> {
 }
 
 /// An online node is separated before it is removed: its vote must not be what quorum hangs on.
-fn forecast(sight: &Sight, request: &Request) -> Option<Fault> {
-    let listed = sight.listed.as_ref().filter(|listed| sight.standing.online.contains(&listed.name))?;
-    let (expected, online) = sight.standing.votes();
-    let (standing, rest) = (&sight.standing, online - listed.votes.min(online));
+fn forecast(facts: &Facts, request: &Request) -> Option<Fault> {
+    let listed = facts.listed.as_ref().filter(|listed| facts.standing.online.contains(&listed.name))?;
+    let (expected, online) = facts.standing.votes();
+    let (standing, rest) = (&facts.standing, online - listed.votes.min(online));
     let needed = standing.options.quorum(&standing.nodes, standing.online.len() - 1);
     (standing.is_quorate && !standing.is_quorate_without(&listed.name)).then_some(())?;
     fault(
@@ -144,9 +144,9 @@ fn forecast(sight: &Sight, request: &Request) -> Option<Fault> {
     )
 }
 
-fn online(sight: &Sight, request: &Request) -> Option<Fault> {
-    sight.listed.as_ref()?;
-    let what = match (sight.standing.online.contains(&request.name), sight.connected.is_empty()) {
+fn online(facts: &Facts, request: &Request) -> Option<Fault> {
+    facts.listed.as_ref()?;
+    let what = match (facts.standing.online.contains(&request.name), facts.connected.is_empty()) {
         (true, _) => "is online",
         (false, true) => return None,
         (false, false) => "is not a member now, but its corosync answers on a link",
@@ -161,35 +161,35 @@ fn online(sight: &Sight, request: &Request) -> Option<Fault> {
     )
 }
 
-fn answers(sight: &Sight, request: &Request) -> Option<Fault> {
-    let is_online = sight.standing.online.contains(&request.name);
-    (!is_online && !sight.answers.is_empty()).then_some(())?;
+fn answers(facts: &Facts, request: &Request) -> Option<Fault> {
+    let is_online = facts.standing.online.contains(&request.name);
+    (!is_online && !facts.answers.is_empty()).then_some(())?;
     fault(
         "node-answers",
         format!(
             "a machine answers at {addresses} of \"{name}\", so the node is not off: switch it off, or show over its \
              own connection that it is not in a cluster (proven_stopped)",
             name = request.name,
-            addresses = sight.answers.join(", ")
+            addresses = facts.answers.join(", ")
         ),
     )
 }
 
-fn ha_placed(sight: &Sight, request: &Request) -> Option<Fault> {
-    (!sight.ha_placed.is_empty()).then_some(())?;
+fn ha_placed(facts: &Facts, request: &Request) -> Option<Fault> {
+    (!facts.ha_placed.is_empty()).then_some(())?;
     fault(
         "ha-resources",
         format!(
             "high availability has {resources} on node \"{name}\": wait until they are recovered elsewhere, migrate \
              them, or remove them with ha-manager; until then they may be running there",
             name = request.name,
-            resources = sight.ha_placed.join(", ")
+            resources = facts.ha_placed.join(", ")
         ),
     )
 }
 
-fn ha_armed(sight: &Sight, request: &Request) -> Option<Fault> {
-    (sight.is_ha_armed && !request.is_proven_stopped).then_some(())?;
+fn ha_armed(facts: &Facts, request: &Request) -> Option<Fault> {
+    (facts.is_ha_armed && !request.is_proven_stopped).then_some(())?;
     fault(
         "ha-active",
         format!(
@@ -202,35 +202,35 @@ fn ha_armed(sight: &Sight, request: &Request) -> Option<Fault> {
 }
 
 /// Asked of Ceph for a node that is listed.
-fn ceph_services(sight: &Sight, request: &Request) -> Option<Fault> {
-    (!sight.ceph.is_empty()).then_some(())?;
+fn ceph_services(facts: &Facts, request: &Request) -> Option<Fault> {
+    (!facts.ceph.is_empty()).then_some(())?;
     fault(
         "ceph-services",
         format!(
             "Ceph has {services} on node \"{name}\": {farewell}\n  \
              if the node comes back at once, or is lost with them: ignore this (pve_leave_ignore of the playbooks)",
             name = request.name,
-            services = sight.ceph.join(", "),
+            services = facts.ceph.join(", "),
             farewell = ceph::farewell(&request.name)
         ),
     )
 }
 
-fn replication(sight: &Sight, request: &Request) -> Option<Fault> {
-    (sight.listed.is_some() && !sight.replication.is_empty()).then_some(())?;
+fn replication(facts: &Facts, request: &Request) -> Option<Fault> {
+    (facts.listed.is_some() && !facts.replication.is_empty()).then_some(())?;
     fault(
         "replication",
         format!(
             "guests are replicated to node \"{name}\" by {jobs}: remove these jobs (pvesr delete), or ignore this and \
              let them fail",
             name = request.name,
-            jobs = sight.replication.join(", ")
+            jobs = facts.replication.join(", ")
         ),
     )
 }
 
-fn qdevice(sight: &Sight) -> Option<Fault> {
-    (sight.listed.is_some() && sight.standing.has_qdevice).then_some(())?;
+fn qdevice(facts: &Facts) -> Option<Fault> {
+    (facts.listed.is_some() && facts.standing.has_qdevice).then_some(())?;
     fault(
         "qdevice",
         "a quorum device is configured: remove it (playbooks/qdevice.yml -e pve_qdevice_state=absent), remove the \
@@ -240,14 +240,14 @@ fn qdevice(sight: &Sight) -> Option<Fault> {
 }
 
 /// A node that starts with a corosync.conf older than the cluster's hangs: nothing is changed while one may.
-fn pending(sight: &Sight) -> Option<Fault> {
-    (!sight.pending.is_empty()).then_some(())?;
+fn pending(facts: &Facts) -> Option<Fault> {
+    (!facts.pending.is_empty()).then_some(())?;
     fault(
         "pending-admission",
         format!(
             "{nodes} listed and never online, and may be starting now: finish that join (playbooks/site.yml) or remove it \
              (playbooks/remove.yml) first",
-            nodes = sight.pending.join(", ")
+            nodes = facts.pending.join(", ")
         ),
     )
 }

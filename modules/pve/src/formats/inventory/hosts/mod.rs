@@ -134,7 +134,7 @@ pub fn find(asked: &str, nodes: &[WantedNode], listed: &[ConfNode]) -> Result<St
     if let Some(name) = known.map(|node| &node.name).or_else(|| member().map(|node| &node.name)) {
         return Ok(name.clone());
     }
-    let mut names: Vec<String> = nodes.iter().map(WantedNode::told).collect();
+    let mut names: Vec<String> = nodes.iter().map(WantedNode::describe).collect();
     names.extend(
         listed
             .iter()

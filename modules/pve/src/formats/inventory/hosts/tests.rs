@@ -22,7 +22,7 @@ fn read(hosts: Value) -> Vec<WantedNode> {
     nodes(&serde_json::from_value::<Vec<Host>>(hosts).unwrap(), "prod")
 }
 
-fn told(nodes: &[WantedNode]) -> Vec<String> {
+fn describe(nodes: &[WantedNode]) -> Vec<String> {
     let line = |node: &WantedNode| format!("{} {} {:?}", node.name, node.address, node.addresses());
     nodes.iter().map(line).collect()
 }
@@ -33,7 +33,7 @@ fn whatever_a_host_is_called_the_node_says_who_and_where_it_is() {
     for host in ["pve1", "PVE1", "pve1.home.example", "10.88.0.11", "localhost", "10.89.0.11"] {
         let found =
             read(json!([{"host": host, "reached_at": "first.by.ssh.config", "info": info("pve1", 1)}]));
-        assert_eq!(told(&found), expected, "{host}");
+        assert_eq!(describe(&found), expected, "{host}");
         assert_eq!(findings(&found), [] as [&str; 0], "{host}");
     }
 }
@@ -41,9 +41,9 @@ fn whatever_a_host_is_called_the_node_says_who_and_where_it_is() {
 #[test]
 fn an_address_that_only_the_controller_knows_is_not_the_node_s() {
     let forwarded = read(json!([{"host": "pve1", "reached_at": "127.0.0.1", "info": info("pve1", 1)}]));
-    assert_eq!(told(&forwarded), [r#"pve1 10.88.0.11 {0: "10.88.0.11"}"#]);
+    assert_eq!(describe(&forwarded), [r#"pve1 10.88.0.11 {0: "10.88.0.11"}"#]);
     let second = read(json!([{"host": "pve1", "reached_at": "10.89.0.11", "info": info("pve1", 1)}]));
-    assert_eq!(told(&second), [r#"pve1 10.89.0.11 {0: "10.89.0.11"}"#]);
+    assert_eq!(describe(&second), [r#"pve1 10.89.0.11 {0: "10.89.0.11"}"#]);
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_second_link_comes_beside_the_first() {
     let links = json!([{"number": 1, "address": "10.89.0.11"}]);
     let hosts =
         json!([{"host": "pve1", "reached_at": "10.88.0.11", "links": links, "info": info("pve1", 1)}]);
-    assert_eq!(told(&read(hosts.clone())), [r#"pve1 10.88.0.11 {0: "10.88.0.11", 1: "10.89.0.11"}"#]);
+    assert_eq!(describe(&read(hosts.clone())), [r#"pve1 10.88.0.11 {0: "10.88.0.11", 1: "10.89.0.11"}"#]);
 
     // A cluster that was formed with link 1 alone stays so, and new nodes have what it has.
     let mut member = info("pve2", 2);
@@ -61,7 +61,7 @@ fn a_second_link_comes_beside_the_first() {
     let mut hosts = hosts.as_array().unwrap().clone();
     hosts.push(json!({"host": "pve2", "links": [{"number": 1, "address": "10.89.0.12"}], "info": member}));
     assert_eq!(
-        told(&read(hosts.into())),
+        describe(&read(hosts.into())),
         [r#"pve1 10.88.0.11 {1: "10.89.0.11"}"#, r#"pve2 10.88.0.12 {1: "10.89.0.12"}"#]
     );
 }
@@ -72,7 +72,7 @@ fn what_somebody_wrote_down_holds() {
     let given =
         json!([{"host": "a", "name": "pve1", "address": "pve1.example", "links": links, "nodeid": 7}]);
     let found = read(given);
-    assert_eq!(told(&found), [r#"pve1 pve1.example {0: "10.89.0.11"}"#]);
+    assert_eq!(describe(&found), [r#"pve1 pve1.example {0: "10.89.0.11"}"#]);
     assert_eq!((found[0].nodeid, found[0].host.as_deref()), (Some(7), Some("a")));
 }
 
@@ -88,7 +88,7 @@ fn of_a_node_that_is_off_the_members_know() {
         {"host": "PVE3.home.example", "reached_at": "third.by.ssh.config"},
     ]));
     assert_eq!(
-        told(&found)[1..],
+        describe(&found)[1..],
         [r#"pve2 10.88.0.12 {0: "10.88.0.12"}"#, r#"pve3 10.88.0.13 {0: "10.88.0.13"}"#]
     );
 }

@@ -207,10 +207,10 @@ fn who_is_in_a_network_of_the_links_may_speak_corosync_only() {
     let sources = |texts: &[&str]| rule::sources(&node, &strings(texts), TIMEOUT);
     let rules =
         rule::all(&ports(), &sources(&["10.99.3.4/16", "pve2.example.com", "10.88.0.12"]).unwrap()).unwrap();
-    let told: Vec<String> =
+    let lines: Vec<String> =
         rules.iter().map(|rule| format!("{} {}", rule.sources.join(","), rule.ports)).collect();
     assert_eq!(
-        told,
+        lines,
         ["10.88.0.12 22,111,8006,5900:5999", "10.88.0.12 111", "10.88.0.12,10.99.0.0/16 5404:5412"]
     );
     assert_eq!(

@@ -79,9 +79,9 @@ impl World {
             .stdout(Stdio::piped())
             .spawn()
             .ok()?;
-        let mut said = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut said).unwrap();
-        if said != "ready\n" {
+        let mut text = String::new();
+        BufReader::new(child.stdout.take().unwrap()).read_line(&mut text).unwrap();
+        if text != "ready\n" {
             eprintln!("skipped: no network namespace with iptables can be made here");
             child.wait().unwrap();
             return None;

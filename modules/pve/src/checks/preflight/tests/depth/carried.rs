@@ -12,21 +12,31 @@ fn certificates() {
             fake.answer(&format!("openssl x509 -noout -checkend {end}"), 1, "Certificate will expire\n");
         }
     };
-    told(ended, "certificate-valid", Severity::Error, "the certificate expired on Nov 22 15:00:00 2028 GMT");
+    reports(
+        ended,
+        "certificate-valid",
+        Severity::Error,
+        "the certificate expired on Nov 22 15:00:00 2028 GMT",
+    );
     let soon = answer("openssl x509 -noout -checkend 2592000", 1, "Certificate will expire\n");
-    told(soon, "certificate-valid", Severity::Warning, "the certificate expires on Nov 22 15:00:00 2028 GMT");
+    reports(
+        soon,
+        "certificate-valid",
+        Severity::Warning,
+        "the certificate expires on Nov 22 15:00:00 2028 GMT",
+    );
     let other = answer(
         "openssl x509 -noout -enddate -checkhost pve1 -pubkey",
         0,
         "notAfter=x\nHostname pve1 does NOT match certificate\n",
     );
-    told(other, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
+    reports(other, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
     let foreign = |fake: &Fake, _: &mut Wanted| {
         let line = format!("openssl verify -CAfile {}", fake.path("/etc/pve/pve-root-ca.pem").display());
         fake.answer(&line, 2, "");
     };
     let finding = "the certificate is not signed by this cluster's authority: ";
-    told(foreign, "certificate-valid", Severity::Error, finding);
+    reports(foreign, "certificate-valid", Severity::Error, finding);
     let other_key = |fake: &Fake, _: &mut Wanted| {
         fake.write("/etc/pve/nodes/pve1/pve-ssl.key", "key");
         fake.answer(
@@ -36,12 +46,12 @@ fn certificates() {
         );
     };
     let finding = "the certificate does not match the key pve-ssl.key";
-    told(other_key, "certificate-valid", Severity::Error, finding);
+    reports(other_key, "certificate-valid", Severity::Error, finding);
     let gone = |fake: &Fake, _: &mut Wanted| {
         std::fs::remove_file(fake.path("/etc/pve/nodes/pve1/pve-ssl.pem")).unwrap();
     };
     let finding = "/etc/pve/nodes/pve1/pve-ssl.pem is missing";
-    told(gone, "certificate-valid", Severity::Error, finding);
+    reports(gone, "certificate-valid", Severity::Error, finding);
 }
 
 #[test]
@@ -88,9 +98,9 @@ fn what_a_member_or_a_joiner_carries_along() {
     let resources =
         |fake: &Fake, _: &mut Wanted| fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
     let finding = "high availability is set up for vm:100: joining replaces that by the cluster's";
-    told(resources, "ha-quiet", Severity::Warning, finding);
+    reports(resources, "ha-quiet", Severity::Warning, finding);
     let jobs =
         |fake: &Fake, _: &mut Wanted| fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
     let finding = "replication is set up (local: 100-0): joining replaces that by the cluster's";
-    told(jobs, "no-replication", Severity::Warning, finding);
+    reports(jobs, "no-replication", Severity::Warning, finding);
 }

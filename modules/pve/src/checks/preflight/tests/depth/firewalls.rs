@@ -23,7 +23,7 @@ fn pve_firewall_must_open_the_port_of_each_link() {
         "IN ACCEPT -source 10.88.0.0/24,10.89.0.12 -p udp -dport 5404:5412",
         "|IN ACCEPT -p udp -dport 5404:5412",
     ] {
-        told(ruled(closed), "pve-firewall-open", Severity::Error, CLOSED);
+        reports(ruled(closed), "pve-firewall-open", Severity::Error, CLOSED);
     }
     for open in [
         "IN ACCEPT -p udp -dport 5405:5412 # links",
@@ -51,7 +51,7 @@ fn a_port_that_is_open_before_pve_firewall_is_open() {
         }
     };
     passes(with_chain("10.89.0.0/24"), "pve-firewall-open", Purpose::Join);
-    told(with_chain("10.89.0.12/32"), "pve-firewall-open", Severity::Error, CLOSED);
+    reports(with_chain("10.89.0.12/32"), "pve-firewall-open", Severity::Error, CLOSED);
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn the_rules_of_the_role_are_where_the_node_filters() {
     };
     let for_the_group = "StandardInputText=-4 -A SDDC-PVE -s 10.88.0.12 -p tcp -m tcp --dport 22 -j ACCEPT\n";
     passes(started(for_the_group), "firewall-open", Purpose::Join);
-    told(
+    reports(
         started("StandardInputText=-A SDDC-PVE -p tcp --dport 22 -j ACCEPT\n"),
         "firewall-open",
         Severity::Warning,

@@ -25,11 +25,11 @@ fn peer(wanted: &mut Wanted) -> &mut NodeFacts {
 }
 
 /// What is done to a node among known ones, and what must come of one check: the others stay as they were.
-pub(super) fn told(spoil: impl FnOnce(&Fake, &mut Wanted), id: &str, severity: Severity, finding: &str) {
-    told_for(Purpose::Join, spoil, id, severity, finding);
+pub(super) fn reports(spoil: impl FnOnce(&Fake, &mut Wanted), id: &str, severity: Severity, finding: &str) {
+    reports_for(Purpose::Join, spoil, id, severity, finding);
 }
 
-fn told_for(
+fn reports_for(
     purpose: Purpose,
     spoil: impl FnOnce(&Fake, &mut Wanted),
     id: &str,
@@ -63,7 +63,7 @@ fn disks() {
             "/dev/mapper/pve-root / ext4 ro,relatime 0 0\ntmpfs /run tmpfs ro 0 0\n",
         );
     };
-    told(read_only, "disks-writable", Severity::Error, "/ mounted read-only");
+    reports(read_only, "disks-writable", Severity::Error, "/ mounted read-only");
     let left = |kib: u64| {
         move |fake: &Fake, _: &mut Wanted| {
             let text = format!(
@@ -72,8 +72,8 @@ fn disks() {
             fake.answer("df --portability --block-size=1024 -- / /var/lib/pve-cluster /var/log", 0, &text);
         }
     };
-    told(left(50 << 10), "disk-space", Severity::Error, "50 MiB left on /var/log");
-    told(left(500 << 10), "disk-space", Severity::Warning, "500 MiB left on /var/log");
+    reports(left(50 << 10), "disk-space", Severity::Error, "50 MiB left on /var/log");
+    reports(left(500 << 10), "disk-space", Severity::Warning, "500 MiB left on /var/log");
 }
 
 #[test]
@@ -85,14 +85,14 @@ fn packages_and_repositories() {
             text + "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n",
         );
     };
-    told(half, "no-pending-upgrade", Severity::Error, "packages are not configured: pve-firmware");
+    reports(half, "no-pending-upgrade", Severity::Error, "packages are not configured: pve-firmware");
     let newer = |fake: &Fake, _: &mut Wanted| {
         fake.write(
             "/etc/apt/sources.list",
             "deb [signed-by=/x] http://deb.example.org/debian forky-updates main\n",
         );
     };
-    told(
+    reports(
         newer,
         "no-pending-upgrade",
         Severity::Warning,
@@ -105,7 +105,7 @@ fn packages_and_repositories() {
         );
     };
     let finding = "the enterprise repository is in use without a subscription: apt can't read it";
-    told(enterprise, "subscription", Severity::Warning, finding);
+    reports(enterprise, "subscription", Severity::Warning, finding);
     passes(
         |fake, wanted| {
             enterprise(fake, wanted);
@@ -118,11 +118,16 @@ fn packages_and_repositories() {
         let text = "Types: deb\nEnabled: no\nURIs: http://download.proxmox.com/debian/pve\nSuites: trixie\n";
         fake.write("/etc/apt/sources.list.d/pve.sources", text);
     };
-    told(off, "repositories", Severity::Info, "none of 0 repositories is Proxmox VE's: it gets no updates");
+    reports(
+        off,
+        "repositories",
+        Severity::Info,
+        "none of 0 repositories is Proxmox VE's: it gets no updates",
+    );
     let manager = |_: &Fake, wanted: &mut Wanted| {
         peer(wanted).version.as_mut().unwrap().manager = "9.0.3".into();
     };
-    told(manager, "package-versions-match", Severity::Warning, "pve-manager 9.1.10 here, 9.0.3 on pve2");
+    reports(manager, "package-versions-match", Severity::Warning, "pve-manager 9.1.10 here, 9.0.3 on pve2");
 }
 
 #[test]
@@ -130,9 +135,9 @@ fn time_sources() {
     let silent = |fake: &Fake, _: &mut Wanted| {
         fake.answer("chronyc -c sources", 0, "^,?,ntp.example.org,0,6,0,4294967295,0.0,0.0,0.0\n");
     };
-    told(silent, "time-source-reachable", Severity::Warning, "no time source answers: ntp.example.org");
+    reports(silent, "time-source-reachable", Severity::Warning, "no time source answers: ntp.example.org");
     let none = |fake: &Fake, _: &mut Wanted| fake.answer("chronyc -c sources", 0, "");
-    told(none, "time-source-reachable", Severity::Warning, "chrony has no source");
+    reports(none, "time-source-reachable", Severity::Warning, "chrony has no source");
 }
 
 #[test]
@@ -142,27 +147,27 @@ fn clocks_are_compared_by_the_dates_of_the_apis() {
         |date: &'static str| move |fake: &Fake, _: &mut Wanted| fake.date_of_peer("10.88.0.12", date);
     passes(answering("Sun, 22 Nov 2026 15:00:00 GMT"), "clock-agrees", Purpose::Join);
     let finding = "the clock is at least 9.0 s ahead of that of pve2";
-    told(answering("Sun, 22 Nov 2026 14:59:50 GMT"), "clock-agrees", Severity::Warning, finding);
+    reports(answering("Sun, 22 Nov 2026 14:59:50 GMT"), "clock-agrees", Severity::Warning, finding);
     let finding = "the clock is at least 600.0 s behind that of pve2: tickets are refused from 300 s on";
-    told(answering("Sun, 22 Nov 2026 15:10:00 GMT"), "clock-agrees", Severity::Error, finding);
+    reports(answering("Sun, 22 Nov 2026 15:10:00 GMT"), "clock-agrees", Severity::Error, finding);
 }
 
 #[test]
 fn identities() {
     let renamed = |fake: &Fake, _: &mut Wanted| fake.write("/etc/hostname", "old\n");
     let finding = "the host name is \"pve1\" now and will be \"old\" after a boot: /etc/hostname";
-    told(renamed, "hostname-kept", Severity::Error, finding);
+    reports(renamed, "hostname-kept", Severity::Error, finding);
     let of_old = |fake: &Fake, _: &mut Wanted| {
         std::fs::remove_file(fake.path("/etc/pve/local")).unwrap();
         std::os::unix::fs::symlink("nodes/old", fake.path("/etc/pve/local")).unwrap();
     };
     let finding = "/etc/pve/local belongs to \"old\" and the node is \"pve1\"";
-    told(of_old, "local-directory-own", Severity::Error, finding);
+    reports(of_old, "local-directory-own", Severity::Error, finding);
     let copied = |_: &Fake, wanted: &mut Wanted| {
         peer(wanted).machine_id = Some("0123456789abcdef0123456789abcdef".into());
     };
     let finding = "pve2 has the same /etc/machine-id: one is a copy of the other";
-    told(copied, "machine-id-unique", Severity::Error, finding);
+    reports(copied, "machine-id-unique", Severity::Error, finding);
     let shared = |_: &Fake, wanted: &mut Wanted| {
         peer(wanted).addresses.push(Address {
             interface: "eno2".into(),
@@ -171,9 +176,9 @@ fn identities() {
             mtu: None,
         });
     };
-    told(shared, "addresses-unique", Severity::Error, "10.88.0.11 is on eno2 of pve2 too");
+    reports(shared, "addresses-unique", Severity::Error, "10.88.0.11 is on eno2 of pve2 too");
     let twin = |_: &Fake, wanted: &mut Wanted| peer(wanted).node = "pve1".into();
-    told(twin, "addresses-unique", Severity::Error, "pve2 calls itself \"pve1\" as well");
+    reports(twin, "addresses-unique", Severity::Error, "pve2 calls itself \"pve1\" as well");
     let other_key = |fake: &Fake, _: &mut Wanted| {
         fake.write(
             "/root/.ssh/known_hosts",
@@ -181,21 +186,21 @@ fn identities() {
         );
     };
     let finding = "/root/.ssh/known_hosts has another ssh-ed25519 key of pve2";
-    told(other_key, "known-hosts-agree", Severity::Warning, finding);
+    reports(other_key, "known-hosts-agree", Severity::Warning, finding);
 }
 
 #[test]
 fn sshd_and_its_settings() {
     let says = |fake: &Fake, text: &'static str| sshd(fake, move |_| format!("permitrootlogin yes\n{text}"));
     let no = |fake: &Fake, _: &mut Wanted| sshd(fake, |_| "permitrootlogin no\n".to_owned());
-    told(no, "sshd-lets-root-in", Severity::Warning, "sshd has PermitRootLogin no");
+    reports(no, "sshd-lets-root-in", Severity::Warning, "sshd has PermitRootLogin no");
     for (text, setting) in [
         ("pubkeyauthentication no\n", "PubkeyAuthentication no"),
         ("allowusers admin\nallowusers ops@10.0.0.1\n", "AllowUsers admin ops"),
         ("denyusers root@10.0.0.1\n", "DenyUsers root"),
     ] {
         let shut = move |fake: &Fake, _: &mut Wanted| says(fake, text);
-        told(shut, "sshd-lets-root-in", Severity::Warning, &format!("sshd has {setting}"));
+        reports(shut, "sshd-lets-root-in", Severity::Warning, &format!("sshd has {setting}"));
     }
     let root_too =
         |fake: &Fake, _: &mut Wanted| says(fake, "allowusers admin\nallowusers root@10.88.0.0/24\n");
@@ -204,10 +209,10 @@ fn sshd_and_its_settings() {
         wanted.method = Some("ssh".into());
         no(fake, wanted);
     };
-    told(no_for_ssh, "sshd-lets-root-in", Severity::Error, "sshd has PermitRootLogin no");
+    reports(no_for_ssh, "sshd-lets-root-in", Severity::Error, "sshd has PermitRootLogin no");
     let elsewhere = |fake: &Fake, _: &mut Wanted| says(fake, "authorizedkeysfile /etc/keys/%u\n");
     let finding = "sshd reads root's keys from /etc/keys/%u only, not from .ssh/authorized_keys";
-    told(elsewhere, "sshd-lets-root-in", Severity::Warning, finding);
+    reports(elsewhere, "sshd-lets-root-in", Severity::Warning, finding);
     let usual = |fake: &Fake, _: &mut Wanted| says(fake, "authorizedkeysfile .ssh/authorized_keys\n");
     passes(usual, "sshd-lets-root-in", Purpose::Join);
 }
@@ -225,8 +230,8 @@ fn sshd_is_asked_about_logins_of_the_other_nodes() {
     };
     passes(only(&["10.88.0."]), "sshd-lets-root-in", Purpose::Join);
     let finding = "sshd has PermitRootLogin no for a login from pve3";
-    told(only(&["10.88.0.12"]), "sshd-lets-root-in", Severity::Warning, finding);
-    told(only(&["127."]), "sshd-lets-root-in", Severity::Warning, "sshd has PermitRootLogin no");
+    reports(only(&["10.88.0.12"]), "sshd-lets-root-in", Severity::Warning, finding);
+    reports(only(&["127."]), "sshd-lets-root-in", Severity::Warning, "sshd has PermitRootLogin no");
 }
 
 fn with_second_link(fake: &Fake, wanted: &mut Wanted, interface: &str, network: &str) {
@@ -251,9 +256,9 @@ fn interfaces_and_networks_of_links() {
         with_second_link(fake, wanted, "eno2", "10.89.0");
         fake.write("/sys/class/net/eno2/flags", "0x1002\n");
     };
-    told(down, "link-interfaces", Severity::Error, "eno2 of link 1 is down");
+    reports(down, "link-interfaces", Severity::Error, "eno2 of link 1 is down");
     let same = |fake: &Fake, wanted: &mut Wanted| with_second_link(fake, wanted, "vmbr0", "10.89.0");
-    told(same, "link-interfaces", Severity::Warning, "links 0 and 1 share interface vmbr0");
+    reports(same, "link-interfaces", Severity::Warning, "links 0 and 1 share interface vmbr0");
     let further = |interface: &'static str, address: &'static str| {
         move |fake: &Fake, _: &mut Wanted| {
             let (interface, address) = (interface.to_owned(), address.to_owned());
@@ -261,19 +266,19 @@ fn interfaces_and_networks_of_links() {
         }
     };
     let finding = "10.88.0.99 on vmbr0 is in 10.88.0.0/24 of link 0 too";
-    told(further("vmbr0", "10.88.0.99"), "link-addresses", Severity::Warning, finding);
+    reports(further("vmbr0", "10.88.0.99"), "link-addresses", Severity::Warning, finding);
     let finding = "10.88.0.11 of link 0 is on eno9 too";
-    told(further("eno9", "10.88.0.11"), "link-addresses", Severity::Warning, finding);
+    reports(further("eno9", "10.88.0.11"), "link-addresses", Severity::Warning, finding);
     passes(further("vmbr0", "10.77.0.11"), "link-addresses", Purpose::Join);
     let routed = |_: &Fake, wanted: &mut Wanted| {
         let link =
             crate::formats::inventory::WantedLink { number: 0, address: "10.77.0.13".into(), priority: None };
         wanted.nodes[2].links = Some(vec![link]);
     };
-    told(routed, "link-networks", Severity::Warning, "link 0 of pve3 is 10.77.0.13, not in 10.88.0.0/24");
+    reports(routed, "link-networks", Severity::Warning, "link 0 of pve3 is 10.77.0.13, not in 10.88.0.0/24");
     passes(|fake, wanted| with_second_link(fake, wanted, "eno2", "10.89.0"), "link-networks", Purpose::Join);
     let jumbo = |_: &Fake, wanted: &mut Wanted| peer(wanted).addresses[0].mtu = Some(9000);
-    told(jumbo, "link-mtu", Severity::Warning, "link 0: 1500 here, 9000 on pve2");
+    reports(jumbo, "link-mtu", Severity::Warning, "link 0: 1500 here, 9000 on pve2");
 }
 
 #[test]
@@ -286,13 +291,13 @@ fn bonds_below_bridges_and_vlans() {
             fake.write("/sys/class/net/bond0/bonding/lacp_rate", rate);
         }
     };
-    told(
+    reports(
         bond("balance-rr 0\n", ""),
         "bonds-suit",
         Severity::Warning,
         "link 0 is on bond0 with mode balance-rr",
     );
-    told(
+    reports(
         bond("802.3ad 4\n", "slow 0\n"),
         "bonds-suit",
         Severity::Warning,
@@ -308,7 +313,7 @@ fn ports_and_packet_filters() {
         let text = "  sl  local_address rem_address\n 1: 0B00580A:151D 00000000:0000 07\n 2: 00000000:0044 00000000:0000 07\n";
         fake.write("/proc/net/udp", text);
     };
-    told(taken, "corosync-ports-free", Severity::Error, "UDP 5405 in use on this node");
+    reports(taken, "corosync-ports-free", Severity::Error, "UDP 5405 in use on this node");
     let (fake, mut wanted) = among_known();
     taken(&fake, &mut wanted);
     fake.write("/run/systemd/transient/sddc-pve-link-probe.service", "");
@@ -317,7 +322,7 @@ fn ports_and_packet_filters() {
         let rules = "*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -j ACCEPT\n-A INPUT -s 10.88.0.12 -p udp -j ACCEPT\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
     };
-    told(closed, "packet-filter-open", Severity::Error, "the packet filter drops udp 5405 from pve3");
+    reports(closed, "packet-filter-open", Severity::Error, "the packet filter drops udp 5405 from pve3");
     let nft = |fake: &Fake, _: &mut Wanted| {
         let text = r#"{"nftables": [{"chain": {"family": "inet", "table": "f", "name": "in", "type": "filter", "hook": "input", "policy": "accept"}},
           {"rule": {"family": "inet", "table": "f", "chain": "in", "expr": [
@@ -325,12 +330,12 @@ fn ports_and_packet_filters() {
             {"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "saddr"}}, "right": "10.88.0.13"}}, {"drop": null}]}}]}"#;
         fake.answer("nft --json list ruleset", 0, text);
     };
-    told(nft, "packet-filter-open", Severity::Warning, "the packet filter drops tcp 3128 from pve3");
+    reports(nft, "packet-filter-open", Severity::Warning, "the packet filter drops tcp 3128 from pve3");
     let within = |fake: &Fake, _: &mut Wanted| {
         let rules = "*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -s 10.88.0.13 -p tcp --dport 60010:60040 -j DROP\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
     };
-    told(
+    reports(
         within,
         "packet-filter-open",
         Severity::Warning,
@@ -348,7 +353,7 @@ fn what_is_skipped_is_told_and_a_guard_is_made_all_the_same() {
     assert_eq!(fatal(&reports), ["no-guests"]);
     assert_eq!(
         (reports["hostname-kept"].status, reports["hostname-kept"].finding.as_str()),
-        (Status::Skipped, "the task said to skip it")
+        (Status::Skipped, "skipped as requested")
     );
 }
 

@@ -35,7 +35,7 @@ impl Guest {
 
 /// The node and its cluster, as the decision needs them.
 #[derive(Clone, Debug, Default)]
-pub struct Sight {
+pub struct Facts {
     /// This node.
     pub own: String,
     /// Guests that run here.
@@ -74,7 +74,7 @@ pub struct Sight {
     pub controller: Vec<String>,
 }
 
-impl Sight {
+impl Facts {
     /// Whether Ansible runs in a guest, or comes through it.
     pub(super) fn is_controller(&self, guest: &Guest) -> bool {
         guest.config.addresses.iter().any(|address| self.controller.contains(address))
