@@ -33,7 +33,7 @@
         msg: "{{ __pve_table }}"
       run_once: true
 
-    - name: Say whether the trail is as it was written
+    - name: Report whether the audit trail is intact
       ansible.builtin.assert:
         that: __pve_audit.ok
         success_msg: "{{ __pve_audit.msg }}"

@@ -19,7 +19,7 @@
         name: sddc.pve.inventory
         rolespec_validate: false
 
-    - name: Look at the cluster from every node
+    - name: Check the cluster from every node
       ansible.builtin.import_tasks: tasks/look.yml
 
     - name: Report what is wrong

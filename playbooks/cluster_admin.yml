@@ -6,7 +6,7 @@
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Make or remove the user that admits nodes
+- name: Create or remove the user that admits nodes
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

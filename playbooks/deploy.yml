@@ -25,7 +25,7 @@
   ansible.builtin.import_playbook: check.yml
   when: __pve_has_cluster
 
-- name: Sum up
+- name: Summarise the deployment
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
@@ -41,7 +41,7 @@
         monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'by your own Prometheus' if 'pve_monitoring_from' in
         __pve_wanted_parts else 'not asked for (a host in the group monitoring)' }}
   tasks:
-    - name: Say what the site has
+    - name: Show the summary
       ansible.builtin.debug:
         msg: "{{ __pve_parts }}"
       run_once: true

@@ -18,8 +18,8 @@
         force: false
       register: __pve_written
 
-    - name: Say what comes next
+    - name: Show the next step
       ansible.builtin.debug:
         msg: >-
-          {{ __pve_file }} {{ 'is written' if __pve_written is changed else 'was there already, and is as it was' }}:
+          {{ __pve_file }} {{ 'is written' if __pve_written is changed else 'was there already, and is unchanged' }}:
           write your nodes into it, then run ansible-playbook -i hosts.ini sddc.pve.site --check --diff

@@ -19,7 +19,7 @@
     - vars/look.yml
     - vars/report.yml
   tasks:
-    - name: Look at the cluster from every node
+    - name: Check the cluster from every node
       ansible.builtin.import_tasks: tasks/look.yml
 
     - name: Find what is wrong with the cluster
@@ -39,7 +39,7 @@
       ansible.builtin.include_tasks: tasks/probe.yml
       when: pve_report_probe | default(false) | bool
 
-    - name: Look at each node by itself
+    - name: Check each node by itself
       sddc.pve.pve_preflight:
         cluster_name: "{{ cluster_name }}"
         nodes: "{{ __pve_report_peers }}"
@@ -74,7 +74,7 @@
         # What the inventory says of the nodes goes before a keyword.
         ansible_become: false
 
-    - name: Say where the report is
+    - name: Show where the report is
       ansible.builtin.debug:
         msg: "{{ __pve_report_file }}"
       run_once: true

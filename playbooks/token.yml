@@ -20,7 +20,7 @@
   vars:
     __pve_action: "{{ pve_token | default('list') }}"
   tasks:
-    - name: Check what is asked for
+    - name: Check the requested action
       ansible.builtin.assert:
         that:
           - __pve_action in ['list', 'issue', 'revoke', 'rotate', 'prune']
@@ -42,7 +42,7 @@
           # The result holds the token.
           no_log: true
       rescue:
-        - name: Say why there is no token
+        - name: Report why there is no token
           ansible.builtin.fail:
             msg: "{{ ansible_failed_result.msg }}"
 

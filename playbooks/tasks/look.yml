@@ -1,7 +1,7 @@
 ---
 # What check.yml and report.yml know of a cluster: __pve_info from every host of the group. Nobody fails and nobody leaves the play,
 # whatever is found: a cluster is checked when it is sick, too.
-- name: Look at the cluster from every node
+- name: Check the cluster from every node
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     ignore: "{{ __pve_accepted }}"

@@ -1,7 +1,7 @@
 ---
 # Measures every link between the nodes that answer, for report.yml: __pve_probed. Nobody fails, whatever is found. The
 # responders are gone again when this ends; where corosync runs, they are beside it and touch none of its ports.
-- name: Make a key for this one probe
+- name: Generate a key for the link probe
   ansible.builtin.set_fact:
     # Kept in memory only, and not in any log.
     __pve_probe_key: "{{ lookup('ansible.builtin.password', '/dev/null', length=43, chars=['ascii_letters', 'digits']) }}"

@@ -110,15 +110,15 @@ pub const FINGERPRINT: Ret = Ret::new(
 pub const ATTACHED: Ret = Ret::new(
     "attached",
     Kind::Bool,
-    &["The same operation was under way, begun by an earlier run; this run waited for its end."],
+    &["The same operation was in progress, begun by an earlier run; this run waited for it to finish."],
 );
 
 /// What an audit trail that can't be written means.
 pub const AUDIT: Opt = Opt::new(
     "audit",
     Kind::Str,
-    &["With V(required) nothing is done where no line can be written to C(/var/log/pve-cluster-audit.jsonl), as on a \
-       full disk. With V(best_effort) it is done all the same, with a warning."],
+    &["With V(required) nothing is done where no line can be written to C(/var/log/pve-cluster-audit.jsonl), as on a full \
+       disk. With V(best_effort) it is done anyway, with a warning."],
 )
 .default_text("required")
 .choices(&["required", "best_effort"]);
@@ -141,10 +141,6 @@ pub const CHECKS: Ret =
         ),
         Ret::new("finding", Kind::Str, &["What was found, in a sentence."]),
         Ret::new("hint", Kind::Str, &["What to do about it; empty when there is nothing to do."]),
-        Ret::new(
-            "about",
-            Kind::List,
-            &["The other nodes that it comes from, where it comes from nothing else."],
-        )
-        .elements(Kind::Str),
+        Ret::new("about", Kind::List, &["The other nodes that cause it, if they are its only cause."])
+            .elements(Kind::Str),
     ]);

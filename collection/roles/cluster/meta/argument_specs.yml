@@ -28,8 +28,8 @@ argument_specs:
           - V(token) gives the joining node a token for one join, sealed to it, with which it asks the member over ssh.
           - V(ssh) is C(pvecm add --use_ssh) with a key that serves this one join from this one node, under the member's host keys
             as this play read them; or the dedicated user O(pve_join_ssh_user), whose sudo rule admits nodes and nothing else.
-          - V(auto) gives root of the member a random password for the time of one join, types it at a terminal of
-            C(pvecm add), and puts the password from before back. Refused where root has a second factor.
+          - V(auto) gives root of the member a random password for the duration of one join, types it at a terminal of
+            C(pvecm add), and restores the previous password. Refused where root has a second factor.
           - V(api) joins over the member's API with root's password, see O(pve_join_password).
           - V(expect) does so at a terminal of C(pvecm add), comparing the fingerprint that it shows before saying yes.
       pve_join_password:
@@ -67,7 +67,7 @@ argument_specs:
       pve_join_token_ttl:
         type: int
         default: 3600
-        description: Seconds that the token of a join is good for, for O(pve_join_method=token).
+        description: Seconds that the token of a join is valid for, for O(pve_join_method=token).
       pve_token_coefficient:
         type: int
         description: corosync's token coefficient in milliseconds, for a new cluster. Default is Proxmox VE's.
@@ -104,7 +104,7 @@ argument_specs:
         type: list
         elements: str
         default: []
-        description: Ids of checks that should not be made. Those that guard data are made all the same.
+        description: Ids of checks to skip. Checks that guard data always run.
       pve_probe:
         type: bool
         default: true
@@ -116,7 +116,7 @@ argument_specs:
       pve_probe_count:
         type: int
         default: 20
-        description: Questions to each node on each link, one every 10 milliseconds. More measure loss more finely.
+        description: Probes to each node on each link, one every 10 milliseconds. More measure loss more finely.
       pve_probe_latency_limit:
         type: int
         default: 10

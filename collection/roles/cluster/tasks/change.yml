@@ -3,7 +3,7 @@
   ansible.builtin.include_tasks: return.yml
   when: __pve_plan.behind | length > 0
 
-- name: Show what the plan notes of a cluster that stays as it is
+- name: Show the plan's notes on the unchanged cluster
   ansible.builtin.debug:
     msg: "{{ __pve_plan.notes }}"
   when: not __pve_is_forming and __pve_plan.notes | length > 0

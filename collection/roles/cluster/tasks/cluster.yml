@@ -14,7 +14,7 @@
         - not (ansible_check_mode and __pve_is_forming)
 
     # Ansible keeps connections open, and would not notice that nobody gets in any more.
-    - name: Look over new connections
+    - name: Verify access over new connections
       ansible.builtin.include_tasks: reconnect.yml
       when: __pve_is_forming and not ansible_check_mode
 

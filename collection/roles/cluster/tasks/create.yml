@@ -5,7 +5,7 @@
   run_once: true
 
 # Nothing of it has changed in check mode. Where another controller was waited for, or your script has run, all may be new.
-- name: Prove what the nodes have been supplied with
+- name: Verify that the nodes are prepared
   ansible.builtin.include_tasks: preflight.yml
   vars:
     __pve_unproven: >-
@@ -23,7 +23,7 @@
     - not ansible_check_mode
     - ansible_play_hosts | length > 1
 
-- name: Keep the claim
+- name: Renew the claim
   ansible.builtin.include_tasks: renew.yml
   when: not ansible_check_mode
 

@@ -7,7 +7,7 @@
       when: not ansible_check_mode
 
     # Another controller may have formed the cluster meanwhile.
-    - name: Make ready, and create the cluster where there is none
+    - name: Create the cluster if there is none
       ansible.builtin.include_tasks: create.yml
       when: __pve_is_forming
 

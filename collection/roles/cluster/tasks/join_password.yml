@@ -1,5 +1,5 @@
 ---
-- name: Join a node with the password of a member's root, given to pvecm by the module or at a terminal
+- name: Join a node with the root password of a member
   when: __pve_name == __pve_joiner
   block:
     - name: Read the fingerprint that the member's API shows

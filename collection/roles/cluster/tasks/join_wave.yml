@@ -1,9 +1,9 @@
 ---
-- name: Keep the claim
+- name: Renew the claim
   ansible.builtin.include_tasks: renew.yml
   when: not ansible_check_mode
 
-- name: Make the cluster's configuration ready for a node that pvecm add admits
+- name: Prepare corosync.conf for pvecm add
   ansible.builtin.include_tasks: prepare.yml
   when:
     - pve_join_method in ['api', 'expect', 'ticket', 'auto']

@@ -19,6 +19,6 @@
 - name: Make a plan
   ansible.builtin.import_tasks: plan.yml
 
-- name: Settle what was cut off, and check the nodes before anything changes
+- name: Finish or undo interrupted operations, and check the nodes
   ansible.builtin.include_tasks: ready.yml
   when: __pve_is_forming or __pve_unsettled | length > 0

@@ -13,7 +13,7 @@
   run_once: true
   register: __pve_plan
 
-- name: Stop where the plan refuses a node
+- name: Stop if the plan refuses a node
   ansible.builtin.include_tasks: stop.yml
   # It has the reasons of all nodes.
   run_once: true

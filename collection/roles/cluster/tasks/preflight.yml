@@ -17,7 +17,7 @@
   # All or none, and in a few lines: below.
   failed_when: false
 
-- name: Stop where a check fails
+- name: Stop if a check fails
   ansible.builtin.include_tasks: stop.yml
   # It has the reasons of all nodes.
   run_once: true

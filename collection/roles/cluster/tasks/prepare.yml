@@ -1,6 +1,6 @@
 ---
 # pvecm add has the member list its node and nothing else; with every other method pve_cluster_member does this as it admits.
-- name: Take out of corosync.conf what a larger cluster must not have there
+- name: Remove quorum options that a larger cluster must not have
   sddc.pve.pve_cluster_member:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"

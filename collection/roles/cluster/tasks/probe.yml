@@ -1,6 +1,6 @@
 ---
 # The responders are gone again when this ends, so nothing here counts as a change.
-- name: Make a key for this one probe
+- name: Generate a key for the link probe
   ansible.builtin.set_fact:
     # Kept in memory only, and not in any log.
     __pve_probe_key: "{{ lookup('ansible.builtin.password', '/dev/null', length=43, chars=['ascii_letters', 'digits']) }}"

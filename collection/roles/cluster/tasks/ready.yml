@@ -12,7 +12,7 @@
   any_errors_fatal: true
 
 # What an earlier run began is ended before anybody judges the nodes by it.
-- name: Settle what was cut off
+- name: Finish or undo interrupted operations
   ansible.builtin.include_tasks: settle.yml
   when: __pve_unsettled | length > 0 and not ansible_check_mode
 

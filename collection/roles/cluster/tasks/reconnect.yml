@@ -2,6 +2,6 @@
 - name: Close the connection
   ansible.builtin.meta: reset_connection
 
-- name: Look over a new connection
+- name: Gather facts over a new connection
   sddc.pve.pve_cluster_info:
   register: __pve_info

@@ -1,6 +1,6 @@
 ---
 # A claim is short, so that the next run need not wait long for a controller that has died.
-- name: Keep the nodes for this controller
+- name: Renew the claim on the nodes
   sddc.pve.pve_cluster_create:
     cluster_name: "{{ cluster_name }}"
     state: claimed

@@ -1,6 +1,6 @@
 ---
 # A member that was off while nodes joined or left has an older corosync.conf, with which corosync keeps it out.
-- name: Give members that were off the cluster's corosync.conf
+- name: Give the cluster's corosync.conf to members that were offline
   sddc.pve.pve_cluster_recover:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
@@ -10,11 +10,11 @@
   when: __pve_name in __pve_plan.behind
   any_errors_fatal: true
 
-- name: Give the cluster the time to settle when it is validated
+- name: Allow the cluster time to settle during validation
   ansible.builtin.set_fact:
     __pve_has_returned: true
 
-- name: Look and plan again
+- name: Gather facts and plan again
   when: not ansible_check_mode
   block:
     - name: Gather the facts of the nodes once more

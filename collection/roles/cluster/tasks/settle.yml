@@ -1,6 +1,6 @@
 ---
 # What an earlier run began and did not end: the node is a member after this, or can join. Only then is there a plan to follow.
-- name: Settle the creation that was cut off
+- name: Finish or undo the interrupted creation
   sddc.pve.pve_cluster_create:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
@@ -10,13 +10,13 @@
     - __pve_info.info.operation.kind == 'create'
     - __pve_info.info.state == 'member'
 
-- name: Settle joins that were cut off
+- name: Finish or undo interrupted joins
   block:
-    - name: Disarm high availability until they are settled
+    - name: Disarm high availability until they are finished or undone
       ansible.builtin.include_tasks: disarm.yml
       when: __pve_plan.disarms_ha
 
-    - name: Settle the join that was cut off
+    - name: Finish or undo the interrupted join
       sddc.pve.pve_cluster_join:
         cluster_name: "{{ cluster_name }}"
         audit: "{{ pve_audit }}"

@@ -6,7 +6,7 @@
 
 # One whose process was killed may have left corosync running. Nothing else changes the cluster now, and high availability rests
 # where that costs quorum.
-- name: Settle the join
+- name: Finish or undo the join
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"

@@ -1,5 +1,5 @@
 ---
-- name: Take its rule away first, and then all that was made
+- name: Remove the sudo rule, then the user's files
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent
@@ -10,7 +10,7 @@
     - /usr/local/lib/sddc-pve/admin
 
 # A login lasts beyond the keys that opened it, and systemd keeps the user's manager for some seconds after the last one.
-- name: End what the user still runs
+- name: Stop the user's processes
   ansible.builtin.command:
     argv: [loginctl, terminate-user, "{{ pve_admin_user }}"]
   # Nobody of that name is logged in, as a rule; removing the user fails where something of it runs on.

@@ -1,5 +1,5 @@
 ---
-- name: Take the whole group or nothing
+- name: Check that the whole group is reachable
   ansible.builtin.assert:
     that:
       - groups[pve_group] | difference(ansible_play_hosts) | length == 0
@@ -19,7 +19,7 @@
     key: "{{ pve_admin_user }}"
     fail_key: false
 
-- name: Leave an account alone that this role did not make
+- name: Refuse an account that this role did not create
   ansible.builtin.assert:
     that: __pve_admin_account is none or __pve_admin_account[4] == __pve_admin_home
     fail_msg: >-
@@ -30,5 +30,5 @@
   vars:
     __pve_admin_account: "{{ ansible_facts.getent_passwd[pve_admin_user] }}"
 
-- name: Make or remove the user
+- name: Create or remove the user
   ansible.builtin.include_tasks: "{{ pve_admin_state }}.yml"

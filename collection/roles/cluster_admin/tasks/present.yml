@@ -1,5 +1,5 @@
 ---
-- name: Check the further keys
+- name: Check the additional keys
   ansible.builtin.assert:
     that: __pve_admin_strange | length == 0
     fail_msg: >-
@@ -19,7 +19,7 @@
     name: sddc.pve.inventory
     tasks_from: read
 
-- name: Ask for the kind of machine
+- name: Read the machine architecture
   ansible.builtin.setup:
     gather_subset: ["!all", "!min", "platform"]
     filter: ansible_architecture
@@ -32,7 +32,7 @@
   vars:
     __pve_packages: [sudo]
 
-- name: Make the directories that only root may change
+- name: Create the directories that only root may change
   ansible.builtin.file:
     path: "{{ item.path }}"
     state: directory
@@ -55,7 +55,7 @@
     mode: "0755"
   diff: false
 
-- name: Make the user
+- name: Create the user
   ansible.builtin.user:
     name: "{{ pve_admin_user }}"
     comment: "{{ __pve_admin_comment }}"
@@ -67,7 +67,7 @@
     home: "{{ __pve_admin_home }}"
     create_home: false
 
-- name: Allow it the one command
+- name: Install the sudo rule
   ansible.builtin.template:
     src: sudoers.j2
     dest: "{{ __pve_admin_rule }}"
@@ -76,7 +76,7 @@
     mode: "0440"
     validate: /usr/sbin/visudo -cf %s
 
-- name: Make a key for each node
+- name: Generate a key for each node
   ansible.builtin.user:
     name: root
     generate_ssh_key: true
@@ -85,7 +85,7 @@
     ssh_key_comment: "{{ pve_admin_user }} from {{ __pve_name }}"
   register: __pve_admin_key
 
-- name: Let the keys of all nodes in
+- name: Authorise the keys of all nodes
   ansible.builtin.template:
     src: authorized_keys.j2
     dest: "{{ __pve_admin_home }}/.ssh/authorized_keys"

@@ -3,9 +3,9 @@ argument_specs:
   main:
     short_description: Manage high availability for guests of a Proxmox VE cluster
     description:
-      - Looks at all nodes first, and refuses before anything changes where high availability would not work, by M(sddc.pve.pve_ha).
-      - Then has the resources, rules and shutdown policy that are named, and ends when the manager has taken them up.
-      - What is not named stays as it is. With nothing named, only looks whether high availability would work.
+      - Checks all nodes first, and refuses before anything changes where high availability would not work, with M(sddc.pve.pve_ha).
+      - Then configures the resources, rules and shutdown policy that are named, and waits until the manager has picked them up.
+      - What is not named stays as it is. With nothing named, only checks whether high availability would work.
     options:
       pve_ha_resources:
         type: list
@@ -14,7 +14,7 @@ argument_specs:
         description:
           - Guests, each by its name as in V(vm:100) or V(ct:101), or as a mapping of C(name) and any of C(state), C(max_restart),
             C(max_relocate), C(failback) and C(comment), see M(sddc.pve.pve_ha).
-          - C(state=absent) takes a guest from high availability. It runs on as it is.
+          - C(state=absent) removes a guest from high availability. It keeps running.
       pve_ha_rules:
         type: list
         elements: dict

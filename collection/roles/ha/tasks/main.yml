@@ -16,7 +16,7 @@
     timeout: 20
   any_errors_fatal: true
 
-- name: Look on every node whether high availability would work
+- name: Check on every node whether high availability would work
   sddc.pve.pve_ha: &wanted
     cluster_name: "{{ cluster_name }}"
     resources: "{{ pve_ha_resources }}"
@@ -32,7 +32,7 @@
   changed_when: false
   any_errors_fatal: true
 
-- name: Say where no guest is named
+- name: Report that no guest is named
   ansible.builtin.debug:
     # In a folded text "\n" would stay as it is.
     msg: "pve_ha_resources is empty, so nothing was changed. To name guests, write for example pve_ha_resources=[\"vm:100\"] into

@@ -4,7 +4,7 @@ argument_specs:
     short_description: How the roles of sddc.pve read the inventory
     description:
       - The other roles depend on this one, so that all take the same names, addresses and links from the inventory.
-      - What the inventory does not say comes from the node itself, by M(sddc.pve.pve_inventory). What it says otherwise than the
+      - What the inventory does not say comes from the node itself, with M(sddc.pve.pve_inventory). A value that contradicts the
         node is refused before anything changes.
     options:
       cluster_name:
@@ -49,7 +49,7 @@ argument_specs:
           - >-
             Network of each of corosync's links by its number, as in V({0: 10.10.1.0/24, 1: 10.10.2.0/24}), where you do not
             want to write down every node's addresses. Each node takes the one address that it has in the network.
-          - O(pve_link0) and so on of a node go first.
+          - O(pve_link0) and so on of a node take precedence.
       pve_nodeid:
         # A number; pve_inventory names the host where it is none, which a check of types would only leave out.
         type: str

@@ -5,9 +5,9 @@ argument_specs:
     description:
       - A node that can be reached is separated over its own connection and can join a cluster at once. One that can't be
         reached must be off, as far as its cluster and its addresses show.
-      - Then a member removes it from the cluster, and every member removes what it leaves, of which the first keeps a copy below
+      - Then a member removes it from the cluster, and every member removes its leftovers, of which the first keeps a copy below
         C(/var/lib/sddc-pve/removed), the newest ten. In the end the remaining cluster is validated.
-      - Everything is checked before the first node changes. What was cut off in the middle is continued by the next run.
+      - Everything is checked before the first node changes. What was interrupted in the middle is continued by the next run.
       - Runs on the whole group. Take the node out of the inventory afterwards, or C(site.yml) lets it join again.
     options:
       pve_leave_nodes:
@@ -18,7 +18,7 @@ argument_specs:
       pve_leave_reachable:
         type: bool
         default: false
-        description: Whether a node that can't be reached is an error, as where it is to join again.
+        description: Whether a node that can't be reached is an error, as for a rejoin.
       pve_leave_guests:
         type: list
         elements: int

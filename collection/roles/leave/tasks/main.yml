@@ -2,7 +2,7 @@
 - name: Check that nodes are named
   ansible.builtin.assert:
     that: pve_leave_nodes | length > 0
-    fail_msg: Name the nodes that are to leave, as in -e 'pve_remove=node4' (playbooks/remove.yml) or -e 'pve_rejoin=node4' (rejoin.yml)
+    fail_msg: Name the nodes to remove, as in -e 'pve_remove=node4' (playbooks/remove.yml) or -e 'pve_rejoin=node4' (rejoin.yml)
     quiet: true
   run_once: true
   any_errors_fatal: true
@@ -25,7 +25,7 @@
   ansible.builtin.assert:
     that: __pve_leave_members | length > 0
     fail_msg: >-
-      no quorate member of {{ cluster_name }} beside {{ __pve_leavers | join(', ') }} can be reached: playbooks/recover.yml says what is
+      no quorate member of {{ cluster_name }} other than {{ __pve_leavers | join(', ') }} can be reached: playbooks/recover.yml says what is
       wrong
     quiet: true
   run_once: true
@@ -52,7 +52,7 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Check whether the nodes may go
+- name: Check whether the nodes can be removed
   sddc.pve.pve_cluster_member:
     cluster_name: "{{ cluster_name }}"
     state: absent
@@ -72,7 +72,7 @@
   # All or none: nothing has changed yet.
   any_errors_fatal: true
 
-- name: Report names that no node has or has had
+- name: Report unknown node names
   ansible.builtin.debug:
     msg: "{{ __pve_leave_unknown }}"
   run_once: true

@@ -12,7 +12,7 @@
     - __pve_info.info is defined
   any_errors_fatal: true
 
-- name: Remove the node from the cluster, and remove what it leaves
+- name: Remove the node and its leftovers from the cluster
   sddc.pve.pve_cluster_member: &absent
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
@@ -26,13 +26,13 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Remove what the node leaves on the other members
+- name: Remove the node's leftovers on the other members
   sddc.pve.pve_cluster_member: *absent
   when:
     - __pve_name in __pve_leave_members[1:]
     - not __pve_leave_is_pretended
 
-- name: Remove what the node leaves on members outside of --limit
+- name: Remove the node's leftovers on members outside of --limit
   sddc.pve.pve_cluster_member: *absent
   delegate_to: "{{ item }}"
   loop: "{{ __pve_leave_outside | difference([__pve_leave_member_host]) }}"

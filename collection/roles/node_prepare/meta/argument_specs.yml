@@ -3,8 +3,8 @@ argument_specs:
   main:
     short_description: Prepare Proxmox VE nodes for a cluster
     description:
-      - Supplies what a cluster needs of each node and what the node lacks, by M(sddc.pve.pve_node_prepare).
-      - Changes nothing on any node where the inventory is not what the nodes say of themselves.
+      - Supplies what a cluster needs of each node and what the node lacks, with M(sddc.pve.pve_node_prepare).
+      - Changes nothing on any node if the inventory does not match the nodes.
       - The nodes, their addresses and links come from the inventory, see P(sddc.pve.inventory#role).
     options:
       pve_repository:
@@ -27,7 +27,7 @@ argument_specs:
         default: true
         description:
           - Whether C(/etc/hosts) should name every node of the group, each by the address that the others reach it at.
-          - The own name is taken off 127.0.1.1, where Proxmox VE would not find it.
+          - The node's own name is removed from 127.0.1.1, where Proxmox VE would not find it.
       pve_time_service:
         type: str
         choices: [auto, none]
@@ -44,10 +44,10 @@ argument_specs:
         default: true
         description:
           - Whether to open the ports below to the addresses of the group's nodes.
-          - Whoever got in before gets in afterwards. The TCP ports are open to the controller too, where other rules of the node would drop
+          - Existing access is kept. The TCP ports are open to the controller too, where other rules of the node would drop
             it. Where an earlier release opened them to everybody and other rules would drop somebody, they stay open to everybody, unless
             pve-firewall filters the node.
-          - Where new rules take the place of others, the role comes in by a new connection. If that fails, the node loads its former rules
+          - Where new rules replace others, the role opens a new connection. If that fails, the node loads its former rules
             again within two minutes, and the play says so.
           - Where pve-firewall is on, they become rules in C(/etc/pve/firewall/cluster.fw), behind those that are there. Elsewhere they
             are an iptables chain C(SDDC-PVE) of its own, loaded at every boot by C(sddc-pve-firewall.service).
@@ -78,7 +78,7 @@ argument_specs:
         type: bool
         default: true
         description: >-
-          Whether logrotate should move the audit trail C(/var/log/pve-cluster-audit.jsonl) away each month, in a way that
+          Whether logrotate should rotate the audit trail C(/var/log/pve-cluster-audit.jsonl) each month, in a way that
           keeps its chain of hashes whole.
       pve_audit_keep:
         type: int

@@ -1,6 +1,6 @@
 ---
-- name: Look at the nodes
+- name: Inspect the nodes
   ansible.builtin.import_tasks: look.yml
 
-- name: Supply what the nodes lack
+- name: Set up what the nodes lack
   ansible.builtin.import_tasks: supply.yml

@@ -3,12 +3,12 @@
 # a subscription that is missing, says nothing about the others.
 - name: Install packages
   block:
-    - name: Install them from the lists at hand
+    - name: Install them from the cached package lists
       ansible.builtin.apt: &packages
         name: "{{ __pve_packages }}"
         install_recommends: false
   rescue:
-    - name: Read the package sources that can be read
+    - name: Refresh the package lists
       ansible.builtin.command:
         argv: [apt-get, update, --quiet]
       changed_when: false

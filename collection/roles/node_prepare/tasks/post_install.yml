@@ -11,7 +11,7 @@
     creates: "{{ __pve_post_install_done }}"
   when: __pve_post_install_text == __pve_post_install_saved
 
-- name: Bring your script without what Windows saved with it
+- name: Copy your script without Windows line endings and byte order mark
   ansible.builtin.copy:
     content: "{{ __pve_post_install_text }}\n"
     dest: "{{ __pve_post_install_done }}.script"

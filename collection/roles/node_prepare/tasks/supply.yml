@@ -27,28 +27,28 @@
   when: pve_repository != 'keep'
   any_errors_fatal: true
 
-- name: Supply what the nodes lack
+- name: Set up what the nodes lack
   sddc.pve.pve_node_prepare: *wanted
   register: __pve_prepared
   # All or none.
   any_errors_fatal: true
 
-- name: Come in by a new connection where ports are on trial
+- name: Test the new firewall rules with a new connection
   ansible.builtin.include_tasks: trial.yml
   when: __pve_prepared.on_trial | default('') | length > 0
 
 # Where other nodes took longer than the trial, this one had gone back to its former rules, and tries the new ones again.
-- name: Come in once more where that began another trial
+- name: Test again if the rules changed once more
   ansible.builtin.include_tasks: trial.yml
   when: (__pve_trial | default({})).on_trial | default('') | length > 0
 
-- name: Fail where no new connection gets in
+- name: Fail if the new connection is blocked
   ansible.builtin.fail:
     msg: >-
       {{ inventory_hostname }} lets no new connection in since its ports were changed, and loads its former rules again within two
       minutes: {{ __pve_trial.msg if __pve_trial.unreachable | default(false) else 'the connection is the old one' }}. Its other rules
-      drop {{ __pve_prepared.on_trial }}: let that in where they are ("iptables -S" shows them, or the firewall of the datacenter in
-      Proxmox VE's interface), and run this again
+      drop {{ __pve_prepared.on_trial }}: allow that there (see "iptables -S" or the datacenter firewall),
+      and run this again
   when: >-
     (__pve_trial | default({})).unreachable | default(false) or (__pve_trial | default({})).on_trial | default('') | length > 0
   any_errors_fatal: true

@@ -3,7 +3,7 @@
 - name: Close the connection
   ansible.builtin.meta: reset_connection
 
-- name: Come in by a new connection, which ends the trial
+- name: Confirm the firewall rules over a new connection
   sddc.pve.pve_node_prepare:
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_nodes_with_keys }}"

@@ -3,27 +3,27 @@ argument_specs:
   main:
     short_description: Install Proxmox VE on bare machines
     description:
-      - Has a service on a host beside the machines give each its answer for Proxmox VE's automatic installer, once, by
-        M(sddc.pve.pve_provision). It goes on running, for machines that boot from the network.
+      - Runs a service on a nearby host that gives each machine its answer for Proxmox VE's automatic installer, once, with
+        M(sddc.pve.pve_provision). It keeps running, for machines that boot from the network.
       - Waits until all nodes are installed, reaches them under the ssh host keys that their machines reported, and configures them.
-      - Refuses before anything changes a member of a cluster, a node with guests or Ceph, and an answer that would not work.
+      - Before anything changes, it refuses a member of a cluster, a node with guests or Ceph, and an answer that would not work.
     options:
       pve_reinstall:
         type: raw
         description: >-
-          Nodes that are installed, in a list or separated by commas. All that is on their O(pve_install_disks) is lost. Nobody is
+          Nodes to install, in a list or separated by commas. Everything on their O(pve_install_disks) is lost. No node is
           installed without being named here.
       pve_reinstall_again:
         type: bool
         default: false
-        description: Whether also nodes are installed anew that an earlier run has installed, and that still run.
+        description: Whether to also reinstall running nodes that an earlier run installed.
       pve_provision_state:
         type: str
         choices: [present, absent]
         default: present
         description: >-
           With V(absent) the service is removed, and nothing else done. Not while a node is being installed, unless O(pve_reinstall) names
-          it: that gives it up.
+          it: that cancels its installation.
       pve_provision_group:
         type: str
         default: provisioner
@@ -40,7 +40,7 @@ argument_specs:
         description: Port of the service for the installer.
       pve_install_mac:
         type: str
-        description: MAC address of the network card that gets the node's address. Its machine is known by it. A host variable.
+        description: MAC address of the network card that gets the node's address. It identifies the machine. A host variable.
       pve_install_serial:
         type: str
         description: >-
@@ -67,14 +67,14 @@ argument_specs:
         type: raw
         description: >-
           Disks that are wiped and get the system, each by its serial number as in V(ID_SERIAL_SHORT=S4XX01), by a path below C(/dev/disk),
-          or by another property that udev knows of it, whose value may have V(*) in it. The kernel's names, as in V([sda, sdb]), can be other
-          disks' at the next boot. For a node that runs Proxmox VE the play finds out which disks they are; for others it warns.
+          or by another property that udev knows of it, whose value may have V(*) in it. The kernel's names, as in V([sda, sdb]), can refer to other
+          disks at the next boot. For a node that runs Proxmox VE the play finds out which disks they are; for others it warns.
       pve_install_answer:
         type: str
         no_log: true
         description: >-
           An answer file of Proxmox VE's installer, or a part of one, as its text or as a path on the controller, relative to where you are or
-          to the inventory. Each node gets it with its own name and address. Variables that you set go before what it says. It may have all
+          to the inventory. Each node gets it with its own name and address. Variables that you set take precedence. It may have all
           that the installer offers and no variable does, such as sizes of LVM, fixed names of network cards, a script for the first boot, or a
           subscription key.
       pve_install_filesystem:
@@ -163,4 +163,4 @@ argument_specs:
         default: required
         description: >-
           With V(required) nothing is done on a host whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done all the same, with a warning.
+          V(best_effort) it is done anyway, with a warning.

@@ -16,13 +16,13 @@
   ansible.builtin.assert:
     that: __pve_started.rc | default(0) == 0
     fail_msg: >-
-      the command in pve_install_trigger ended with {{ __pve_started.rc | default('no exit status') }}:
-      {{ __pve_started.stderr | default(__pve_started.msg | default(''), true) }}. {{ __pve_name }} is installed all the same if you start
+      the command in pve_install_trigger exited with {{ __pve_started.rc | default('no exit status') }}:
+      {{ __pve_started.stderr | default(__pve_started.msg | default(''), true) }}. {{ __pve_name }} is installed anyway if you start
       its machine within {{ (pve_install_start_timeout | int / 60) | round(0, 'ceil') | int }} min
     quiet: true
   when: __pve_started is not skipped
 
-- name: Say which machines you are to start
+- name: Show which machines to start
   ansible.builtin.debug:
     msg: "start these machines now, so that they boot the installer: {{ __pve_provision.armed | join(', ') }}"
   run_once: true
@@ -43,7 +43,7 @@
     quiet: true
   when: __pve_is_reinstalled | bool
 
-- name: Note the host keys that the machines reported
+- name: Record the host keys that the machines reported
   ansible.builtin.known_hosts:
     path: "{{ pve_known_hosts }}"
     name: "{{ item.name }}"
@@ -59,7 +59,7 @@
     ansible_become: false
     ansible_python_interpreter: "{{ ansible_playbook_python }}"
 
-- name: Log in by the password that the nodes have now
+- name: Log in with the new root password
   ansible.builtin.set_fact:
     ansible_password: "{{ pve_install_password }}"
   no_log: true
@@ -68,7 +68,7 @@
     - pve_install_password is defined
     - ansible_password is defined or (pve_install_ssh_keys or __pve_own_keys) | length == 0
 
-- name: Reach the new nodes under these host keys, and no others
+- name: Connect to the new nodes with their reported host keys
   sddc.pve.pve_cluster_info:
   register: __pve_info
   vars:
@@ -78,12 +78,12 @@
 - name: Check that Proxmox VE is on them
   ansible.builtin.assert:
     that: __pve_info.info.version is not none
-    fail_msg: "{{ __pve_name }} answers, and has no Proxmox VE"
+    fail_msg: "{{ __pve_name }} answers, but has no Proxmox VE"
     quiet: true
   when: __pve_is_reinstalled | bool
 
 # Where others could read the installer's medium, the answer had a hash in its place that nobody has the password of.
-- name: Look whether root has a password
+- name: Check whether root has a password
   ansible.builtin.command:
     argv: [grep, -q, '^root:[$]6[$]sddc[.]pve[$]', /etc/shadow]
   register: __pve_has_no_password
@@ -91,7 +91,7 @@
   failed_when: __pve_has_no_password.rc > 1
   when: __pve_is_reinstalled | bool
 
-- name: Give root its password
+- name: Set the root password
   ansible.builtin.command:
     argv: "{{ ['chpasswd'] + (['--encrypted'] if pve_install_password_hash is defined else []) }}"
     stdin: "root:{{ pve_install_password_hash | default(__pve_root_password) }}"
@@ -103,7 +103,7 @@
     - __pve_is_reinstalled | bool
     - __pve_has_no_password.rc == 0
 
-- name: Have further networks and bridges
+- name: Configure additional networks and bridges
   sddc.pve.pve_network:
     cluster_name: "{{ cluster_name }}"
     interfaces: "{{ pve_networks }}"

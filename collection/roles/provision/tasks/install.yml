@@ -1,6 +1,6 @@
 ---
 # A machine without a system does not answer. One that does is looked at: it may be in use.
-- name: Look what is on the nodes
+- name: Check what is on the nodes
   sddc.pve.pve_cluster_info:
   register: __pve_info
   ignore_unreachable: true
@@ -10,35 +10,35 @@
     name: sddc.pve.inventory
     tasks_from: read
 
-- name: Look whether those that are to be installed have Ceph
+- name: Check whether the nodes to install have Ceph
   sddc.pve.pve_ceph_info:
   register: __pve_ceph
   when:
     - __pve_is_reinstalled | bool
     - __pve_info.info.version | default(none) is not none
 
-- name: Check that nobody is left out who may know the nodes that are named
+- name: Check that --limit excludes no node
   ansible.builtin.assert:
     that: groups[pve_group] | difference(ansible_play_hosts_all) | length == 0
     fail_msg: >-
-      {{ groups[pve_group] | difference(ansible_play_hosts_all) | join(', ') }} is outside of --limit, and nothing has changed: a member that is
-      off is known by the others only. Play this without --limit: pve_reinstall names who is installed
+      {{ groups[pve_group] | difference(ansible_play_hosts_all) | join(', ') }} is outside of --limit, and nothing has changed: only the other members know whether an offline node is a member. Run
+      this without --limit: pve_reinstall selects the nodes
     quiet: true
   run_once: true
   when: __pve_reinstall | length > 0
   any_errors_fatal: true
 
-- name: Check that somebody can log in once they are installed
+- name: Check that Ansible can log in after the installation
   ansible.builtin.assert:
     that: __pve_login in ['root', '', none]
     fail_msg: >-
-      Ansible logs in to {{ inventory_hostname }} as {{ __pve_login }}, and a node that was just installed knows root only: nothing has
-      changed. Play this with -e ansible_user=root, or write ansible_user=root to the nodes' group
+      Ansible logs in to {{ inventory_hostname }} as {{ __pve_login }}, and a node that was just installed has only root: nothing has
+      changed. Run this with -e ansible_user=root, or write ansible_user=root to the nodes' group
     quiet: true
   when: __pve_is_reinstalled | bool
   any_errors_fatal: true
 
-- name: Read how each node is to be installed
+- name: Read the installation settings of each node
   ansible.builtin.set_fact:
     __pve_install_of: "{{ __pve_install }}"
     __pve_ssh_args_of: >-
@@ -46,7 +46,7 @@
   no_log: true
   any_errors_fatal: true
 
-- name: Have the service answer the machines of the nodes that are named
+- name: Start the answer service for the named nodes
   sddc.pve.pve_provision:
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_machines }}"
@@ -66,7 +66,7 @@
   register: __pve_provision
   any_errors_fatal: true
 
-- name: Say how the installer's medium is prepared
+- name: Show how to prepare the installation medium
   ansible.builtin.debug:
     msg: "{{ __pve_lines | join('\n') if __pve_is_yaml else __pve_lines }}"
   run_once: true
@@ -75,19 +75,19 @@
   vars:
     __pve_lines: "{{ __pve_medium_lines + __pve_network_boot_lines }}"
 
-- name: Say who was disarmed
+- name: Show the cancelled installations
   ansible.builtin.debug:
     msg: "not installed, since pve_reinstall does not name them any more: {{ __pve_provision.disarmed | join(', ') }}"
   run_once: true
   when: __pve_provision.disarmed | length > 0
 
-- name: Say where no node is named
+- name: Report that no node is named
   ansible.builtin.debug:
     msg: nothing is installed, and no disk is wiped, without names. Give them as in -e pve_reinstall=node1,node2
   run_once: true
   when: __pve_reinstall | length == 0
 
-- name: Have the nodes installed and configured
+- name: Install and configure the nodes
   ansible.builtin.include_tasks: await.yml
   when:
     - __pve_reinstall | length > 0

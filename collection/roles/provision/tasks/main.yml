@@ -3,7 +3,7 @@
   ansible.builtin.assert:
     that: __pve_provisioner in hostvars
     fail_msg: >-
-      no host is there for the service that answers the machines: put one that they reach, any Debian, into the group
+      the answer service has no host: put one that the machines reach, any Debian, into the group
       {{ pve_provision_group }} of the inventory
     quiet: true
   run_once: true

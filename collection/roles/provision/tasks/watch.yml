@@ -1,6 +1,6 @@
 ---
 # Comes back to itself until all nodes are ready or have failed: each part has its deadline.
-- name: Wait for news of the nodes
+- name: Wait for the installation to progress
   sddc.pve.pve_provision_info:
     nodes: "{{ __pve_awaited }}"
     seen: "{{ __pve_progress.lines | default([]) }}"
@@ -10,11 +10,11 @@
   run_once: true
   register: __pve_progress
 
-- name: Show how far they are
+- name: Show the progress of the installation
   ansible.builtin.debug:
     msg: "{{ __pve_progress.lines | join('\n') if __pve_is_yaml else __pve_progress.lines }}"
   run_once: true
 
-- name: Go on waiting
+- name: Keep waiting
   ansible.builtin.include_tasks: watch.yml
   when: not __pve_progress.is_over

@@ -62,17 +62,17 @@ __pve_machines: >-
   {{ machines }}
 
 __pve_medium_lines:
-  - "the installer asks the service once its medium was prepared, on {{ __pve_provisioner }}, with the ISO of Proxmox VE:"
+  - "prepare the installation medium on {{ __pve_provisioner }}, from the ISO of Proxmox VE:"
   - "{{ __pve_provision.prepare }}"
-  - "how far the nodes are: {{ __pve_provision.url }}/api/status"
+  - "progress: {{ __pve_provision.url }}/api/status"
 __pve_network_boot_lines: >-
   {{ ['machines that boot from the network by iPXE: chain ' ~ __pve_provision.url ~ '/boot/${net0/mac}']
   if pve_install_medium is defined else [] }}
 
 # What to do about a node that is not ready.
 __pve_next_step: >-
-  {{ 'Run provision.yml again to wait for it once more: that wipes nothing. With pve_reinstall_again=true, it is installed anew'
-  if __pve_provisioned.is_installed else 'Run provision.yml with its name again to try anew' }}
+  {{ 'Run provision.yml again to wait for it once more: that wipes nothing. With pve_reinstall_again=true, it is reinstalled'
+  if __pve_provisioned.is_installed else 'Run provision.yml with its name to try again' }}
 
 # Nodes that are waited for: not those whose machines could not be started.
 __pve_awaited: >-

@@ -4,7 +4,7 @@ argument_specs:
     short_description: Set up or remove the quorum device of a Proxmox VE cluster
     description:
       - Gives a cluster with an even number of nodes an additional vote by a host outside of it, the QNetd host, so that one of two
-        nodes, or half of four, goes on alone. Any Debian will do as QNetd host; it needs neither Proxmox VE nor ssh to the nodes.
+        nodes, or half of four, keeps quorum. Any Debian will do as QNetd host; it needs neither Proxmox VE nor ssh to the nodes.
       - Members and QNetd host are reached over your own connections to them. Each member makes a key of its own, of which only
         the request for a certificate leaves it.
       - Everything is checked before the first change. A device that gives no vote in the end is removed again.
@@ -14,7 +14,7 @@ argument_specs:
         type: str
         choices: [present, absent]
         default: present
-        description: Whether the cluster is to have the device. With V(absent) it is removed from the members.
+        description: Whether the cluster should have the device. With V(absent) it is removed from the members.
       pve_qdevice_host:
         type: str
         description: Inventory name of the QNetd host. Default is the first host of O(pve_qdevice_group).

@@ -1,5 +1,5 @@
 ---
-- name: Check whether the device may go
+- name: Check whether the device can be removed
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: absent
@@ -22,7 +22,7 @@
     - __pve_info.info is defined
   any_errors_fatal: true
 
-- name: Look at what is left
+- name: Read the remaining configuration
   sddc.pve.pve_cluster_info:
   register: __pve_qdevice_left
   when:

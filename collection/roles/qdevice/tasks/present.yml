@@ -33,7 +33,7 @@
   # All or none: nothing has changed yet.
   any_errors_fatal: true
 
-- name: Look at the QNetd host
+- name: Check the QNetd host
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: serving

@@ -41,7 +41,7 @@
   register: __pve_qdevice_requested
   any_errors_fatal: true
 
-- name: Sign what the members ask for
+- name: Sign the members' certificate requests
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: serving
@@ -78,7 +78,7 @@
     # One that was there before is left to a person.
     - not __pve_info.info.cluster.qdevice
 
-- name: Check that the device votes by every member
+- name: Check that every member gets the device's vote
   ansible.builtin.assert:
     that: __pve_qdevice_failures | length == 0
     fail_msg: "{{ __pve_qdevice_failures | join('; ') }}"

@@ -4,16 +4,16 @@ argument_specs:
     short_description: Recover a Proxmox VE cluster
     description:
       - Diagnoses a cluster and says what to do. Changes nothing without O(pve_recover=apply).
-      - Runs on the whole group. Names the nodes that can't be reached, and looks at the others all the same.
+      - Runs on the whole group. Names the nodes that can't be reached, and checks the others anyway.
       - Diagnoses the cluster again after it has applied something, and fails if something is left that needs a person.
     options:
       pve_recover:
         type: str
         default: tell
         description:
-          - V(apply) carries out the remedies that are safe. It finishes or undoes operations that were cut off, gives nodes with an
-            older corosync.conf the cluster's, has corosync read its configuration again, starts services, removes nodes that never came
-            up and whose corosync is stopped, and makes missing certificates.
+          - V(apply) carries out the remedies that are safe. It finishes or undoes operations that were interrupted, gives nodes with an
+            older corosync.conf the cluster's, reloads the configuration of corosync, starts services, removes nodes that never came
+            up and whose corosync is stopped, and creates missing certificates.
           - Any other value only shows the remedies.
       pve_recover_timeout:
         type: int

@@ -1,5 +1,5 @@
 ---
-- name: Settle operations, hand on the configuration, start services
+- name: Finish or undo operations, distribute corosync.conf, start services
   sddc.pve.pve_cluster_recover:
     <<: &diagnose
       cluster_name: "{{ cluster_name }}"
@@ -12,7 +12,7 @@
   # What a remedy did not mend is told in the end.
   ignore_errors: true
 
-- name: Say what was done
+- name: Show what was done
   ansible.builtin.debug:
     var: __pve_remedy.applied
   when: __pve_remedy.applied | default([]) | length > 0
@@ -28,7 +28,7 @@
   run_once: true
   register: __pve_diagnosis
 
-- name: Settle half members
+- name: Clean up unfinished joins
   block:
     - name: Remove half members from the cluster
       sddc.pve.pve_cluster_member:
@@ -48,7 +48,7 @@
       ansible.builtin.debug:
         msg: "{{ ansible_failed_result.msg | default('no reason given') }}"
 
-- name: Settle certificates and keys
+- name: Repair certificates and keys
   block:
     - name: Repair certificates and keys of members
       sddc.pve.pve_cluster_trust:
@@ -64,18 +64,18 @@
       ansible.builtin.debug:
         msg: "{{ ansible_failed_result.msg | default('no reason given') }}"
 
-- name: Look how the nodes are now
+- name: Gather the facts after the repairs
   sddc.pve.pve_cluster_info:
   register: __pve_info
   ignore_unreachable: true
 
-- name: Diagnose the cluster at last
+- name: Diagnose the cluster after the repairs
   sddc.pve.pve_cluster_recover: *diagnose
   delegate_to: "{{ __pve_recover_reached | first }}"
   run_once: true
   register: __pve_diagnosis
 
-- name: Say what is left for a person
+- name: Report what must be repaired by hand
   ansible.builtin.assert:
     that: __pve_diagnosis.diagnoses | length == 0
     success_msg: "{{ __pve_recover_report }}"

@@ -9,7 +9,7 @@ argument_specs:
         availability active, stops the whole reset.
       - Runs on the whole group. With C(--limit) only those nodes leave, one after the other, as in the role C(sddc.pve.leave),
         and the members that stay remove them from the cluster.
-      - What was cut off in the middle is continued by the next run.
+      - What was interrupted in the middle is continued by the next run.
     options:
       pve_reset_confirm:
         type: str
@@ -19,7 +19,7 @@ argument_specs:
         type: list
         elements: int
         default: []
-        description: IDs of the guests that may be on the nodes. They stay where they are and run on.
+        description: IDs of the guests that may be on the nodes. They stay where they are and keep running.
       pve_reset_ignore:
         type: list
         elements: str
@@ -43,4 +43,4 @@ argument_specs:
         default: required
         description: >-
           With V(required) high availability is not disarmed on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is disarmed all the same, with a warning.
+          V(best_effort) it is disarmed anyway, with a warning.

@@ -16,7 +16,7 @@
   # run_once would end the play where one can't be reached.
   when: inventory_hostname == ansible_play_hosts | first
 
-- name: Keep them where the role leave looks for them
+- name: Pass the facts to the role leave
   ansible.builtin.set_fact:
     __pve_info: "{{ item }}"
   delegate_to: "{{ item.item }}"

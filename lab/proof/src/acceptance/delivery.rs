@@ -345,8 +345,8 @@ fn settled_text(text: &str) -> Option<String> {
         return Some(format!("room left on {place}"));
     }
     let (before, rest) = text.split_once(" after ")?;
-    let (_, limit) = rest.split_once(" looks in ")?.1.split_once(" of ")?;
-    Some(format!("{before} after looks in {limit}"))
+    let (_, limit) = rest.split_once(" attempts in ")?.1.split_once(" of ")?;
+    Some(format!("{before} after attempts in {limit}"))
 }
 
 /// Ansible warns of what only its own way of becoming another user does.
@@ -391,7 +391,7 @@ mod tests {
     fn what_was_looked_for_is_the_same_in_whatever_time() {
         let text = |looks: u8, failed: u8| {
             settled_text(&format!(
-                "seen after {looks} looks in {looks} of 60 s: {failed} of 16 checks failed"
+                "seen after {looks} attempts in {looks} of 60 s: {failed} of 16 checks failed"
             ))
         };
         assert_eq!(text(1, 1), text(2, 1));

@@ -232,7 +232,7 @@ fn garbage(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
     let told = tell(scene, "garbage", all)?;
     named(&told, &["pve1 [broken-configuration]", "pve4 [broken-configuration]"])?;
     ensure!(!told.output.contains("[remnants]"), "members are taken for former ones: {}", told.output);
-    let command = printed(&told, "is good still: ", "; where /etc/pve")?;
+    let command = printed(&told, "a good local copy: ", "; where /etc/pve")?;
     scene.sh(all[0], &command).with_context(|| command.clone())?;
     scene.healthy(all)?;
     ensure!(scene.config_version(all[3])? > version, "the version is {version} still");

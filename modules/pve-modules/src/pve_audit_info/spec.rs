@@ -67,8 +67,8 @@ const TABLE: Spec = Spec {
         "pve_audit_info",
         "Read and verify the audit trail of a Proxmox VE node",
         &[
-            "Returns who did what to the cluster on this node, from C(/var/log/pve-cluster-audit.jsonl) and what \
-             logrotate moved away, and says whether anything in it was changed.",
+            "Returns who did what to the cluster on this node, from C(/var/log/pve-cluster-audit.jsonl) and what logrotate \
+             rotated, and says whether anything in it was changed.",
         ],
     )
 };

@@ -43,12 +43,12 @@ const TABLE: Spec = Spec {
             "state",
             Kind::Str,
             &[
-                "V(present) makes the cluster.",
-                "V(claimed) keeps this node for one controller that is about to form a cluster with it, and fails \
-                 while another one has it. Before there is a cluster, nodes share nothing that could warn the other \
-                 controller: the controller that has claimed every node, and has checked them once more, is the only \
-                 one to create it. No change of the node.",
-                "V(released) releases it, if it is kept for this one.",
+                "V(present) creates the cluster.",
+                "V(claimed) reserves this node for one controller that is about to form a cluster with it, and fails while \
+                 another one has it. Before there is a cluster, nodes share nothing that could warn the other controller: \
+                 the controller that has claimed every node, and has checked them once more, is the only one to create it. \
+                 No change of the node.",
+                "V(released) releases it, if it is reserved for this one.",
             ],
         )
         .default_text("present")
@@ -56,8 +56,8 @@ const TABLE: Spec = Spec {
         Opt::new(
             "claim",
             Kind::Str,
-            &["Unique name of the controller's run: V(claimed) and V(released) need it. With V(present), the cluster \
-               is made only while the node is kept for it; without, only while it is kept for nobody."],
+            &["Unique name of the controller's run: V(claimed) and V(released) need it. With V(present), the cluster is made \
+               only while the node is reserved for it; without, only while it is reserved for nobody."],
         ),
         Opt::new(
             "lifetime",
@@ -79,8 +79,8 @@ const TABLE: Spec = Spec {
         AUDIT,
         timeout(
             "120",
-            &["Seconds for the whole operation. When they are over the node is separated again, and the end of \
-               corosync's log is in the error."],
+            &["Seconds for the whole operation. After that, the node is separated again, and the end of corosync's log is in \
+               the error."],
         ),
     ],
     supports_check_mode: true,
@@ -111,7 +111,7 @@ const TABLE: Spec = Spec {
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_plan", "Says which node should create the cluster."),
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Makes the other nodes members."),
-        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "What is driven here."),
+        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "The tool that this module runs."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -119,8 +119,8 @@ const TABLE: Spec = Spec {
         "pve_cluster_create",
         "Create a Proxmox VE cluster on its first node",
         &[
-            "Creates a cluster of this one node and ends when it is quorate, C(/etc/pve) takes writes and the API \
-             answers with the node's certificate.",
+            "Creates a cluster of this one node and waits until it is quorate, C(/etc/pve) takes writes and the API answers \
+             with the node's certificate.",
             "A node that is in the cluster of that name already is left as it is; differences are reported as \
              warnings. A node that is in another cluster is refused.",
         ],

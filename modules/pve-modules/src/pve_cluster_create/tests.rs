@@ -153,7 +153,7 @@ fn a_cluster_without_quorum_is_separated_again_and_corosync_is_quoted() {
     let result = call(&fake, args());
     assert_eq!((&result["failed"], &result["rolled_back"]), (&json!(true), &json!(true)));
     let msg = result["msg"].as_str().unwrap();
-    assert!(msg.contains("wait for corosync") && msg.contains("corosync said last: [KNET  ] host"), "{msg}");
+    assert!(msg.contains("wait for corosync") && msg.contains("corosync: [KNET  ] host"), "{msg}");
     assert_unchanged(&fake, &before);
     assert!(records(&fake).contains("rolled_back"));
 }

@@ -54,8 +54,8 @@ const TABLE: Spec = Spec {
         Opt::new(
             "ignore",
             Kind::List,
-            &["Findings that are accepted, by id. They are silent, with what follows from them, but for lost quorum and data of Ceph that \
-               can't be used."],
+            &["Findings that are accepted, by id. They are silent, with what follows from them, except for lost quorum and \
+               data of Ceph that can't be used."],
         )
         .elements(Kind::Str)
         .default("[]"),
@@ -66,7 +66,7 @@ const TABLE: Spec = Spec {
     check_mode_details: &["Reads only, so check mode makes no difference."],
     examples: EXAMPLES,
     returns: &[
-        Ret::new("ok", Kind::Bool, &["Whether nothing is wrong but for warnings."]),
+        Ret::new("ok", Kind::Bool, &["Whether nothing is wrong except for warnings."]),
         Ret::new(
             "findings",
             Kind::List,
@@ -97,7 +97,7 @@ const TABLE: Spec = Spec {
         "A failure has its reasons on the screen above it, and C(msg) alone as a result.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Makes the checks, on every member."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the checks, on every member."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -112,7 +112,7 @@ const TABLE: Spec = Spec {
     )
 };
 
-const EXAMPLES: &str = r#"- name: Look at the cluster from every node
+const EXAMPLES: &str = r#"- name: Check the cluster from every node
   sddc.pve.pve_cluster_validate:
     cluster_name: sddc-cluster
     report_only: true

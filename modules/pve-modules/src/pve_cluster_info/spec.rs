@@ -25,9 +25,9 @@ const TABLE: Spec = Spec {
         .default("false"),
         timeout(
             "10",
-            &["Seconds that each of the small programs asked may take. A healthy node answers in a few \
-               hundredths of a second; a program that runs into the limit is named in a warning and in \
-               C(info.problems), and the rest is returned all the same."],
+            &["Seconds that each of the small programs asked may take. A healthy node answers in a few hundredths of a \
+               second; a program that runs into the limit is named in a warning and in C(info.problems), and the rest is \
+               returned anyway."],
         ),
     ],
     supports_check_mode: true,
@@ -60,7 +60,7 @@ const TABLE: Spec = Spec {
     )
 };
 
-const EXAMPLES: &str = r#"- name: Look at a node
+const EXAMPLES: &str = r#"- name: Gather the facts of a node
   sddc.pve.pve_cluster_info:
   register: node
 
@@ -106,9 +106,9 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
         Ret::new("name_addresses", Kind::List, &["What the node's own name resolves to, on the node."])
             .elements(Kind::Str)
             .sample(r#"["10.10.1.21"]"#),
-        Ret::new("address", Kind::Str, &["The address at which others reach the node, as far as it can tell: what its name \
-                                          resolves to, else where the connection came in, else that of the default \
-                                          route; C(null) where it has none."])
+        Ret::new("address", Kind::Str, &["The address at which others reach the node, as far as it knows: what its name \
+                                          resolves to, else where the connection came in, else that of the default route; \
+                                          C(null) where it has none."])
             .sample("\"10.10.1.21\""),
         Ret::new("cluster", Kind::Dict, &["The cluster's configuration; C(null) on a node in no cluster."]).contains(&[
             Ret::new("name", Kind::Str, &["Cluster name."]).sample("\"sddc-cluster\""),
@@ -194,7 +194,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
             .elements(Kind::Dict)
             .sample(r#"[{"id": "authkey", "path": "/etc/corosync/authkey",
                          "detail": "the key of a cluster this node is not in"}]"#),
-        Ret::new("operation", Kind::Dict, &["An operation of this collection that is unfinished: it goes on, or its \
+        Ret::new("operation", Kind::Dict, &["An operation of this collection that is unfinished: it is still running, or its \
                                              process was killed. C(null) otherwise."])
             .sample(r#"{"id": "1795359600-123-join-7", "kind": "join", "target": "pve2 into \"sddc-cluster\""}"#),
         Ret::new("cluster_problem", Kind::Str, &["Why RV(info.cluster) can't be read; C(null) where it can. It is one of \

@@ -67,8 +67,8 @@ const TABLE: Spec = Spec {
                 "V(present) makes this node a member.",
                 "V(requested) makes a key for one join and returns its public half. The private half stays on this \
                  node, below C(/run), readable by root only, and is removed by the join.",
-                "V(settled) begins no join. One that goes on is waited for, and one that was cut off is finished or undone, so \
-                 that the node is a member or can join.",
+                "V(settled) begins no join. One in progress is waited for, and one that was interrupted is finished or \
+                 undone, so that the node is a member or can join.",
             ],
         )
         .default_text("present")
@@ -126,8 +126,8 @@ const TABLE: Spec = Spec {
         Opt::new(
             "token",
             Kind::Str,
-            &["RV(sddc.pve.pve_join_credential#module:join_string). O(method=token) needs it or O(credential), except \
-               in check mode. Line breaks, quotes and a label that came into it on its way do no harm."],
+            &["RV(sddc.pve.pve_join_credential#module:join_string). O(method=token) needs it or O(credential), except in \
+               check mode. Line breaks, quotes and a label from copying and pasting are ignored."],
         )
         .no_log(),
         Opt::new(
@@ -169,8 +169,7 @@ const TABLE: Spec = Spec {
         AUDIT,
         timeout(
             "180",
-            &["Seconds for the whole join. When they are over everything is undone, and the end of corosync's log \
-               is in the error."],
+            &["Seconds for the whole join. After that, everything is undone, and the end of corosync's log is in the error."],
         ),
     ],
     relations: Relations {
@@ -211,8 +210,8 @@ const TABLE: Spec = Spec {
         Ret::new(
             "stopped",
             Kind::Bool,
-            &["corosync of this node is stopped and has no configuration to start with, so a member may take the node \
-               off its list."],
+            &["corosync of this node is stopped and has no configuration to start with, so a member may remove the node from \
+               the cluster."],
         )
         .returned("on failure of the join, and with O(state=settled)"),
         Ret::new("nodes_before", Kind::Int, &["Number of nodes that the cluster had before the join."])
@@ -227,13 +226,13 @@ const TABLE: Spec = Spec {
          is cut does not stop it; a second run attaches to it, and undoes first what a crash has left.",
         "Keys that are authorised for root on this node stay valid throughout, in C(/root/.ssh/authorized_keys2), \
          and never enter the cluster's. C(pvecm add) alone loses them.",
-        "C(pvecm add) exits 0 on every failure of its worker and waits for quorum without end. Success is what this \
-         node shows afterwards.",
+        "C(pvecm add) exits 0 on every failure of its worker and waits for quorum forever. Success is what this node shows \
+         afterwards.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Admits this node on a member and gives the material."),
         SeeAlso::Module("sddc.pve.pve_join_credential", "Issues tickets, tokens and keys on a member."),
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Looks at the cluster from every member afterwards."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the cluster from every member afterwards."),
         SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Proxmox VE's cluster manager."),
     ],
     requirements: &[ROOT],
@@ -242,8 +241,8 @@ const TABLE: Spec = Spec {
         "pve_cluster_join",
         "Make a node a member of a Proxmox VE cluster",
         &[
-            "Joins this node to an existing cluster and ends when it is quorate, C(/etc/pve) is the cluster's and the \
-             API answers with a certificate of the cluster's CA; or leaves the node as it was and says why.",
+            "Joins this node to an existing cluster and waits until it is quorate, C(/etc/pve) is the cluster's and the API \
+             answers with a certificate of the cluster's CA; or leaves the node as it was and says why.",
             "A node that is a member already is left alone; one whose join was interrupted before it had a \
              certificate is completed.",
         ],

@@ -197,7 +197,10 @@ fn a_join_without_quorum_leaves_the_node_as_it_was() {
         let result = call(&fake, args);
         assert_eq!((&result["failed"], &result["rolled_back"]), (&json!(true), &json!(true)), "{result:?}");
         let msg = result["msg"].as_str().unwrap();
-        assert!(msg.contains("1 of 2 votes, no quorum") && msg.contains("corosync said last"), "{msg}");
+        assert!(
+            msg.contains("1 of 2 votes, no quorum") && msg.contains("last log lines of corosync"),
+            "{msg}"
+        );
         assert_eq!((&result["stopped"], &result["nodes_before"]), (&json!(true), &json!(1)), "{result:?}");
         assert_unchanged(&fake, &before);
         assert!(!fake.machine().is_active("corosync.service"));

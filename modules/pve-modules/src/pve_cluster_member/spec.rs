@@ -73,9 +73,9 @@ const TABLE: Spec = Spec {
                  need to join.",
                 "V(prepared) lists nobody, and makes corosync.conf ready for the nodes, which then join by C(pvecm add): it takes \
                  out what V(present) takes out first.",
-                "V(absent) removes nodes from the cluster, once they are off or separated, and removes what they \
-                 leave: their directories in C(/etc/pve/nodes), of which a copy is kept, root's keys of them, host \
-                 keys under their names and addresses, their names in HA rules and groups.",
+                "V(absent) removes nodes from the cluster, once they are off or separated, and removes their leftovers: their \
+                 directories in C(/etc/pve/nodes), of which a copy is kept, root's keys of them, host keys under their names \
+                 and addresses, their names in HA rules and groups.",
                 "Where a node is not listed any more, V(absent) removes what is left of it, on this member and in \
                  C(/etc/pve).",
             ],
@@ -113,8 +113,7 @@ const TABLE: Spec = Spec {
                 "Refusals of O(state=absent) to ignore.",
                 "V(node-answers): a machine answers at an address of the node, and it is known to be another one.",
                 "V(replication): jobs that replicate guests to the node stay, and fail from now on.",
-                "V(ceph-services): Ceph has daemons on the node. Of several nodes with OSDs, one is removed at a time all the \
-                 same.",
+                "V(ceph-services): Ceph has daemons on the node. Of several nodes with OSDs, one is removed at a time anyway.",
             ],
         )
         .elements(Kind::Str)
@@ -185,13 +184,13 @@ const TABLE: Spec = Spec {
          V(node-answers) unless O(nodes[].proven_stopped); V(no-quorum), and V(quorum-forecast) of a node that is online; \
          V(guests); V(ha-resources) that the HA manager has placed on the node, and V(ha-active) while the node may still run \
          them; V(ceph-services); V(replication); V(qdevice), as pvecm(1) has it; V(pending-admission) of another node.",
-        "Where nothing answers at the addresses of a node, it is waited for what the cluster has not noticed yet: corosync, up \
-         to 45 seconds, and high availability, up to O(timeout). So a node may be removed right after it was switched off.",
+        "Where nothing answers at the addresses of a node, the module waits for the cluster to notice: corosync, up to 45 \
+         seconds, and high availability, up to O(timeout). So a node may be removed right after it was switched off.",
         "Of these O(ignore) takes only what costs neither data nor quorum, and guests must be named one by one. The \
          rest can't be overridden: a lost quorum looks the same as a partition, and a guest that HA may still run \
          elsewhere must not be forgotten.",
-        "Removal runs as a transient systemd unit with a journal, as every operation. It goes forward only: one that \
-         was cut off is continued by the next run. Run it on every other member too: each has host keys of its own.",
+        "Removal runs as a transient systemd unit with a journal, as every operation. It goes forward only: one that was \
+         interrupted is continued by the next run. Run it on every other member too: each has host keys of its own.",
         "A rule or group of HA that names no other node stays, with a warning, as do names in C(storage.cfg), C(jobs.cfg) and \
          C(replication.cfg).",
         "A node of a wave is removed from the cluster only when every other node that is listed and was never online \
@@ -227,8 +226,8 @@ const NODE: &[Opt] = &[
     Opt::new(
         "public_key",
         Kind::Str,
-        &["Public key from RV(sddc.pve.pve_cluster_join#module:join_request) of that node. Needed for \
-           O(state=present), but for a node that is online."],
+        &["Public key from RV(sddc.pve.pve_cluster_join#module:join_request) of that node. Needed for O(state=present), \
+           except for a node that is online."],
     )
     .not_secret(),
     Opt::new(
@@ -273,7 +272,7 @@ const EXAMPLES: &str = r#"- name: Ask the joining node for a key
       - name: node2
   delegate_to: node1
 
-- name: Remove a member that is switched off, and what it leaves
+- name: Remove a member that is switched off, and its leftovers
   sddc.pve.pve_cluster_member:
     cluster_name: sddc-cluster
     state: absent

@@ -102,8 +102,8 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "nodes",
         Kind::List,
-        &["All nodes of the wanted cluster, in the order in which they are to join, with the facts of those that \
-           could be looked at."],
+        &["All nodes of the wanted cluster, in the order in which they should join, with the facts of those that could be \
+           reached."],
     )
     .elements(Kind::Dict)
     .options(NODE)
@@ -111,9 +111,9 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "primary",
         Kind::Str,
-        &["Name of the node that is to create the cluster, or of the member that is to admit the others. When not \
-           given, the only node with guests creates it (a node that joins may have none), else the first; and the \
-           first quorate member admits."],
+        &["Name of the node that should create the cluster, or of the member that should admit the others. When not given, \
+           the only node with guests creates it (a node that joins may have none), else the first; and the first quorate \
+           member admits."],
     ),
     Opt::new(
         "token_coefficient",
@@ -124,8 +124,8 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "link_networks",
         Kind::Dict,
-        &["Network of each link by its number, as in V({0: 10.10.1.0/24, 1: 10.10.2.0/24}). Each node then takes the \
-           one address it has there. An address that O(nodes[].links) gives a link goes first."],
+        &["Network of each link by its number, as in V({0: 10.10.1.0/24, 1: 10.10.2.0/24}). Each node then takes the one \
+           address it has there. An address that O(nodes[].links) gives a link takes precedence."],
     ),
     Opt::new(
         "disarm_ha",

@@ -65,7 +65,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         (_, _, [_, ..]) => failed.join("\n"),
         (_, [_, ..], _) => applied.join("; "),
         (0, ..) => format!("nothing is wrong with {:?}", args.cluster_name),
-        (count, ..) => format!("{count} things are wrong with {:?}", args.cluster_name),
+        (count, ..) => format!("{count} problem(s) in {:?}", args.cluster_name),
     };
     let fields = serde_json::json!({
         "diagnoses": diagnosis.diagnoses,

@@ -54,8 +54,8 @@ const TABLE: Spec = Spec {
                        V(incomplete-member)."],
                 ),
                 Ret::new("node", Kind::Str, &["The node; empty for the cluster as a whole."]),
-                Ret::new("finding", Kind::Str, &["What is."]),
-                Ret::new("remedy", Kind::Str, &["What is to be done."]),
+                Ret::new("finding", Kind::Str, &["What is wrong."]),
+                Ret::new("remedy", Kind::Str, &["What to do about it."]),
                 Ret::new(
                     "action",
                     Kind::Str,
@@ -74,13 +74,13 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "The truth is what a quorate member has. Where none is quorate, a newer corosync.conf is handed on only when every \
-         node that it lists was asked: else the silent ones may be the cluster, and the others cut off.",
+        "A quorate member's configuration is authoritative. Where none is quorate, a newer corosync.conf is distributed only \
+         when every node that it lists was asked: else the silent ones may be the cluster, and the others cut off.",
         "Nothing here lowers the votes that are expected, and nothing is removed: such commands are printed for a person.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes."),
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Proves that the cluster is well again."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Proves that the cluster is healthy again."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -89,10 +89,10 @@ const TABLE: Spec = Spec {
         "Diagnose a broken Proxmox VE cluster, and apply safe remedies",
         &[
             "Says from the facts of all nodes what is wrong with a cluster: who sees whom, configurations that differ, \
-             missing quorum, joins that hang, half members, operations that were cut off, services that are down.",
-            "With O(apply=true) it finishes or undoes operations that were cut off, gives nodes with an older \
-             corosync.conf the cluster's, makes corosync read it again where it did not, and starts services. \
-             Whatever looks the same as a partition is left to a person, with the commands.",
+             missing quorum, joins that hang, half members, operations that were interrupted, services that are down.",
+            "With O(apply=true) it finishes or undoes operations that were interrupted, gives nodes with an older \
+             corosync.conf the cluster's, makes corosync read it again where it did not, and starts services. Whatever looks \
+             the same as a partition is left to a person, with the commands.",
         ],
     )
 };

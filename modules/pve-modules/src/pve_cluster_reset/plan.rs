@@ -126,9 +126,9 @@ fn orphans(own: &str, dependents: &Dependents, args: &Args) -> Option<String> {
     let name = dependents.orphans.keys().next()?;
     (!lines.is_empty()).then(|| {
         format!(
-            "guests of nodes that are off would lose their configuration ({}): move it to the node that has their disks\n  \
-             mv /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own}/qemu-server/ (containers: lxc)\n  \
-             or give it up, with a copy kept: name them in guests",
+            "guests of nodes that are off would lose their configuration ({}): move it to where their disks are\n  mv \
+             /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own}/qemu-server/ (or lxc)\n  or give it up, with a \
+             copy kept: name them in guests",
             lines.join("; ")
         )
     })
@@ -159,9 +159,9 @@ fn shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> O
     let lost: Vec<String> = stay.map(|(vmid, on)| format!("{vmid} on {}", on.join(", "))).collect();
     (!lost.is_empty()).then(|| {
         format!(
-            "[shared-storages] it loses the cluster's shared storages, and these guests their disks: {}. Migrate the guests\n  \
-             or move the disks to a storage of {} alone: \"qm disk move ID DISK STORAGE\", \"pct move-volume\"\n  \
-             or keep the storages, without common locks: -e '{{\"pve_leave_ignore\": [\"shared-storages\"]}}'",
+            "[shared-storages] these guests would lose their disks on shared storages: {}. Migrate them\n  or move the disks \
+             to a storage of {} alone: \"qm disk move ID DISK STORAGE\", \"pct move-volume\"\n  or keep the storages, \
+             without common locks: -e '{{\"pve_leave_ignore\": [\"shared-storages\"]}}'",
             lost.join("; "),
             facts.node
         )
@@ -184,14 +184,14 @@ pub(super) fn warnings(dependents: &Dependents, args: &Args) -> Vec<String> {
     }
     if !keeps_storages(args) && !dependents.storages.is_empty() {
         lines.push(format!(
-            "it loses the cluster's shared storages {}, with which the other nodes go on",
+            "it loses the cluster's shared storages {}, which the other nodes keep using",
             dependents.storages.join(", ")
         ));
     }
     if args.scope == Scope::Cluster && !dependents.ceph.is_empty() {
         lines.push(format!(
-            "Ceph goes on with {} here, and each node has a ceph.conf of its own from now on: form a cluster again before you \
-             change anything of Ceph",
+            "Ceph keeps running with {} here, and each node has a ceph.conf of its own from now on: form a cluster again \
+             before you change anything in Ceph",
             dependents.ceph.join(", ")
         ));
     }

@@ -31,7 +31,7 @@ const TABLE: Spec = Spec {
         Opt::new(
             "confirm",
             Kind::Str,
-            &["Name of the cluster that this node is to leave. Anything else is refused."],
+            &["Name of the cluster that this node should leave. Anything else is refused."],
         )
         .required(),
         Opt::new(
@@ -50,8 +50,8 @@ const TABLE: Spec = Spec {
             "guests",
             Kind::List,
             &[
-                "IDs of the guests that may be on this node. They stay and run on; other guests make the module refuse.",
-                "A guest whose configuration lies below a former name of this node counts, and is moved to the present one.",
+                "IDs of the guests that may be on this node. They stay and keep running; other guests make the module refuse.",
+                "A guest whose configuration is under a former name of this node counts, and is moved to the present one.",
                 "With O(scope=cluster), also those below the name of a node that is off or that the cluster does not list: \
                  their configuration goes, and only the copy has it.",
             ],
@@ -64,9 +64,9 @@ const TABLE: Spec = Spec {
             &[
                 "Refusals to ignore.",
                 "V(ceph-services): Ceph has daemons on this node, and the cluster can't manage them any more.",
-                "V(shared-storages): a guest in O(guests) has a disk on a storage that the other nodes go on with, and would lose it. \
-                 Ignored, this node keeps all shared storages, without common locks. Where it joins the cluster again at once, \
-                 that harms nobody. With O(scope=cluster) every node keeps them, with a warning.",
+                "V(shared-storages): a guest in O(guests) has a disk on a storage that the other nodes keep using, and would \
+                 lose it. Ignored, this node keeps all shared storages, without common locks. Where it joins the cluster \
+                 again at once, that harms nobody. With O(scope=cluster) every node keeps them, with a warning.",
                 "V(ha-active), in check mode only: high availability is active, and M(sddc.pve.pve_ha_disarm) disarms it before this is done.",
             ],
         )
@@ -105,12 +105,12 @@ const TABLE: Spec = Spec {
          the certificate authority and keys of the cluster, files, ssh keys and host keys of the other nodes.",
         "Guests with their HA resources, local storages, users and C(datacenter.cfg) stay. A custom certificate \
          (C(pveproxy-ssl.pem)) stays. HA rules and groups, and HA resources of other nodes' guests, go.",
-        "With O(scope=leaving) and O(scope=node), the node loses the storages that the other nodes go on with (NFS, CIFS, iSCSI, PBS \
-         and others that are shared), and what is mounted of them. The cluster's own list stays as it is.",
+        "With O(scope=leaving) and O(scope=node), the node loses the storages that the other nodes keep using (NFS, CIFS, \
+         iSCSI, PBS and others that are shared), and what is mounted of them. The cluster's own list stays as it is.",
         "With O(scope=leaving), a node without any part of Ceph and without guests loses its access to the cluster's Ceph: storages, \
          C(ceph.conf) and keys.",
-        "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations). Nothing of it is \
-         undone: one that was cut off is continued by the next run.",
+        "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations). Nothing of it is undone: one \
+         that was interrupted is continued by the next run.",
         "Refuses while high availability is active, since losing quorum would fence the node.",
     ],
     seealso: &[

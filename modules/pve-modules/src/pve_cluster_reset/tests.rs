@@ -404,7 +404,7 @@ fn a_node_that_leaves_loses_the_storages_that_the_others_go_on_with() {
     assert_unchanged(&fake, &before);
     assert_eq!(
         foretold["warnings"][0],
-        "it loses the cluster's shared storages nas, backup, with which the other nodes go on"
+        "it loses the cluster's shared storages nas, backup, which the other nodes keep using"
     );
     let result = call(&fake, leaving);
     assert_eq!(result["changed"], true, "{result:?}");

@@ -70,10 +70,10 @@ const TABLE: Spec = Spec {
     ],
     notes: &[
         "B(Known hosts:) C(/etc/pve/priv/known_hosts), C(ssh_known_hosts) and C(ssh_known_hosts2) in C(/etc/ssh), \
-         C(known_hosts) and C(known_hosts2) in C(/root/.ssh), and C(/etc/pve/nodes/NODE/ssh_known_hosts). A key that stands \
-         under a member's exact name or address, hashed ones included, and that the member does not have, is replaced by \
-         the one that it has. Patterns, markers, other ports, key types that the member has no key of, and all other lines \
-         stay as they are, byte for byte.",
+         C(known_hosts) and C(known_hosts2) in C(/root/.ssh), and C(/etc/pve/nodes/NODE/ssh_known_hosts). A key that is \
+         listed under a member's exact name or address, hashed ones included, and that the member does not have, is replaced \
+         by the one that it has. Patterns, markers, other ports, key types that the member has no key of, and all other \
+         lines stay as they are, byte for byte.",
         "B(Root's keys:) C(/root/.ssh/authorized_keys) as a link into C(/etc/pve), root's key among the cluster's, \
          the host key where the other nodes look for it, by C(pvecm updatecerts). Keys that only this node \
          authorised stay valid here, and don't become the cluster's. Keys of nodes that left are reported, and never \

@@ -275,7 +275,10 @@ fn keys_of_nodes_that_left_and_of_an_earlier_installation_are_told_and_stay() {
     let result = call(&fake, false);
     assert_eq!(result["changed"], false);
     let notes: Vec<&str> = result["notes"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
-    assert!(notes[0].contains("another key of root@pve1, as of an earlier installation"), "{notes:?}");
+    assert!(
+        notes[0].contains("another key of root@pve1, probably from an earlier installation"),
+        "{notes:?}"
+    );
     assert!(notes[1].contains("a key of root@pve9, a node that the cluster does not list"), "{notes:?}");
     assert_eq!(fake.machine().read(SHARED_KEYS), keys);
 }
@@ -335,7 +338,7 @@ fn what_pve_does_not_mend_is_a_failure_that_says_so() {
     fs::remove_file(fake.path("/etc/pve/pve-root-ca.pem")).unwrap();
     let result = call(&fake, false);
     assert!(
-        result["msg"].as_str().unwrap().contains("pve-root-ca.pem, is missing: a new authority makes"),
+        result["msg"].as_str().unwrap().contains("pve-root-ca.pem, is missing: a new authority invalidates"),
         "{result:?}"
     );
 }

@@ -61,13 +61,13 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     }
     let (cluster, own, elapsed) = (&expected.cluster_name, &look.facts.node, steps.elapsed(node));
     let unproven = format!(
-        "cluster {cluster:?} is healthy now, but did not stay so for {} s within {timeout} s, as {own:?} sees it after {looks} \
-         looks: look for links or members that come and go (\"journalctl -u corosync\"), or raise timeout",
+        "cluster {cluster:?} is healthy now, but did not stay so for {} s within {timeout} s, as {own:?} sees it after \
+         {looks} attempts: look for links or members that come and go (\"journalctl -u corosync\"), or raise timeout",
         stable_for.as_secs()
     );
     let failed = format!(
-        "cluster {cluster:?} is not healthy, seen from {own:?} after {looks} looks in {elapsed:.0} of {timeout} s: \
-         {} of {} checks failed\n{}",
+        "cluster {cluster:?} is not healthy, seen from {own:?} after {looks} attempts in {elapsed:.0} of {timeout} s: {} of \
+         {} checks failed\n{}",
         fatal.len(),
         look.checks.len(),
         fatal.join("\n")

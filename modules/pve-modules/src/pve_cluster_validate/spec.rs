@@ -45,8 +45,8 @@ const TABLE: Spec = Spec {
     relations: Relations { mutually_exclusive: &[&["nodes", "count"]], ..Relations::NONE },
     supports_check_mode: true,
     check_mode_details: &[
-        "Changes nothing in either mode, but for a file of its own below C(/etc/pve/priv/sddc-pve-seen) that the other \
-         members are to read, and a lock that it takes and gives back. In check mode both are left out.",
+        "Changes nothing in either mode, except for a file of its own below C(/etc/pve/priv/sddc-pve-seen) that the other \
+         members should read, and a lock that it takes and gives back. In check mode both are left out.",
     ],
     examples: EXAMPLES,
     returns: RETURNS,
@@ -54,7 +54,7 @@ const TABLE: Spec = Spec {
         "What is compared when O(views) is given: configuration, members, addresses, authority and certificates, the \
          content of C(/etc/pve) (without what changes by itself: C(lrm_status), C(manager_status), C(crm_commands), \
          locks, pmxcfs's own dot files), and that what each member wrote is read here.",
-        "What C(pvecm add) exits with says nothing: it exits with 0 when the join failed. This module looks.",
+        "The exit status of C(pvecm add) is 0 even when the join failed. This module checks the result.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Describes instead of judging."),
@@ -67,7 +67,7 @@ const TABLE: Spec = Spec {
         "pve_cluster_validate",
         "Prove that a Proxmox VE cluster is healthy",
         &[
-            "Runs on a member and looks until every check passes or O(timeout) is over, and then fails with what it saw \
+            "Runs on a member and retries until every check passes or O(timeout) is over, and then fails with what it saw \
              last.",
             "Run it on every member, then once with what they returned as C(view): the members must see the same.",
         ],
@@ -79,8 +79,8 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "nodes",
         Kind::List,
-        &["Names of all nodes that the cluster is to have, no more and no fewer. When neither this nor O(count) is \
-           given, the nodes that the cluster lists."],
+        &["Names of all nodes that the cluster should have, no more and no fewer. When neither this nor O(count) is given, \
+           the nodes that the cluster lists."],
     )
     .elements(Kind::Str),
     Opt::new(
@@ -90,7 +90,7 @@ const OPTIONS: &[Opt] = &[
     )
     .elements(Kind::Str)
     .default("[]"),
-    Opt::new("count", Kind::Int, &["Number of nodes that the cluster is to have."]),
+    Opt::new("count", Kind::Int, &["Number of nodes that the cluster should have."]),
     Opt::new(
         "links",
         Kind::List,
@@ -108,7 +108,7 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "skip",
         Kind::List,
-        &["Checks that are not to be made, such as those that were made a moment ago when O(views) are compared."],
+        &["Checks to skip, such as those that ran a moment ago when O(views) are compared."],
     )
     .elements(Kind::Str)
     .default("[]"),
@@ -134,7 +134,7 @@ const OPTIONS: &[Opt] = &[
            as long. A cluster that does not settle fails."],
     )
     .default("0"),
-    timeout("60", &["Seconds after which it gives up. It looks twice a second."]),
+    timeout("60", &["Seconds after which it gives up. It checks twice a second."]),
 ];
 
 const EXAMPLES: &str = r#"- name: Wait until each member sees a healthy cluster
@@ -190,7 +190,7 @@ const RETURNS: &[Ret] = &[
         &["The facts of the node, as M(sddc.pve.pve_cluster_info) returns them, with the round trips of links."],
     )
     .returned("with O(report_only)"),
-    Ret::new("looks", Kind::Int, &["How often it looked."]).sample("1"),
+    Ret::new("looks", Kind::Int, &["Number of attempts."]).sample("1"),
     MSG,
     ELAPSED,
     STEPS,

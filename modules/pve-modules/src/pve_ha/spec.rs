@@ -28,7 +28,7 @@ const RULE: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Name of the rule."]).required(),
     Opt::new("resources", Kind::List, &["Resources that it is about."]).elements(Kind::Str).default("[]"),
     Opt::new("nodes", Kind::List, &[
-        "Nodes on which the resources are to run. With a priority, as in V(node1:2), the highest one that is online is taken.",
+        "Nodes on which the resources should run. With a priority, as in V(node1:2), the highest one that is online is taken.",
     ])
     .elements(Kind::Str)
     .default("[]"),
@@ -47,8 +47,8 @@ const TABLE: Spec = Spec {
             "Guests, each by its name as in V(vm:100) or V(ct:101), or as a mapping of C(name) and any of C(state), C(max_restart) (starts \
              that may fail on a node), C(max_relocate) (nodes that are tried then), C(failback) (whether it goes back to a node that it \
              prefers) and C(comment).",
-            "C(state) is V(started), V(stopped), V(disabled), V(ignored), or V(absent): high availability does not know the guest, which \
-             runs on as it is. What is not given stays, or is what Proxmox VE takes for a new one.",
+            "C(state) is V(started), V(stopped), V(disabled), V(ignored), or V(absent): high availability does not know the \
+             guest, which keeps running. What is not given stays, or is what Proxmox VE takes for a new one.",
         ])
         .elements(Kind::Raw)
         .default("[]"),
@@ -60,7 +60,7 @@ const TABLE: Spec = Spec {
                                                   rebooted (C(datacenter.cfg))."])
             .choices(&["freeze", "failover", "conditional", "migrate"]),
         Opt::new("nodes", Kind::List, &[
-            "All nodes with their facts, which say who could be looked at, and how much memory each has left for guests.",
+            "All nodes with their facts, which say who could be reached, and how much memory each has left for guests.",
         ])
         .elements(Kind::Dict)
         .options(NODE)
@@ -75,14 +75,14 @@ const TABLE: Spec = Spec {
         timeout("300", &["Seconds for all changes. Each takes one or two."]),
     ],
     supports_check_mode: true,
-    check_mode_details: &["Makes all checks, and says what would be changed."],
+    check_mode_details: &["Runs all checks, and says what would be changed."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
         Ret::new("did", Kind::List, &["What was changed, or would be in check mode, one line each."])
             .elements(Kind::Str)
-            .sample(r#"["add vm:100 with max_restart 2", "add rule near: vm:100 rather on node1:2, node2"]"#),
+            .sample(r#"["add vm:100 with max_restart 2", "add rule near: vm:100 preferably on node1:2, node2"]"#),
         CHECKS,
         Ret::new("refusals", Kind::List, &["What prevents high availability from working, with the remedy."])
             .elements(Kind::Str)
@@ -94,12 +94,12 @@ const TABLE: Spec = Spec {
         "Resources and rules that are not named stay as they are.",
         "A node with active resources resets itself when it loses quorum. So nothing is switched on where a check \
          fails. Where resources and rules are only removed, or nothing is to be changed, failed checks are warnings.",
-        "Each node looks at its own services, links and mail program: run this in check mode on every member first, as the role \
+        "Each node checks its own services, links and mail program: run this in check mode on every member first, as the role \
          C(sddc.pve.ha) does.",
         "Check V(ha-nodes) (error). Every member was checked, as far as O(nodes) says.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Makes the same checks of a cluster that has high availability."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the same checks of a cluster that has high availability."),
         SeeAlso::Module("sddc.pve.pve_maintenance", "Takes a node out of service."),
         SeeAlso::Link("ha-manager(1)", "https://pve.proxmox.com/pve-docs/ha-manager.1.html", "High availability of Proxmox VE."),
     ],

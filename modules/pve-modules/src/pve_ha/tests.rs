@@ -181,7 +181,7 @@ fn what_was_not_written_is_told_whatever_ha_manager_ends_with() {
     let (fake, refuses) = member();
     refuses.store(true, Ordering::SeqCst);
     let msg = call(&fake, json!({"cluster_name": "oracle", "resources": ["vm:100"]}))["msg"].to_string();
-    assert!(msg.contains("Proxmox VE does not add vm:100: create resource failed: cfs-lock"), "{msg}");
+    assert!(msg.contains("Proxmox VE failed to add vm:100: create resource failed: cfs-lock"), "{msg}");
 }
 
 #[test]

@@ -39,7 +39,7 @@ const TABLE: Spec = Spec {
         ])
         .default("900"),
         AUDIT,
-        timeout("120", &["Seconds until all watchdogs are released, or the manager is armed. It looks every 10 seconds."]),
+        timeout("120", &["Seconds until all watchdogs are released, or the manager is armed. It checks every 10 seconds."]),
     ],
     supports_check_mode: true,
     check_mode_details: &["Says whether there is anything to disarm or to arm."],
@@ -52,7 +52,7 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Guests run on where they are, and none is started elsewhere meanwhile (C(ha-manager crm-command disarm-ha freeze)).",
+        "Guests keep running where they are, and none is started elsewhere meanwhile (C(ha-manager crm-command disarm-ha freeze)).",
         "The node that disarms also arms: at the end of O(lifetime) and after a reboot, as soon as there is quorum and no operation of \
          this collection runs there. Any other member arms with O(state=absent) too.",
         "A node in no cluster has no quorum to lose, and is left as it is.",

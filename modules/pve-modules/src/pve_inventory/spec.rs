@@ -68,14 +68,14 @@ const TABLE: Spec = Spec {
             "find",
             Kind::List,
             &["Names that somebody has given for nodes: node names, full host names, names of the inventory or addresses, in \
-               whatever case. One that no node has fails the task, with those that there are."],
+               whatever case. One that no node has fails the task, and the message lists the nodes."],
         )
         .elements(Kind::Str),
         Opt::new(
             "may_be_gone",
             Kind::Bool,
-            &["Take a node name in O(find) that no node has for that of a node that is gone, of which something may be left. It \
-               comes back in RV(found) as it is, and in RV(unknown)."],
+            &["Treat an unknown node name in O(find) as a removed node that may have leftovers. It is returned unchanged in \
+               RV(found), and in RV(unknown)."],
         )
         .default("false"),
     ],
@@ -97,8 +97,8 @@ const TABLE: Spec = Spec {
     notes: &[
         "Looks at nothing but its arguments, so it may run on any host of the play, once.",
         "What the inventory does not say comes from the node: its name where the host is given by an address, and the address \
-         where the host is given by a name. What it says otherwise than the node is kept, so that \
-         M(sddc.pve.pve_cluster_plan) refuses it.",
+         where the host is given by a name. A value that contradicts the node is kept, so that M(sddc.pve.pve_cluster_plan) \
+         refuses it.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(hosts[].info) takes."),

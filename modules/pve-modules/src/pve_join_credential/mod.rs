@@ -188,7 +188,7 @@ fn issue_token(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -
     let word_of_trail = if order.for_pvecm { "issue_ssh_key" } else { "issue_token" };
     let outcome = record(node, args, steps, word_of_trail, &issued.id).and_then(|()| {
         let expires = utc(issued.expires);
-        let msg = format!("{word} {} for {whom} issued, good until {expires}", issued.id);
+        let msg = format!("{word} {} for {whom} issued, valid until {expires}", issued.id);
         let outcome = Outcome::new(true, msg).with("id", &issued.id).with("expires", expires);
         Ok(match &args.public_key {
             Some(key) => {
@@ -247,7 +247,7 @@ fn issue_ticket(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) 
     let expires = seconds(node) + ticket::LIFE;
     let credential = sealed(node, args, key, &minted.id, &minted.text, expires)?;
     let expires = utc(expires);
-    let msg = format!("ticket {} for node {name:?} made, good until {expires}", minted.id);
+    let msg = format!("ticket {} for node {name:?} made, valid until {expires}", minted.id);
     Ok(Outcome::new(true, msg).with("id", minted.id).with("expires", expires).with("credential", credential))
 }
 
@@ -302,7 +302,7 @@ fn end_password(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) 
     }
     if args.state == State::Pruned && seconds(node) < there.ends {
         return Ok(Outcome::unchanged(format!(
-            "temporary password {} is good until {}",
+            "temporary password {} is valid until {}",
             there.id, there.expires
         )));
     }

@@ -81,7 +81,7 @@ const TABLE: Spec = Spec {
         Opt::new(
             "ttl",
             Kind::Int,
-            &["Seconds that it is good for: 60 to 604800, which is 7 days, for a token, and 60 to 3600 for a temporary \
+            &["Seconds that it is valid for: 60 to 604800, which is 7 days, for a token, and 60 to 3600 for a temporary \
                password or an ssh key. A day for a token and 900 for a password or a key when not given."],
         ),
         Opt::new("id", Kind::Str, &["Id of the token or key to revoke. For O(type=temporary_password) \
@@ -168,7 +168,7 @@ const TABLE: Spec = Spec {
     )
 };
 
-const EXAMPLES: &str = r#"- name: Issue a token that is good for one hour and for one node
+const EXAMPLES: &str = r#"- name: Issue a token that is valid for one hour and for one node
   sddc.pve.pve_join_credential:
     cluster_name: sddc-cluster
     type: token

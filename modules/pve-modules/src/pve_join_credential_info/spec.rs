@@ -22,7 +22,7 @@ const TABLE: Spec = Spec {
                 Ret::new(
                     "state",
                     Kind::Str,
-                    &["V(unspent), V(spent), V(half_spent) (the member that took it was cut off) or V(expired)."],
+                    &["V(unspent), V(spent), V(half_spent) (the member that took it was interrupted) or V(expired)."],
                 ),
                 Ret::new("spent_by", Kind::Str, &["Node that used it."]),
                 Ret::new("is_authorised", Kind::Bool, &["sshd of the members knows its key."]),

@@ -46,7 +46,7 @@ const TABLE: Spec = Spec {
     },
     supports_check_mode: true,
     check_mode_details: &[
-        "No responder is started or stopped. V(probed) asks the responders in O(listeners); without any it measures \
+        "No responder is started or stopped. V(probed) probes the responders in O(listeners); without any it measures \
          nothing, and RV(row) is C(null). V(compared) only compares.",
     ],
     examples: EXAMPLES,
@@ -54,7 +54,7 @@ const TABLE: Spec = Spec {
     notes: NOTES,
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_preflight", "The checks that need no other node's help."),
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Looks at the links once corosync runs."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the links once corosync runs."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -78,9 +78,9 @@ const OPTIONS: &[Opt] = &[
         Kind::Str,
         &[
             "V(listening) starts a responder in a systemd unit of its own, C(sddc-pve-link-probe.service), in place of one \
-             that runs. It ends by itself after O(lifetime).",
-            "V(probed) asks the responders of all other nodes at once and returns this node's row. It fails for nothing that \
-             it finds: a node alone can't tell whose fault it is.",
+             that runs. It stops by itself after O(lifetime).",
+            "V(probed) asks the responders of all other nodes at once and returns this node's row. Its findings never fail \
+             the task: one node alone can't locate a fault.",
             "V(compared) judges all rows, and fails where a link is not fit for corosync. It runs on one node.",
             "V(absent) stops the responder.",
         ],
@@ -100,8 +100,8 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "lifetime",
         Kind::Int,
-        &["Seconds after which the responder ends by itself, 10 to 3600. It must outlast the measuring on all nodes, which with \
-           few C(forks) is one after the other."],
+        &["Seconds after which the responder stops by itself, 10 to 3600. It must outlast the measuring on all nodes, which \
+           with few C(forks) is one after the other."],
     )
     .default("300"),
     Opt::new(
@@ -117,8 +117,7 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "count",
         Kind::Int,
-        &["Questions to each node on each link, one every 10 milliseconds. More measure the loss more finely. 1 to \
-           1024."],
+        &["Probes to each node on each link, one every 10 milliseconds. More measure the loss more finely. 1 to 1024."],
     )
     .default("20"),
     Opt::new(
@@ -143,7 +142,7 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "ignore",
         Kind::List,
-        &["Checks of O(state=compared) whose failure is to be a warning: V(links-pass), V(link-answers), V(link-latency), \
+        &["Checks of O(state=compared) whose failure is only a warning: V(links-pass), V(link-answers), V(link-latency), \
            V(link-jitter), V(link-loss), V(path-mtu). It stays visible."],
     )
     .elements(Kind::Str)
@@ -155,9 +154,9 @@ const NOTES: &[&str] = &[
     "The responder binds to the addresses of the links only and shares no port: where corosync runs, or another program has its \
      port, it listens on 5412 less the number of the link, and says so. A running corosync is left alone; RV(row.corosync) is \
      what that one says of its links.",
-    "Every datagram carries an HMAC-SHA256, each question is answered once, and no answer is longer than its question.",
+    "Every datagram carries an HMAC-SHA256, each probe is answered once, and no answer is longer than its probe.",
     "Creating or joining a cluster stops a responder that still runs, since corosync needs its ports.",
-    "A packet that is too long for the network is found by packets that may not be cut in pieces, so a firewall that drops ICMP \
+    "A packet that is too long for the network is found by packets that may not be fragmented, so a firewall that drops ICMP \
      hides nothing.",
 ];
 
@@ -212,7 +211,7 @@ const RETURNS: &[Ret] = &[
             Ret::new("links", Kind::List, &["C(number), C(address), C(port) of each link; C(is_beside) is V(true) where \
                                              another program has corosync's port."])
                 .elements(Kind::Dict),
-            Ret::new("heard", Kind::List, &["C(count) of questions from a C(node) on a C(link)."]).elements(Kind::Dict),
+            Ret::new("heard", Kind::List, &["C(count) of probes from a C(node) on a C(link)."]).elements(Kind::Dict),
         ])
         .sample(
             r#"{"node": "node1", "links": [{"number": 0, "address": "10.10.1.21", "port": 5405, "is_beside": false}],
@@ -220,20 +219,20 @@ const RETURNS: &[Ret] = &[
         ),
     Ret::new("row", Kind::Dict, &["What this node measured."]).returned("with O(state=probed)").contains(&[
         Ret::new("node", Kind::Str, &["The node that measured."]),
-        Ret::new("paths", Kind::List, &["The way to each other node on each link."]).elements(Kind::Dict).contains(&[
+        Ret::new("paths", Kind::List, &["The path to each other node on each link."]).elements(Kind::Dict).contains(&[
             Ret::new("link", Kind::Int, &["Number of the link."]),
             Ret::new("to", Kind::Str, &["The other node."]),
             Ret::new("address", Kind::Str, &["Its address."]),
             Ret::new("port", Kind::Int, &["Its UDP port."]),
             Ret::new("is_beside", Kind::Bool, &["Whether that is not corosync's own."]),
-            Ret::new("sent", Kind::Int, &["Questions that were sent."]),
+            Ret::new("sent", Kind::Int, &["Probes that were sent."]),
             Ret::new("answered", Kind::Int, &["Answers that came."]),
-            Ret::new("loss", Kind::Float, &["Percent of questions without an answer."]),
+            Ret::new("loss", Kind::Float, &["Percent of probes without an answer."]),
             Ret::new("round_trip", Kind::Dict, &["C(fastest), C(median), C(p99) and C(jitter) in milliseconds, jitter being the \
                                                   mean difference from one to the next. C(null) without an answer."]),
             Ret::new("path_mtu", Kind::Int, &["Bytes of the longest packet that came through."]),
             Ret::new("interface_mtu", Kind::Int, &["Bytes of the longest packet that the interface sends."]),
-            Ret::new("silence", Kind::Str, &["Why no answer came, as far as this node can tell: V(not_local), V(no_route), \
+            Ret::new("silence", Kind::Str, &["Why no answer came, as far as this node knows: V(not_local), V(no_route), \
                                               V(filtered_here), V(refused), V(absent) (no host answers for the address), \
                                               V(dropped) (the host is up) or V(unknown)."]),
             Ret::new("grade", Kind::Str, &["V(good), V(fair), V(bad) or V(silent)."]),

@@ -31,13 +31,13 @@ const TABLE: Spec = Spec {
         )
         .default_text("present")
         .choices(&["present", "absent"]),
-        Opt::new("interval", Kind::Int, &["Seconds from one look at the node to the next, 10 to 120."])
+        Opt::new("interval", Kind::Int, &["Seconds between two updates of the metrics, 10 to 120."])
             .default("60"),
         Opt::new(
             "clients",
             Kind::List,
-            &["Addresses or networks that may ask the exporter of Ceph, which is at TCP port 9283 of a node with a manager of Ceph. \
-               Everybody if none is given."],
+            &["Addresses or networks that may scrape Ceph's exporter, which is at TCP port 9283 of a node with a manager of \
+               Ceph. Everybody if none is given."],
         )
         .elements(Kind::Str),
     ],
@@ -59,8 +59,8 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "A timer of systemd runs the collection's own program again and again. It needs no user of the API, no secret and no port: Debian's \
-         C(prometheus-node-exporter) serves the file with its own metrics.",
+        "A systemd timer runs the collection's own program periodically. It needs no API user, no secret and no port: \
+         Debian's C(prometheus-node-exporter) serves the file with its own metrics.",
         "Metrics begin with C(sddc_pve_): votes, other nodes, links and their latency, checks of M(sddc.pve.pve_cluster_validate) by id, \
          services, certificates, clock, high availability.",
         "Where Ceph is in use, the exporter of its managers is switched on. Each answers at the address of its node, to O(clients). One \

@@ -33,7 +33,7 @@ const INTERFACE: &[Opt] = &[
 const TABLE: Spec = Spec {
     options: &[
         CLUSTER_NAME,
-        Opt::new("interfaces", Kind::List, &["Networks and bridges that the node is to have."])
+        Opt::new("interfaces", Kind::List, &["Networks and bridges that the node should have."])
             .elements(Kind::Dict)
             .options(INTERFACE)
             .required(),

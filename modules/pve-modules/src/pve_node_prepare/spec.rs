@@ -74,7 +74,7 @@ pub(super) static SPEC: Spec = TABLE.as_sent();
 const TABLE: Spec = Spec {
     options: &[
         CLUSTER_NAME,
-        Opt::new("nodes", Kind::List, &["All nodes of the cluster, with the facts of those that could be looked at."])
+        Opt::new("nodes", Kind::List, &["All nodes of the cluster, with the facts of those that could be reached."])
             .elements(Kind::Dict)
             .options(NODE)
             .required(),
@@ -105,8 +105,8 @@ const TABLE: Spec = Spec {
         Opt::new(
             "time_service",
             Kind::Str,
-            &["V(auto) starts chrony, or systemd-timesyncd where there is no chrony, on a node whose clock follows no \
-               reference. V(none) leaves time alone."],
+            &["V(auto) starts chrony, or systemd-timesyncd where there is no chrony, on a node whose clock is not \
+               synchronised. V(none) leaves time alone."],
         )
         .default_text("auto")
         .choices(&["auto", "none"]),
@@ -141,7 +141,7 @@ const TABLE: Spec = Spec {
                only where O(nodes) has the facts of every node."],
         )
         .default("true"),
-        Opt::new("audit_rotate", Kind::Bool, &["Whether logrotate should move the audit trail away each month."]).default("true"),
+        Opt::new("audit_rotate", Kind::Bool, &["Whether logrotate should rotate the audit trail each month."]).default("true"),
         Opt::new("audit_keep", Kind::Int, &["How many months of the audit trail are kept."]).default("24"),
         Opt::new(
             "script_mark",
@@ -179,7 +179,7 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Changes nothing where O(nodes) is not what the nodes are: a name, an address or a link that a node does not have, two \
+        "Changes nothing where O(nodes) does not match the nodes: a name, an address or a link that a node does not have, two \
          hosts that are one machine, a host that is not among them.",
     ],
     seealso: &[
@@ -192,7 +192,7 @@ const TABLE: Spec = Spec {
         "pve_node_prepare",
         "Supply what a Proxmox VE node lacks to be part of a cluster",
         &[
-            "Packages, the nodes' names in C(/etc/hosts), a clock that follows a reference, open ports, the ssh host keys of all \
+            "Packages, the nodes' names in C(/etc/hosts), a clock that is synchronised, open ports, the ssh host keys of all \
              nodes, the rotation of the audit trail.",
             "Looks at all of it at once and writes only what is lacking.",
         ],

@@ -51,7 +51,7 @@ fn an_inventory_that_is_not_true_changes_nothing() {
     assert_eq!(tree(&fake.path("/")), before);
     assert_eq!(
         result["msg"],
-        "nothing was changed, since the inventory is not what the nodes are: pve1: link 0 is 10.88.0.99, which the node does not \
+        "nothing was changed, since the inventory does not match the nodes: pve1: link 0 is 10.88.0.99, which the node does not \
          have: it has 10.88.0.11: correct the address in the inventory, or configure it"
     );
 }

@@ -103,23 +103,22 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "purpose",
         Kind::Str,
-        &["What the node is to be. V(join) demands that it has no guests; V(create), for the first node of a \
-           cluster, and V(member) do not. V(member) demands neither that corosync is stopped."],
+        &["The node's intended role. V(join) demands that it has no guests; V(create), for the first node of a cluster, and \
+           V(member) do not. V(member) also does not demand that corosync is stopped."],
     )
     .choices(&["join", "create", "member"])
     .default_text("join"),
     Opt::new(
         "method",
         Kind::Str,
-        &["The method by which nodes are to join, as O(sddc.pve.pve_cluster_join#module:method) or the role has it: \
-           some settings matter to some methods only."],
+        &["The method by which nodes should join, as O(sddc.pve.pve_cluster_join#module:method) or the role has it: some \
+           settings matter to some methods only."],
     ),
     Opt::new("bridges", Kind::List, &["Bridges that must be there and up."]).elements(Kind::Str).default("[\"vmbr0\"]"),
     Opt::new(
         "ports",
         Kind::List,
-        &["TCP ports that must be reachable on every other node. Connections are made side by side; each may take \
-           3 seconds."],
+        &["TCP ports that must be reachable on every other node. Connections are made in parallel; each may take 3 seconds."],
     )
     .elements(Kind::Int)
     .default("[22, 8006]"),
@@ -134,15 +133,15 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "ignore",
         Kind::List,
-        &["Checks whose failure is to be a warning. It stays visible. Checks that guard data \
-           (V(not-in-foreign-cluster), V(no-name-clash), V(no-guests)) cannot be ignored."],
+        &["Checks whose failure is only a warning. It stays visible. Checks that guard data (V(not-in-foreign-cluster), \
+           V(no-name-clash), V(no-guests)) cannot be ignored."],
     )
     .elements(Kind::Str)
     .default("[]"),
     Opt::new(
         "skip",
         Kind::List,
-        &["Checks that are not to be made at all. Those that guard data are made all the same."],
+        &["Checks to skip. Checks that guard data always run."],
     )
     .elements(Kind::Str)
     .default("[]"),
@@ -150,13 +149,13 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "report_only",
         Kind::Bool,
-        &["Never fail and never warn, whatever is found: for a play that looks in order to put things right."],
+        &["Never fail and never warn, whatever is found: for a play that repairs what it finds."],
     )
     .default("false"),
     timeout(
         "15",
-        &["Seconds that each program and each connection may take. All checks run side by side, so this is \
-           about the limit of the whole. A healthy node takes less than a second."],
+        &["Seconds that each program and each connection may take. All checks run in parallel, so this is about the limit of \
+           the whole. A healthy node takes less than a second."],
     ),
 ];
 

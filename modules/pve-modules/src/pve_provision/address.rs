@@ -28,8 +28,8 @@ pub(super) fn server(node: &Node, args: &Args) -> anyhow::Result<String> {
     );
     ensure!(
         address.is_ipv4(),
-        "the installer can't ask a service at {address}, since it takes no IPv6 address in a URL: set pve_address of this host to the name \
-         that your DNS has for it"
+        "the installer can't reach a service at {address}, since it takes no IPv6 address in a URL: set pve_address of this \
+         host to the name that your DNS has for it"
     );
     Ok(SocketAddr::new(address, args.https_port).to_string())
 }
@@ -42,7 +42,7 @@ fn named(node: &Node, name: &str, port: u16) -> anyhow::Result<String> {
     );
     ensure!(
         !resolved(node, name)?.is_empty(),
-        "DNS has no address for {name:?}, at which machines are to reach this host: add it there, or correct pve_address"
+        "DNS has no address for {name:?}, at which machines must reach this host: add it there, or correct pve_address"
     );
     Ok(format!("{name}:{port}"))
 }

@@ -48,8 +48,8 @@ fn remove(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> Res
     let mut running = orders.iter().filter(|order| order.phase(now) == Phase::Installing);
     if let Some(order) = running.find(|order| !is_given_up(order)) {
         return Err(Failure::new(format!(
-            "{name} is being installed, and nothing has changed: wait for its end, at most {} min. If its machine is dead, give it up by its \
-             name, as in -e pve_reinstall={name}",
+            "{name} is being installed, and nothing has changed: wait until it finishes, at most {} min. If its machine is \
+             dead, cancel it with -e pve_reinstall={name}",
             order.rest(now).div_ceil(60),
             name = order.name
         )));
@@ -69,15 +69,14 @@ fn entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>, steps
 }
 
 fn arm(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
-    let before = steps.attempt(node, "read what there is", || unit::settings(node))?;
-    let running = steps.run(node, "look which machines run", || machines_that_run(node, args));
+    let before = steps.attempt(node, "read the current state", || unit::settings(node))?;
+    let running = steps.run(node, "check which machines are running", || machines_that_run(node, args));
     let decide = |orders: &[Order]| {
         let answers = |wanted: &Wanted| running.get(&wanted.name).cloned();
         plan(&args.nodes, &args.reinstall, orders, args.again, order::now(node), answers)
     };
     let decided = decide(&unit::orders(node)?);
-    let server =
-        steps.attempt(node, "look where machines reach this host", || address::server(node, args))?;
+    let server = steps.attempt(node, "find the address of this host", || address::server(node, args))?;
     let identity = before.map(|settings| settings.identity);
     let is_new = identity.is_none();
     let identity = identity.map_or_else(|| Identity::generate(&server), Ok)?;
@@ -95,7 +94,8 @@ fn arm(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> Result
     steps.warnings.extend(remarks);
     let settings = Settings {
         version: 1,
-        address: steps.attempt(node, "look where it listens", || address::listening(node, &server))?,
+        address: steps
+            .attempt(node, "find the address to listen on", || address::listening(node, &server))?,
         http_port: args.http_port,
         https_port: args.https_port,
         medium: args.medium.clone(),
@@ -108,7 +108,7 @@ fn arm(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> Result
     let mut is_changed = is_new || !decided.arm.is_empty() || !disarmed.is_empty();
     if !call.check_mode {
         args.audit.ensure_writable(node)?;
-        is_changed = steps.attempt(node, "have the service run", || unit::have(node, settings))?;
+        is_changed = steps.attempt(node, "start the service", || unit::have(node, settings))?;
         let held = order::hold(node)?;
         // A machine may have asked for its answer meanwhile: that installation goes on.
         let there = unit::orders(node)?;
@@ -135,7 +135,7 @@ fn arm(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> Result
     let msg = match (decided.arm.as_slice(), call.check_mode) {
         ([], _) => "no further node is to be installed".to_owned(),
         (armed, true) => {
-            format!("it would install {} anew, with all that is on the disks named", armed.join(", "))
+            format!("it would reinstall {}, and wipe the named disks", armed.join(", "))
         }
         (armed, false) => format!("{} is given its answer as soon as its machine asks", armed.join(", ")),
     };
@@ -211,7 +211,8 @@ fn orders(
     let mut refusals = decided.refusals.clone();
     if args.medium.as_ref().is_some_and(|url| !is_url(url)) {
         refusals.push(
-            "pve_install_medium is no URL of an ISO, as in http://10.10.1.10/pve/proxmox-ve.iso".to_owned(),
+            "pve_install_medium is not the URL of an ISO, as in http://10.10.1.10/pve/proxmox-ve.iso"
+                .to_owned(),
         );
     }
     let wanted: Vec<&Wanted> =
@@ -230,7 +231,7 @@ fn orders(
         };
         if args.medium.is_some() && mac.is_none() {
             refusals.push(format!(
-                "{}: a machine that boots from the network is known by its MAC address: set pve_install_mac",
+                "{}: a machine that boots from the network is identified by its MAC address: set pve_install_mac",
                 wanted.name
             ));
         }

@@ -59,7 +59,7 @@ const NODE: &[Opt] = &[
     Opt::new(
         "mac",
         Kind::Str,
-        &["MAC address of the network card that gets the address. Its machine is known by it."],
+        &["MAC address of the network card that gets the address. It identifies the machine."],
     ),
     Opt::new(
         "serial",
@@ -91,14 +91,14 @@ const NODE: &[Opt] = &[
         &[
             "Disks that are wiped and get the system: by serial number, as in V(ID_SERIAL_SHORT=S4XX01), by a path below C(/dev/disk), or by \
              another property that udev knows of them, with a pattern. Two disks are a list of two.",
-            "The kernel's names, as in V([sda, sdb]), can be other disks' at the next boot. Where O(nodes[].ceph) tells which disks they are, these \
-             are wiped; elsewhere a warning says so.",
+            "The kernel's names, as in V([sda, sdb]), can refer to other disks at the next boot. Where O(nodes[].ceph) shows \
+             which disks they are, these are wiped; elsewhere a warning says so.",
         ],
     ),
     Opt::new(
         "answer",
         Kind::Str,
-        &["Text of an answer file of Proxmox VE's installer, or of a part of one. The other options go before what it says."],
+        &["Text of an answer file of Proxmox VE's installer, or of a part of one. The other options take precedence."],
     )
     .no_log(),
     Opt::new(
@@ -128,16 +128,16 @@ const TABLE: Spec = Spec {
     options: &[
         CLUSTER_NAME,
         Opt::new("state", Kind::Str, &[
-            "V(present) has the service run. V(absent) removes it with all that it knows, unless a node is being installed that O(reinstall) does \
-             not name.",
+            "V(present) runs the service. V(absent) removes it with its data, unless a node is being installed that \
+             O(reinstall) does not name.",
         ])
         .default_text("present")
         .choices(&["present", "absent"]),
-        Opt::new("nodes", Kind::List, &["All nodes of the inventory. What is about an installation is needed of those in O(reinstall) only."])
+        Opt::new("nodes", Kind::List, &["All nodes of the inventory. Installation settings are needed for those in O(reinstall) only."])
             .elements(Kind::Dict)
             .options(NODE)
             .default("[]"),
-        Opt::new("reinstall", Kind::List, &["Nodes that are installed anew, by node name or name in the inventory. Their disks are wiped."])
+        Opt::new("reinstall", Kind::List, &["Nodes that are reinstalled, by node name or name in the inventory. Their disks are wiped."])
             .elements(Kind::Str)
             .default("[]"),
         Opt::new("again", Kind::Bool, &["Also those that an earlier run has installed, and that are as it left them."]).default("false"),
@@ -164,13 +164,13 @@ const TABLE: Spec = Spec {
         AUDIT,
     ],
     supports_check_mode: true,
-    check_mode_details: &["Makes all checks, and says what would be installed."],
+    check_mode_details: &["Runs all checks, and says what would be installed."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
         Ret::new("armed", Kind::List, &["Nodes whose machines get an answer now: start them."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("running", Kind::List, &["Nodes whose installation goes on: leave them alone."]).elements(Kind::Str).sample("[]"),
+        Ret::new("running", Kind::List, &["Nodes whose installation is in progress: leave them alone."]).elements(Kind::Str).sample("[]"),
         Ret::new("installed", Kind::List, &["Nodes that an earlier run has installed."]).elements(Kind::Str).sample("[]"),
         Ret::new(
             "disarmed",
@@ -180,13 +180,13 @@ const TABLE: Spec = Spec {
         .elements(Kind::Str)
         .sample("[]"),
         Ret::new("prepare", Kind::Str, &["The command that prepares the installer's medium. Run it on this host, with your ISO."])
-            .returned("unless check mode finds no service, whose certificate belongs into it"),
+            .returned("unless check mode finds no service, whose certificate it contains"),
         Ret::new("url", Kind::Str, &["Where C(/api/status) and C(/boot/MAC) are."]).sample("http://10.10.1.10:8080"),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A node that is a member of a cluster, or has guests or Ceph, is refused. So is one that answers without letting anybody look.",
+        "A node that is a member of a cluster, or has guests or Ceph, is refused. So is one that answers but can't be inspected.",
         "Each answer is checked more strictly than by C(proxmox-auto-install-assistant validate-answer), and given once, to the machine that \
          it is for.",
         "C(GET /api/status) answers C({\"nodes\": [{\"name\": \"node1\", \"status\": \"waiting\"}]}), then V(installing), V(ready) or V(failed).",
@@ -207,17 +207,17 @@ const TABLE: Spec = Spec {
         "pve_provision",
         "Install Proxmox VE on bare machines",
         &[
-            "Has a service on this host give each machine the answer that Proxmox VE's automatic installer asks for.",
+            "Runs a service on this host that gives each machine the answer that Proxmox VE's automatic installer asks for.",
             "Refuses before anything changes what could cost data, and answers that would not work.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Look whether the node is empty
+const EXAMPLES: &str = r#"- name: Check whether the node is empty
   sddc.pve.pve_cluster_info:
   register: node
 
-- name: Install it anew, by a service on this host
+- name: Reinstall it with a service on this host
   sddc.pve.pve_provision:
     cluster_name: sddc-cluster
     address: 10.10.1.10

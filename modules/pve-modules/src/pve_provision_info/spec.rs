@@ -21,7 +21,7 @@ const TABLE: Spec = Spec {
         Opt::new("nodes", Kind::List, &["Names of the nodes that are asked about; all when none is given."])
             .elements(Kind::Str)
             .default("[]"),
-        Opt::new("seen", Kind::List, &["What RV(lines) was last time: waits until it is otherwise, or all nodes are V(ready) or V(failed)."])
+        Opt::new("seen", Kind::List, &["What RV(lines) was last time: waits until it differs, or all nodes are V(ready) or V(failed)."])
             .elements(Kind::Str)
             .default("[]"),
         Opt::new("interval", Kind::Int, &["Seconds after a change in which further ones are awaited."]).default("0"),
@@ -30,7 +30,7 @@ const TABLE: Spec = Spec {
     supports_check_mode: true,
     check_mode_details: &["Reads only."],
     supports_diff: false,
-    examples: "- name: See how far the nodes are\n  sddc.pve.pve_provision_info:\n  delegate_to: deploy1\n  run_once: true\n  register: progress\n",
+    examples: "- name: Read the progress of the installation\n  sddc.pve.pve_provision_info:\n  delegate_to: deploy1\n  run_once: true\n  register: progress\n",
     returns: &[
         MSG,
         Ret::new("nodes", Kind::List, &["The nodes."]).elements(Kind::Dict).contains(&[
@@ -47,12 +47,12 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_provision", "Has nodes installed.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_provision", "Installs nodes.")],
     requirements: &["Runs as root (C(become: true)) on the host that M(sddc.pve.pve_provision) runs on."],
     author: AUTHOR,
     ..Spec::new(
         "pve_provision_info",
-        "See how far nodes are that are being installed",
-        &["Tells of each node what its installation waits for, and which ssh host keys it has. Waits for a change if it is told what was seen."],
+        "Report the progress of node installations",
+        &["Reports what each node's installation is waiting for, and its ssh host keys. With O(seen), waits for a change."],
     )
 };

@@ -104,7 +104,7 @@ const TABLE: Spec = Spec {
         MSG,
         Ret::new("ca", Kind::Str, &["Certificate of the QNetd host's authority, PEM."])
             .returned("with O(state=serving); not in check mode on a host that has none yet"),
-        Ret::new("request", Kind::Str, &["What the QNetd host is to sign. Its key never leaves this member."])
+        Ret::new("request", Kind::Str, &["What the QNetd host should sign. Its key never leaves this member."])
             .returned("with O(state=requested), where this member has no certificate"),
         Ret::new("certificates", Kind::Dict, &["What was signed, by the names of O(requests)."])
             .returned("with O(state=serving)"),
@@ -152,8 +152,8 @@ const TABLE: Spec = Spec {
         "pve_qdevice",
         "Set up or remove a quorum device of a Proxmox VE cluster",
         &[
-            "Gives a cluster with an even number of nodes an additional vote by a host outside of it, so that one of \
-             two nodes, or half of four, can go on alone.",
+            "Gives a cluster with an even number of nodes an additional vote by a host outside of it, so that one of two \
+             nodes, or half of four, keeps quorum.",
             "Runs on every member and on the QNetd host, which need not reach each other by ssh: the role \
              P(sddc.pve.qdevice#role) runs the steps in their order.",
         ],

@@ -46,7 +46,7 @@ pub fn give_back(node: &Node, owner: &str) -> anyhow::Result<()> {
 /// Fails where a cluster may not be created by this owner of a claim, or by one who has made none.
 pub fn check(node: &Node, owner: Option<&str>) -> anyhow::Result<()> {
     let is_mine = is_held(node, owner.unwrap_or_default())?;
-    ensure!(is_mine || owner.is_none(), "the claim on this node has run out: run again");
+    ensure!(is_mine || owner.is_none(), "the claim on this node has expired: run again");
     Ok(())
 }
 

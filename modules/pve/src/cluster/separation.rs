@@ -58,7 +58,7 @@ pub fn separate(run: &mut Run<'_>, also: impl FnOnce(&Node) -> anyhow::Result<()
     let back: Vec<&str> = [SHARED_CONF, LOCAL_CONF].into_iter().filter(|path| node.exists(path)).collect();
     ensure!(
         back.is_empty(),
-        "{} came back from pmxcfs's database, which could not be written: see that /var/lib/pve-cluster has room, and run again",
+        "{} came back from pmxcfs's database, which could not be written: check that /var/lib/pve-cluster has free space, and run again",
         back.join(", ")
     );
     Ok(())

@@ -68,5 +68,5 @@ impl Issuing<'_> {
 fn gate(node: &Node) -> Result<Lock> {
     node.create_private_dir(crate::host::paths::RUNTIME_DIR)?;
     node.lock(GATE, Deadline::after(node, Duration::from_secs(10)))
-        .context("tokens are issued without end here")
+        .context("too many tokens are being issued on this node")
 }

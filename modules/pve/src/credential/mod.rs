@@ -123,7 +123,7 @@ pub fn open(node: &Node, kind: Kind, cluster_name: &str, name: &str, sealed: &st
     );
     ensure!(
         seal::is_fresh(node, read.created, read.expires),
-        "the credential expired, or the clocks of the nodes differ: {remedy}, and see that time is synchronised"
+        "the credential expired, or the clocks of the nodes differ: {remedy}, and check that time is synchronised"
     );
     Ok(Opened { id: read.id, secret: SecretString::from(read.secret.as_str()) })
 }

@@ -73,7 +73,7 @@ pub enum Standing {
 /// Registers a token.
 pub fn register(node: &Node, token: &Registered) -> anyhow::Result<()> {
     node.create_private_dir(&dir(&token.id)?)?;
-    let text = serde_json::to_vec(token).context("a token can't be written down")?;
+    let text = serde_json::to_vec(token).context("a token can't be saved")?;
     node.write(&format!("{}/token.json", dir(&token.id)?), &text, FileMode::Private).map(|_| ())
 }
 
@@ -110,7 +110,7 @@ pub fn spend(node: &Node, id: &str, name: &str, public_key: &str) -> anyhow::Res
         Ok(()) => {
             let spender =
                 Spender { node: name.to_owned(), public_key: public_key.to_owned(), time: seconds(node) };
-            let text = serde_json::to_vec(&spender).context("a spender can't be written down")?;
+            let text = serde_json::to_vec(&spender).context("a spender can't be saved")?;
             node.write(&format!("{spent}/by.json"), &text, FileMode::Private).map(|_| ())
         }
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -128,12 +128,12 @@ pub fn ensure_spent_by(node: &Node, id: &str, name: &str, public_key: &str) -> a
     match standing(node, id)? {
         Standing::Unspent => bail!("token {id} has not been used"),
         Standing::HalfSpent => bail!(
-            "token {id} is being used by another node at this moment, or was by one that was cut off: issue another"
+            "token {id} is being used by another node at this moment, or was by one that was interrupted: issue another"
         ),
         Standing::Spent(spender) => {
             ensure!(
                 spender.node == name && is_same_secret(spender.public_key.as_bytes(), public_key.as_bytes()),
-                "token {id} was used already, by node {:?}: a token is good for one node; issue another",
+                "token {id} was used already, by node {:?}: a token is valid for one node; issue another",
                 spender.node
             );
             Ok(())

@@ -164,7 +164,7 @@ impl Material {
         );
         ensure!(
             is_fresh(node, material.created, material.expires),
-            "join material expired, or the clocks of the nodes differ: {remedy}, and see that time is synchronised"
+            "join material expired, or the clocks of the nodes differ: {remedy}, and check that time is synchronised"
         );
         Ok(material)
     }
@@ -190,7 +190,7 @@ pub fn open_bytes(node: &Node, what: &str, sealed: &str) -> anyhow::Result<Zeroi
         "this node has no join key in {KEY_PATH:?} (used, expired or lost by a boot) to open {what}"
     );
     let bytes =
-        base64::decode(&pasted::letters(sealed, "+/=")).with_context(|| format!("{what} is cut off"))?;
+        base64::decode(&pasted::letters(sealed, "+/=")).with_context(|| format!("{what} is truncated"))?;
     for key in &keys {
         if let Ok(plain) = secret_key(key)?.unseal(&bytes) {
             return Ok(Zeroizing::new(plain));

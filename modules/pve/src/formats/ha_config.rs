@@ -280,7 +280,7 @@ impl WantedResource {
 fn check_comment(name: &str, comment: Option<&str>) -> anyhow::Result<()> {
     let comment = comment.unwrap_or_default();
     ensure!(!comment.contains(['\n', '\r']), "{name}: a comment has one line");
-    ensure!(comment.chars().count() <= 4096, "{name}: a comment has 4096 letters at most");
+    ensure!(comment.chars().count() <= 4096, "{name}: a comment has 4096 characters at most");
     Ok(())
 }
 
@@ -319,7 +319,7 @@ impl WantedRule {
             name.len() > 1
                 && name.starts_with(|letter: char| letter.is_ascii_alphabetic())
                 && name.chars().all(is_word),
-            "{name:?} can't be a rule: its name begins with a letter and has letters, digits, - and _ only"
+            "{name:?} is not a valid rule name: a name begins with a letter and has letters, digits, - and _ only"
         );
         if self.is_absent() {
             return Ok(());
@@ -330,7 +330,7 @@ impl WantedRule {
         }
         ensure!(
             self.nodes.is_empty() != self.affinity.is_none(),
-            "rule {name} needs either nodes, on which its resources are to run, or affinity, which keeps them together or apart"
+            "rule {name} needs either nodes, on which its resources should run, or affinity, which keeps them together or apart"
         );
         ensure!(!self.strict || !self.nodes.is_empty(), "rule {name}: only a rule about nodes can be strict");
         for node in &self.nodes {

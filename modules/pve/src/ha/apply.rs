@@ -29,7 +29,7 @@ pub fn apply(node: &Node, wanted: &Wanted, deadline: Deadline) -> anyhow::Result
     let left = plan(&Config::read(node)?, wanted).steps;
     if let Some(step) = left.first() {
         bail!(
-            "somebody else changes high availability at the same time: it is still to {}: run this again",
+            "somebody else is changing high availability at the same time: it remains to {}: run this again",
             step.line
         );
     }
@@ -50,5 +50,5 @@ fn is_left(node: &Node, wanted: &Wanted, step: &Step) -> anyhow::Result<bool> {
 
 fn why(step: &Step, output: &Output) -> String {
     let text = if output.stderr.trim().is_empty() { &output.stdout } else { &output.stderr };
-    format!("Proxmox VE does not {}: {}", step.line, text.trim().replace('\n', " | "))
+    format!("Proxmox VE failed to {}: {}", step.line, text.trim().replace('\n', " | "))
 }

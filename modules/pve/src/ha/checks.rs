@@ -23,8 +23,8 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
     (
         "ha-votes",
         Severity::Error,
-        "The cluster has three votes, of its nodes or of a quorum device: with fewer, whoever is left when a node fails resets itself. \
-         Only where high availability is in use, as all of these.",
+        "The cluster has three votes, of its nodes or of a quorum device: with fewer, whoever is left when a node fails \
+         resets itself. All HA checks run only where high availability is in use.",
     ),
     (
         "ha-links",
@@ -44,7 +44,7 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
     (
         "ha-rules",
         Severity::Error,
-        "Resources and rules name guests and nodes that there are, and no rule contradicts another.",
+        "Resources and rules name guests and nodes that exist, and no rule contradicts another.",
     ),
     (
         "ha-guests",
@@ -178,7 +178,7 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         && links.iter().all(|link| of_ceph.iter().any(|network| network.contains(&link.address)))
     {
         faults.push(
-            "corosync has no link but on the networks of Ceph, which fill up when it recovers".to_owned(),
+            "corosync has links only on the networks of Ceph, which fill up when it recovers".to_owned(),
         );
     }
     finding_of(
@@ -299,7 +299,7 @@ fn memory(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Find
         return Finding::passed("");
     }
     // The guests of a node that is off take the room of others.
-    let hint = "add memory, give guests less of it, or take some of them from high availability";
+    let hint = "add memory, give guests less of it, or remove some of them from high availability";
     Finding::failed_by(faults.join("; "), hint, cluster.offline())
 }
 
@@ -387,7 +387,7 @@ mod tests {
                     let conf = "[global]\n\tfsid = 1\n\tpublic_network = 10.88.0.0/24\n\tcluster_network = 10.89.0.0/24\n";
                     fake.write("/etc/pve/ceph.conf", conf);
                 },
-                "no link but on the networks of Ceph",
+                "links only on the networks of Ceph",
             ),
             (
                 "ha-services",

@@ -111,7 +111,7 @@ fn ensure_able(node: &Node) -> anyhow::Result<()> {
     let version = packages::versions(node, &["pve-ha-manager"])?.remove("pve-ha-manager").unwrap_or_default();
     ensure!(
         is_able(&version),
-        "pve-ha-manager {version:?} can't be disarmed, which takes 5.1.3: update it, or do it by hand: {DISARM}"
+        "pve-ha-manager {version:?} can't be disarmed, which needs 5.1.3: update it, or do it by hand: {DISARM}"
     );
     Ok(())
 }
@@ -190,7 +190,7 @@ fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
             let is_asked = node.read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
             Ok(match (is_asked, Manager::read(node)?.is_disarmed()) {
                 (false, false) => Progress::Done(()),
-                (true, _) => Progress::Pending("no manager has taken up the command".to_owned()),
+                (true, _) => Progress::Pending("no manager has picked up the command".to_owned()),
                 (false, true) => Progress::Pending("it is disarmed".to_owned()),
             })
         })?;
@@ -204,7 +204,7 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     let name = operation::UNIT.trim_end_matches(".service");
     let running = services::query(node, &[name], TIMEOUT)?;
     let is_busy = running.values().any(crate::formats::facts::Service::is_active);
-    ensure!(!is_busy, "an operation is under way, which may cost quorum");
+    ensure!(!is_busy, "an operation is in progress, which may cost quorum");
     let was_disarmed = node.exists(HA_DISARMED);
     undo_disarm(node, Deadline::after(node, ARMING))?;
     if !was_disarmed {

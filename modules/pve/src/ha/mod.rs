@@ -96,7 +96,7 @@ impl Wanted {
             ensure!(seen.insert(name.as_str()), "{name} is named twice");
             let mut rules = self.rules.iter().filter(|rule| !rule.is_absent() && resource.is_absent());
             if let Some(rule) = rules.find(|rule| rule.resources.contains(name)) {
-                anyhow::bail!("{name} is to be absent, and rule {} is about it", rule.name);
+                anyhow::bail!("{name} has state absent, but rule {} names it", rule.name);
             }
         }
         Ok(())

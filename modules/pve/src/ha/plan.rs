@@ -198,7 +198,7 @@ fn describe(rule: &Section) -> String {
         None if rule.is_strict() => {
             format!("{resources} on {} only", rule.list("nodes").join(", "))
         }
-        None => format!("{resources} rather on {}", rule.list("nodes").join(", ")),
+        None => format!("{resources} preferably on {}", rule.list("nodes").join(", ")),
     }
 }
 

@@ -66,7 +66,7 @@ fn contradictions(config: &Config, rules: &[&Section]) -> Vec<String> {
         if found.len() > 1 && seen.insert(group.clone()) {
             let group: Vec<String> = group.into_iter().collect();
             faults.push(format!(
-                "rules {} both say on which nodes {} is to run",
+                "rules {} both say on which nodes {} should run",
                 list(&found),
                 group.join(", ")
             ));

@@ -50,9 +50,8 @@ pub enum Replaced {
 }
 
 /// What EIO of pmxcfs means, and what helps.
-pub(crate) const BROKEN_PMXCFS: &str = "pmxcfs could not write its database and changes nothing until it is \
-                                        restarted: see that /var/lib/pve-cluster has room, then run \"systemctl \
-                                        restart pve-cluster\"";
+pub(crate) const BROKEN_PMXCFS: &str = "pmxcfs could not write its database and changes nothing until it is restarted: check \
+                                        that /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\"";
 
 /// Why nothing can be written there. pmxcfs refuses every change after a write of its own database that failed, until it
 /// is started anew (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).

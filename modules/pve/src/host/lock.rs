@@ -44,7 +44,7 @@ impl Node {
         ) {
             Ok(_) => Ok(Progress::Done(())),
             Err(Errno::EACCES | Errno::EAGAIN) => {
-                Ok(Progress::Pending("passwd or the like is at work".to_owned()))
+                Ok(Progress::Pending("passwd or a similar program holds it".to_owned()))
             }
             Err(error) => Err(error).with_context(|| format!("cannot lock {PATH:?}")),
         })?;

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use http_body_util::{BodyExt, Full};
+use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HeaderMap, HeaderName};
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
@@ -226,9 +226,9 @@ async fn respond(
     peer: SocketAddr,
     is_private: bool,
     answer: &Answer,
-) -> Response<Full<Bytes>> {
+) -> hyper::Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
-    let said = match read(body, &head.headers).await {
+    let reply = match read(body, &head.headers).await {
         Ok(body) => answer(&Call {
             method: head.method.as_str().to_owned(),
             path: head.uri.path().to_owned(),
@@ -241,9 +241,9 @@ async fn respond(
         }),
         Err(refusal) => refusal,
     };
-    let mut response = Response::new(Full::new(Bytes::from(said.body.expose_secret().to_owned())));
-    *response.status_mut() = hyper::StatusCode::from_u16(said.status).unwrap_or_default();
-    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(said.kind));
+    let mut response = hyper::Response::new(Full::new(Bytes::from(reply.body.expose_secret().to_owned())));
+    *response.status_mut() = hyper::StatusCode::from_u16(reply.status).unwrap_or_default();
+    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(reply.kind));
     response
 }
 
@@ -260,7 +260,7 @@ async fn read(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Respon
     }
     let (mut bytes, mut count) = (Vec::new(), 0);
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Response::text(400, "the request's body is cut off"))?;
+        let frame = frame.map_err(|_| Response::text(400, "the request's body is truncated"))?;
         let Ok(data) = frame.into_data() else { continue };
         count += data.len();
         if count <= BODY_LIMIT {

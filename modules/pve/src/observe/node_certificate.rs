@@ -46,7 +46,7 @@ pub fn inspect(node: &Node, own: &str, timeout: Duration) -> anyhow::Result<Find
     let hint = "pvecm updatecerts --force, then systemctl reload-or-restart pveproxy pvedaemon";
     let state = look(node, own, SOON_DAYS, timeout)?;
     match state.fault {
-        None => Finding::passed(format!("good until {}", state.end)),
+        None => Finding::passed(format!("valid until {}", state.end)),
         Some(Fault { kind: FaultKind::EndsSoon, text }) => Finding::warned(text, hint),
         Some(fault) => Finding::failed(fault.text, hint),
     }

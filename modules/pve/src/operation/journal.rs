@@ -180,9 +180,7 @@ impl Journal {
     /// The journal of an operation that was begun.
     pub(super) fn of_begun(node: &Node, id: &str) -> anyhow::Result<Self> {
         Self::load(node, id)?.with_context(|| {
-            format!(
-                "the journal of operation {id} is gone from {DIR}: run again, which looks at what came of it"
-            )
+            format!("the journal of operation {id} is gone from {DIR}: run again, to check the result")
         })
     }
 

@@ -103,13 +103,13 @@ pub fn settle_earlier<T: Task>(
     if unit::is_alive(node)? {
         ensure!(
             is_same,
-            "{} is under way on this node: wait for it, or see \"systemctl status {}\"",
+            "{} is in progress on this node: wait for it, or see \"systemctl status {}\"",
             journal.title(),
             unit::NAME
         );
         if is_check {
             return Ok(Standing::Unsettled(format!(
-                "{} is under way: a real run would wait for its end",
+                "{} is in progress: a real run would wait for it to finish",
                 journal.title()
             )));
         }
@@ -119,7 +119,7 @@ pub fn settle_earlier<T: Task>(
     }
     if is_check {
         return Ok(Standing::Unsettled(format!(
-            "{} was cut off: a real run would first finish or undo it",
+            "{} was interrupted: a real run would first finish or undo it",
             journal.title()
         )));
     }
@@ -212,10 +212,10 @@ fn wait_for_end(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Repo
             let journal = Journal::of_begun(node, id)?;
             ensure!(
                 journal.state != State::Running,
-                "{} ended in the middle: it was killed, or could not write down how far it is{}; run again to undo \
-                 what it left; its journal is {}/{id}.json",
+                "{} ended in the middle: it was killed, or could not record its progress{}; run again to undo what it left; \
+                 its journal is {}/{id}.json",
                 journal.title(),
-                run::tail(node, unit::NAME, "2").map(|last| format!(" (it said last: {last})")).unwrap_or_default(),
+                run::tail(node, unit::NAME, "2").map(|last| format!(" (last output: {last})")).unwrap_or_default(),
                 journal::DIR
             );
             return Ok(Progress::Done(journal));

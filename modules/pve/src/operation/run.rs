@@ -163,7 +163,7 @@ impl<'a> Run<'a> {
         if is_time_out(error)
             && let Some(tail) = corosync_tail(self.node)
         {
-            text.push_str(&format!("; corosync said last: {tail}"));
+            text.push_str(&format!("; last log lines of corosync: {tail}"));
         }
         self.journal.error = Some(text.clone());
         // Undoing has its own time: the deadline of the work is what has often just passed.

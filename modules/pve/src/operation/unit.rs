@@ -44,7 +44,7 @@ pub(super) fn start<T: Task>(
     };
     let program = install(node)?;
     let assignment = Assignment { work, origin: origin.clone(), timeout: timeout.as_secs() };
-    let text = Zeroizing::new(serde_json::to_vec(&assignment).context("an operation can't be written down")?);
+    let text = Zeroizing::new(serde_json::to_vec(&assignment).context("an operation can't be saved")?);
     node.create_private_dir(RUNTIME_DIR)?;
     node.write(&assignment_path(&journal.id), &text, FileMode::Private)?;
     let limit = (timeout + UNDO_TIME + Duration::from_secs(30)).as_secs();

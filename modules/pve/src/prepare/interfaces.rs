@@ -193,8 +193,8 @@ pub fn plan(text: &str, wanted: &[Wanted]) -> anyhow::Result<(String, Vec<String
 pub fn ensure_settled(node: &Node) -> anyhow::Result<()> {
     if node.exists(PENDING) {
         bail!(
-            "changes to the network wait in {PENDING}, and would take the place of these at the next boot: apply or revert them first, in \
-             Proxmox VE's interface (the node's System, Network)"
+            "changes to the network are pending in {PENDING}, and would replace these at the next boot: apply or revert them \
+             first, in Proxmox VE's interface (the node's System, Network)"
         );
     }
     Ok(())
@@ -231,7 +231,7 @@ fn is_up(node: &Node, wanted: &Wanted) -> anyhow::Result<()> {
     let state = network::interface(node, &wanted.name)?;
     if matches!(state, InterfaceState::Absent | InterfaceState::Down) {
         bail!(
-            "{} did not come up: see that its ports {:?} exist",
+            "{} did not come up: check that its ports {:?} exist",
             wanted.name,
             wanted.ports.as_deref().unwrap_or_default()
         );

@@ -108,7 +108,7 @@ fn agree(request: &Request, own: &str) -> anyhow::Result<()> {
     }
     anyhow::ensure!(
         faults.is_empty(),
-        "nothing was changed, since the inventory is not what the nodes are: {}",
+        "nothing was changed, since the inventory does not match the nodes: {}",
         faults.join("; ")
     );
     Ok(())

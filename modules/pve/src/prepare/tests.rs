@@ -135,7 +135,7 @@ fn nothing_is_written_where_the_inventory_is_not_what_the_nodes_are() {
     let error = look(&one.node(), &request, SECOND).unwrap_err().to_string();
     assert_eq!(
         error,
-        "nothing was changed, since the inventory is not what the nodes are: pve3: the host calls itself \"pve2\", the inventory \
+        "nothing was changed, since the inventory does not match the nodes: pve3: the host calls itself \"pve2\", the inventory \
          calls it \"pve3\": correct its name there (pve_node_name)"
     );
 }

@@ -34,7 +34,7 @@ pub(super) fn synchronise(node: &Node, deadline: Deadline) -> anyhow::Result<Opt
     let Some(service) = started else {
         return Ok(Some(format!("no time service could be started: {}", lines.join("; "))));
     };
-    let waited = deadline.wait(node, "the clock to follow a reference", LOOK, || {
+    let waited = deadline.wait(node, "the clock to synchronise", LOOK, || {
         Ok(match unsynchronised(node, START)? {
             None => Progress::Done(()),
             Some(state) => Progress::Pending(state),

@@ -44,17 +44,17 @@ fn global(global: &Global, places: &Places, faults: &mut Vec<String>) {
     let Global { keyboard, country, fqdn, mailto, timezone, .. } = global;
     if !KEYBOARDS.contains(&keyboard.as_str()) {
         faults.push(format!(
-            "the installer does not know keyboard {keyboard:?}: take one of {}",
+            "the installer does not know keyboard {keyboard:?}: use one of {}",
             KEYBOARDS.join(", ")
         ));
     }
     if !places.countries.contains(country) {
-        faults.push(format!("country {country:?} is not valid: write two small letters, as in \"at\""));
+        faults.push(format!("country {country:?} is not valid: write two lower-case letters, as in \"at\""));
     }
     if !places.zones.contains(timezone) {
         faults.push(format!(
-            "the installer does not know time zone {timezone:?}: take one of `timedatectl list-timezones` that names a place, as \
-             \"Europe/Vienna\", or \"UTC\""
+            "the installer does not know time zone {timezone:?}: use one of `timedatectl list-timezones` that names a place, \
+             as \"Europe/Vienna\", or \"UTC\""
         ));
     }
     faults.extend(name_fault(fqdn));
@@ -74,7 +74,7 @@ fn global(global: &Global, places: &Places, faults: &mut Vec<String>) {
     }
     if global.subscription_key.as_ref().is_some_and(|key| !is_subscription_key(key.expose_secret())) {
         faults.push(
-            "the subscription key is none of Proxmox VE: write it as in \"pve2c-1234567890\"".to_owned(),
+            "the subscription key is not a Proxmox VE key: write it as in \"pve2c-1234567890\"".to_owned(),
         );
     }
     for key in &global.root_ssh_keys {
@@ -82,7 +82,7 @@ fn global(global: &Global, places: &Places, faults: &mut Vec<String>) {
         if !is_line || !ssh_keys::pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1) {
             let start: String = key.chars().take(40).collect();
             faults.push(format!(
-                "ssh key \"{start}…\" is not one whole public key: take the line of a .pub file"
+                "ssh key \"{start}…\" is not one whole public key: use the line of a .pub file"
             ));
         }
     }
@@ -94,21 +94,21 @@ fn password(global: &Global, faults: &mut Vec<String>) {
     let is_left = |text: &str| text.contains("{{") || text.contains("${");
     match (plain, hash) {
         (None, None) => faults.push(
-            "no password of root is given: set pve_install_password, or pve_install_password_hash to its hash".to_owned(),
+            "no root password is given: set pve_install_password, or pve_install_password_hash to its hash".to_owned(),
         ),
         (Some(_), Some(_)) => {
             faults.push("the answer file has root-password and root-password-hashed: remove one".to_owned());
         }
         (Some(plain), None) if is_left(plain) => faults.push(
-            "a placeholder stands where root's password should be: fill in the template first, or set pve_install_password".to_owned(),
+            "root's password is a placeholder: fill in the template first, or set pve_install_password".to_owned(),
         ),
         (Some(plain), None) if plain.len() < SHORTEST || plain.contains(['\n', '\r']) => {
             faults.push(format!(
-                "root's password is too short: the installer wants {SHORTEST} letters, in one line: set pve_install_password"
+                "root's password is too short: the installer needs {SHORTEST} characters, in one line: set pve_install_password"
             ));
         }
         (None, Some(hash)) if !is_password_hash(hash) => faults.push(
-            "the password hash is none of crypt(5), or is cut off: make one with `mkpasswd`, or set pve_install_password".to_owned(),
+            "the password hash is not a crypt(5) hash, or is truncated: make one with `mkpasswd`, or set pve_install_password".to_owned(),
         ),
         _ => {}
     }
@@ -133,7 +133,7 @@ fn name_fault(fqdn: &str) -> Option<String> {
     let (host, domain) = fqdn.split_once('.').unwrap_or((fqdn, ""));
     if domain.is_empty() {
         return Some(format!(
-            "name {fqdn:?} has no domain: the installer wants one, as in \"{host}.example.com\": set pve_install_domain"
+            "name {fqdn:?} has no domain: the installer needs one, as in \"{host}.example.com\": set pve_install_domain"
         ));
     }
     if host.bytes().all(|letter| letter.is_ascii_digit()) {
@@ -175,11 +175,11 @@ fn is_password_hash(text: &str) -> bool {
 fn property(name: &str, pattern: &str, faults: &mut Vec<String>) {
     let is_letter = |letter: u8| letter.is_ascii_uppercase() || letter.is_ascii_digit() || letter == b'_';
     if name.is_empty() || !name.bytes().all(is_letter) {
-        faults.push(format!("{name:?} is no property of udev: write it as in \"ID_SERIAL_SHORT\""));
+        faults.push(format!("{name:?} is not a property of udev: write it as in \"ID_SERIAL_SHORT\""));
     }
     // The installer can't read these.
     if pattern.is_empty() || pattern.contains("**") || !are_brackets_closed(pattern) {
-        faults.push(format!("{name}={pattern} is no pattern: it may have *, ? and [abc] in it"));
+        faults.push(format!("{name}={pattern} is not a pattern: it may have *, ? and [abc] in it"));
     }
 }
 
@@ -219,17 +219,17 @@ fn first_boot(script: &FirstBoot, faults: &mut Vec<String>) {
         "from-iso" => {}
         "from-url" if script.url.as_ref().is_some_and(is_url) => {}
         "from-url" => {
-            faults.push("first-boot is to come from a URL, and has none: give first-boot.url".to_owned())
+            faults.push("first-boot comes from a URL, but none is given: set first-boot.url".to_owned())
         }
         other => {
             faults.push(format!(
-                "first-boot is to come {other:?}: the installer knows \"from-iso\" and \"from-url\""
+                "first-boot.source is {other:?}: the installer knows \"from-iso\" and \"from-url\""
             ));
         }
     }
     let times = ["before-network", "network-online", "fully-up"];
     if let Some(time) = script.ordering.as_ref().filter(|time| !times.contains(&time.as_str())) {
-        faults.push(format!("first-boot.ordering is {time:?}: take one of {}", times.join(", ")));
+        faults.push(format!("first-boot.ordering is {time:?}: use one of {}", times.join(", ")));
     }
     faults.extend(script.cert_fingerprint.as_deref().and_then(fingerprint_fault));
 }

@@ -71,7 +71,7 @@ pub fn choose(wanted: &Value, seen: &[Disk]) -> Result<Choice, String> {
     match together(&ways, &Filter::new()) {
         Some(filter) => Ok(Choice::Filter(filter, count)),
         None => Err(format!(
-            "the installer can't be told {} disks by these properties: name all by one pattern, as in ID_PATH=pci-0000:00:17.0-ata-[1-4]",
+            "the installer can't select {} disks by these properties: name all by one pattern, as in ID_PATH=pci-0000:00:17.0-ata-[1-4]",
             known.len()
         )),
     }

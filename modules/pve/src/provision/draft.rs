@@ -21,7 +21,7 @@ impl Draft {
         let table = text.parse::<Table>().map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start));
             let line = before.map_or(1, |before| before.matches('\n').count() + 1);
-            format!("the answer file can't be read in line {line}: it is no TOML there")
+            format!("the answer file can't be read in line {line}: it is not valid TOML there")
         })?;
         let mut former = Vec::new();
         let table = renewed(table, &mut former);
@@ -72,7 +72,7 @@ impl Draft {
         let known = ["global", "network", "disk-setup", "post-installation-webhook", "first-boot"];
         let foreign = self.0.keys().filter(|name| !known.contains(&name.as_str()));
         let mut faults: Vec<String> = foreign
-            .map(|name| format!("the installer knows no section {name:?} of an answer file: remove it"))
+            .map(|name| format!("the installer does not know section {name:?} of an answer file: remove it"))
             .collect();
         let (global, network) = (self.part("global", &mut faults), self.part("network", &mut faults));
         let disks = self.part("disk-setup", &mut faults);
@@ -105,7 +105,7 @@ fn fault(section: &str, error: &toml::de::Error) -> String {
     let named = |start: &str| message.strip_prefix(start)?.split('`').next();
     if let Some(key) = named("unknown field `") {
         return format!(
-            "the installer knows no {key:?} in [{section}] of an answer file: remove it, or correct its name"
+            "the installer does not know {key:?} in [{section}] of an answer file: remove it, or correct its name"
         );
     }
     if let Some(key) = named("missing field `") {

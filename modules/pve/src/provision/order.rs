@@ -166,8 +166,7 @@ impl Order {
 
     /// Writes it down.
     pub fn save(&self, node: &Node) -> anyhow::Result<()> {
-        let text =
-            zeroize::Zeroizing::new(serde_json::to_vec(self).context("an order can't be written down")?);
+        let text = zeroize::Zeroizing::new(serde_json::to_vec(self).context("an order can't be saved")?);
         node.create_private_dir(ORDERS)?;
         node.write(&format!("{ORDERS}/{}.json", self.name), &text, FileMode::Private).map(drop)
     }

@@ -71,20 +71,20 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
     let listed = nodes.iter().find_map(|other| Some((other, lists(other.info.as_deref()?)?)));
     if let Some((other, cluster)) = &listed {
         found.push(format!(
-            "it is a member of cluster {cluster:?}, as {} says: remove it first, by remove.yml",
+            "it is a member of cluster {cluster:?}, as {} says: remove it first, with remove.yml",
             other.name
         ));
     }
     let Some(info) = node.info.as_deref() else {
         found.extend(answers(node).map(|port| {
             format!(
-                "its machine runs, since {port} answers, and nobody could look what is on it: have your ssh reach it, or switch it off"
+                "its machine runs, since {port} answers, but could not be inspected: make it reachable over ssh, or switch it off"
             )
         }));
         return found;
     };
     if listed.is_none() && matches!(info.state, ClusterState::Member | ClusterState::NoQuorum) {
-        found.push("it is a member of a cluster: remove it first, by remove.yml".to_owned());
+        found.push("it is a member of a cluster: remove it first, with remove.yml".to_owned());
     }
     if !info.guests.is_empty() {
         let guests: Vec<String> = info.guests.iter().map(|guest| guest.vmid.to_string()).collect();
@@ -94,7 +94,7 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
     }
     if info.version.is_some() && !info.pmxcfs.mounted {
         found.push(
-            "nobody can say whether it has guests: start pve-cluster there, or switch the machine off"
+            "it is not known whether it has guests: start pve-cluster there, or switch the machine off"
                 .to_owned(),
         );
     }
@@ -103,13 +103,13 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
             let has_osds = ceph.disks.iter().any(|disk| !disk.osds.is_empty() || disk.databases > 0);
             if has_osds || !ceph.daemons.is_empty() {
                 found.push(
-                    "it has Ceph: take it out first, by ceph.yml with pve_ceph_drain or pve_ceph_destroy"
+                    "it has Ceph: take it out first, with ceph.yml with pve_ceph_drain or pve_ceph_destroy"
                         .to_owned(),
                 );
             }
         }
         None if info.version.is_some() => {
-            found.push("nobody could look whether it has Ceph: run pve_ceph_info there".to_owned());
+            found.push("it is not known whether it has Ceph: run pve_ceph_info there".to_owned());
         }
         None => {}
     }

@@ -115,7 +115,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
     let System { serial, uuid } = &machine.dmi.system;
     let serials: Vec<String> = [serial, uuid].into_iter().filter_map(|text| machine::serial(text)).collect();
     if macs.is_empty() && serials.is_empty() {
-        return Ok(Response::text(400, "the request tells neither a MAC address nor a serial number"));
+        return Ok(Response::text(400, "the request has neither a MAC address nor a serial number"));
     }
     let is_right = terms
         .token
@@ -148,7 +148,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
         if let Some(mut cut_off) = begun.filter(|order| is_right && is_known(order)) {
             // The next run can arm it. Should it report after all, it is taken for installed.
             cut_off.limits.install = 0;
-            cut_off.note(now, &format!("{} asked again, so its installation broke off", call.peer));
+            cut_off.note(now, &format!("{} asked again, so its installation was interrupted", call.peer));
             cut_off.save(node)?;
         }
         if let Some(installed) = installed {
@@ -166,7 +166,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
         ));
     }
     if !is_right {
-        order.refuse(now, format!("{} asked without the right token: prepare its medium anew", call.peer));
+        order.refuse(now, format!("{} asked without the right token: prepare its medium again", call.peer));
         order.save(node)?;
         return Ok(Response::text(
             401,
@@ -183,8 +183,9 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
     if order.is_by_dhcp && order.address.parse() != Ok(call.peer) {
         // The installer would write this address down for good.
         let doubt = format!(
-            "DHCP gave its machine {}, and the inventory has {}: reserve that address for it in your DHCP server, or set pve_install_network, \
-             pve_install_gateway and pve_install_dns; then run provision.yml again, and start the machine anew",
+            "DHCP gave its machine {}, and the inventory has {}: reserve that address for it in your DHCP server, or set \
+             pve_install_network, pve_install_gateway and pve_install_dns; then run provision.yml again, and start the \
+             machine again",
             call.peer, order.address
         );
         let response = Response::text(403, format!("{} is not given its answer: {doubt}", order.name));
@@ -210,7 +211,7 @@ fn boots_again(
     is_right: bool,
     peer: IpAddr,
 ) -> anyhow::Result<Response> {
-    let remedy = "take the medium out, or have the machine boot from its disk first, and start it anew";
+    let remedy = "take the medium out, or set the machine to boot from its disk first, and start it again";
     if is_right && order.up.is_none() {
         order.obstacle = Some(format!("its machine boots the installer's medium again: {remedy}"));
         order.note(now, &format!("{peer} asked for an answer once more"));
@@ -239,7 +240,7 @@ fn miss(node: &Node, mut order: Order, now: u64, peer: IpAddr) -> anyhow::Result
 
 fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> anyhow::Result<Response> {
     let Ok(report) = serde_json::from_slice::<Value>(&call.body) else {
-        return Ok(Response::text(400, "the report is no JSON"));
+        return Ok(Response::text(400, "the report is not valid JSON"));
     };
     let shown = shown.or(report["token"].as_str()).unwrap_or_default();
     let _held = order::hold(node)?;
@@ -261,7 +262,7 @@ fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> any
     let keys: Vec<HostKey> = keys.filter_map(|(_, key)| HostKey::parse(key.as_str()?)).collect();
     order.host_keys = keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect();
     if order.host_keys.is_empty() {
-        return Ok(Response::text(400, "the report brings no ssh host key"));
+        return Ok(Response::text(400, "the report has no ssh host key"));
     }
     order.reported = Some(now);
     order.token = None;
@@ -284,14 +285,14 @@ fn is_same(token: &SecretString, shown: &str) -> bool {
 
 fn boot(node: &Node, terms: &Terms, mac: &str, peer: IpAddr) -> anyhow::Result<Response> {
     let Some(mac) = machine::mac(mac) else {
-        return Ok(Response::text(400, "this is no MAC address: ask for /boot/${net0/mac}"));
+        return Ok(Response::text(400, "this is not a MAC address: ask for /boot/${net0/mac}"));
     };
     let _held = order::hold(node)?;
     let now = order::now(node);
     let is_meant = |order: &Order| order.mac.as_ref() == Some(&mac) && order.phase(now) == Phase::Waiting;
     let script = match (order::all(node)?.into_iter().find(is_meant), &terms.medium) {
         (Some(mut order), Some(medium)) => {
-            order.note(now, &format!("{peer} was told to start the installer"));
+            order.note(now, &format!("{peer} got the boot script of the installer"));
             order.save(node)?;
             let (folder, _) = medium.rsplit_once('/').unwrap_or_default();
             format!(
@@ -317,7 +318,7 @@ fn status(node: &Node) -> anyhow::Result<Response> {
 /// Notes that somebody did not trust the service's certificate: the installer does so whose medium was prepared for an earlier one.
 pub fn note_distrust(node: &Node, peer: IpAddr) -> anyhow::Result<()> {
     eprintln!(
-        "{peer}: does not trust this service's certificate: where it is an installer, prepare its medium anew"
+        "{peer}: does not trust this service's certificate: where it is an installer, prepare its medium again"
     );
     let Some(card) = sender::card(node, peer)? else { return Ok(()) };
     let _held = order::hold(node)?;
@@ -326,7 +327,7 @@ pub fn note_distrust(node: &Node, peer: IpAddr) -> anyhow::Result<()> {
     if let Some(mut order) = order::all(node)?.into_iter().find(is_its) {
         order.refuse(
             now,
-            "its medium was prepared for another certificate: prepare it anew, by the command that provision.yml prints".to_owned(),
+            "its medium was prepared for another certificate: prepare it again, by the command that provision.yml prints".to_owned(),
         );
         order.save(node)?;
     }

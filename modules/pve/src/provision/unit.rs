@@ -87,8 +87,7 @@ pub fn have(node: &Node, mut settings: Settings) -> anyhow::Result<bool> {
     settings.program = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();
     node.create_private_dir(DIR)?;
     token(node)?;
-    let text =
-        zeroize::Zeroizing::new(serde_json::to_vec(&settings).context("the settings can't be written down")?);
+    let text = zeroize::Zeroizing::new(serde_json::to_vec(&settings).context("the settings can't be saved")?);
     let unit = format!(
         "# Written by sddc.pve.provision.\n[Unit]\nDescription=Answers for machines that install Proxmox VE (sddc.pve)\n\
          Wants=network-online.target\nAfter=network-online.target\nStartLimitIntervalSec=0\n\n[Service]\nExecStart={program} {COMMAND}\nRestart=always\n\

@@ -151,7 +151,7 @@ impl Wanted {
                 "{mac:?} is not a MAC address: write it as in \"52:54:00:12:00:01\", in YAML with the quotes"
             )),
             None if self.serial.is_none() => {
-                Some("nothing says which machine it is: set pve_install_mac or pve_install_serial".to_owned())
+                Some("its machine is not identified: set pve_install_mac or pve_install_serial".to_owned())
             }
             _ => None,
         }
@@ -204,7 +204,7 @@ impl Wanted {
     /// Where nobody says anything of its network, the installer writes down what DHCP gave it.
     fn fill_network(&self, draft: &mut Draft) -> Result<(), String> {
         let Ok(address) = self.address.parse::<IpAddr>() else {
-            return Err(format!("its address {:?} is no IP address: set pve_address", self.address));
+            return Err(format!("its address {:?} is not an IP address: set pve_address", self.address));
         };
         let given = [("gateway", &self.gateway), ("dns", &self.dns)];
         let is_given = self.network.is_some() || given.iter().any(|(_, value)| value.is_some());

@@ -190,9 +190,9 @@ fn explain(error: HttpsError, address: SocketAddr) -> anyhow::Error {
              answers in its place"
         }
         HttpsError::Unreachable { .. } => {
-            "see that the peer is up and that no firewall keeps TCP 8006 closed"
+            "check that the peer is up and that no firewall keeps TCP 8006 closed"
         }
-        _ => "see that pveproxy runs on the peer and has an RSA, P-256, P-384 or Ed25519 key",
+        _ => "check that pveproxy runs on the peer and has an RSA, P-256, P-384 or Ed25519 key",
     };
     anyhow::anyhow!("the API of peer {address} can't be used: {error}; {remedy}")
 }

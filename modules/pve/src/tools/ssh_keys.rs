@@ -75,7 +75,7 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
         let end = (begin + 1..=last).find(|end| is_whole(&words[begin..*end].concat()));
         let key = end.and_then(|end| parse(&format!("{} {}", words[begin - 1], words[begin..end].concat())));
         let key =
-            key.with_context(|| format!("host key {:?} is cut off or altered: {REMEDY}", text.trim()))?;
+            key.with_context(|| format!("host key {:?} is truncated or altered: {REMEDY}", text.trim()))?;
         keys.push(format!("{} {}", key.algorithm, key.key));
         at = end.unwrap_or(begin) + 1;
     }
@@ -181,8 +181,8 @@ mod tests {
         };
         refuse("", "nothing would be pinned");
         refuse("ssh-ed25519 nonsense", "is not a key");
-        refuse(&LINE[..60], "is cut off or altered");
-        refuse(&LINE.replace("ssh-ed25519", "ssh-rsa"), "is cut off or altered");
+        refuse(&LINE[..60], "is truncated or altered");
+        refuse(&LINE.replace("ssh-ed25519", "ssh-rsa"), "is truncated or altered");
         refuse(&format!("@revoked * {LINE}"), "is marked @revoked");
         refuse(
             "256 SHA256:lWpekyxIzfale8QCsv4BqT2yZawT/FuReula3kJXTvA root@pve1 (ED25519)",

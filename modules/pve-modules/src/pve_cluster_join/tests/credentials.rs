@@ -175,7 +175,7 @@ fn a_token_that_is_not_good_for_this_node_is_refused_and_nothing_changes() {
             let id = listed(member)[0]["id"].as_str().unwrap().to_owned();
             std::fs::create_dir(member.path(&format!("{}/{id}/spent", paths::TOKENS))).unwrap();
         },
-        "cut off: issue another",
+        "interrupted: issue another",
     );
 }
 

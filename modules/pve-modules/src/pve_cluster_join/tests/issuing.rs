@@ -127,7 +127,7 @@ fn a_join_that_ends_when_the_trail_takes_no_more_lines_says_so() {
     assert!(!result.contains_key("failed"), "{result:?}");
     // That of the member comes with its answer.
     let warnings = result["warnings"].to_string();
-    assert_eq!(warnings.matches("not audited, but for the line").count(), 2, "{warnings}");
+    assert_eq!(warnings.matches("not audited, except for the line").count(), 2, "{warnings}");
 }
 
 #[test]

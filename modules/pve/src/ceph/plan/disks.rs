@@ -105,10 +105,9 @@ pub(in crate::ceph) fn find<'d>(
         // It may have been moved with its data, which can be the only copy.
         if let Some((home, _)) = status.osds.iter().find(|(_, ids)| ids.contains(stray)) {
             anyhow::bail!(
-                "{name} has osd.{stray}, and this Ceph has an osd.{stray} on {home}. Compare \"ceph fsid\" with the cluster fsid \
-                 in \"ceph-volume lvm list {name}\"\n  \
-                 the same: do not wipe it. If it was moved here, \"ceph-volume lvm activate --all\" on {own} starts the OSD\n  \
-                 different: the disk belongs to another Ceph: {remedy}"
+                "{name} has osd.{stray}, and this Ceph has an osd.{stray} on {home}: see the cluster fsid in \
+                 \"ceph-volume lvm list {name}\". If \"ceph fsid\" prints the same, do not wipe it: if it was moved here, run \
+                 \"ceph-volume lvm activate --all\" on {own}. Else it belongs to another Ceph: {remedy}"
             );
         }
         anyhow::bail!(

@@ -224,7 +224,7 @@ fn a_node_that_was_removed_is_not_to_be_switched_on() {
     let found = problems(&observed, &[]);
     assert_eq!(ids(&found), ["node-off"]);
     assert!(found[0].finding.starts_with("pve3 is in the inventory and not in the cluster"), "{found:?}");
-    assert!(found[0].hint.starts_with("take out of the inventory"), "{found:?}");
+    assert!(found[0].hint.starts_with("remove former nodes from the inventory"), "{found:?}");
 }
 
 #[test]

@@ -37,9 +37,8 @@ pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding
         false => format!("{fault} for a login from {}", names.join(", ")),
     };
     let finding = faults.iter().map(describe).collect::<Vec<_>>().join("; ");
-    let hint = "allow root to log in with keys (PermitRootLogin prohibit-password, PubkeyAuthentication yes, root \
-                among AllowUsers if there are any) and leave AuthorizedKeysFile as it comes: migrations log in as \
-                root";
+    let hint = "allow root to log in with keys (PermitRootLogin prohibit-password, PubkeyAuthentication yes, root among \
+                AllowUsers if there are any) and leave AuthorizedKeysFile at its default: migrations log in as root";
     match context.wanted.method.as_deref() {
         Some("ssh" | "token") => Finding::failed(finding, hint),
         _ => Finding::warned(finding, hint),

@@ -74,7 +74,7 @@ pub(super) fn no_pending_upgrade(context: &Context<'_>) -> anyhow::Result<Findin
         None => Finding::passed(format!("packages are those of {}", name(own))),
         Some(newer) => Finding::warned(
             format!("the repositories are those of {newer}, the node is {}", name(own)),
-            "finish the upgrade of the node first, or take the repositories back",
+            "finish the upgrade of the node first, or revert the repositories",
         ),
     }
 }

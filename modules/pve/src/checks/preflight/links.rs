@@ -48,7 +48,7 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
                 format!("links {} and {} share interface {}", other.number, link.number, own.interface);
             return Finding::warned(
                 finding,
-                "put one of them on an interface and a network of its own, or leave the second link out: it falls with the first",
+                "put one of them on an interface and a network of its own, or leave the second link out: it fails with the first",
             );
         }
     }

@@ -44,8 +44,8 @@ pub(super) fn certificate_valid(context: &Context<'_>) -> anyhow::Result<Finding
 pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {
     match context.facts.cluster.as_ref().map(|cluster| cluster.qdevice) {
         Some(true) => Finding::failed(
-            "the cluster has a quorum device, whose votes are for the nodes that it was set up with: pvecm(1) has it removed before others \
-             join",
+            "the cluster has a quorum device, whose votes are for the nodes that it was set up with: pvecm(1) says to remove \
+             it before others join",
             "remove it with playbooks/qdevice.yml -e pve_qdevice_state=absent, let the nodes join, and set it up again with \
              playbooks/qdevice.yml",
         ),
@@ -93,7 +93,7 @@ pub(super) fn root_without_second_factor(context: &Context<'_>) -> anyhow::Resul
         return Finding::skipped(format!("method {method} gives no password"));
     }
     if context.purpose == Purpose::Join {
-        return Finding::skipped("asked of those who let others in");
+        return Finding::skipped("applies only to members that admit nodes");
     }
     let used = ticket::second_factors(context.node)?;
     if used.is_empty() {

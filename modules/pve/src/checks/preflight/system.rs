@@ -38,9 +38,9 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
     let range = format!("{} to {}", SUPPORTED.start(), SUPPORTED.end());
     match *major {
         TESTED => Finding::passed(format!("version {manager}")),
-        major if SUPPORTED.contains(&major) => {
-            Finding::passed(format!("version {manager}: no problem is known, but tested is {TESTED}"))
-        }
+        major if SUPPORTED.contains(&major) => Finding::passed(format!(
+            "version {manager}: no problem is known, but the tested version is {TESTED}"
+        )),
         _ => Finding::failed(format!("version {manager} is not supported: {range}"), "upgrade Proxmox VE"),
     }
 }

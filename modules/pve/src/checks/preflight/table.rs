@@ -82,7 +82,7 @@ pub static CHECKS: &[Check] = &[
     ),
     error(
         "time-synchronised",
-        "The clock follows a reference, by chrony, timesyncd or another service that reports to the kernel.",
+        "The clock is synchronised, by chrony, timesyncd or another service that reports to the kernel.",
         system::time_synchronised,
     ),
     warning("time-source-reachable", "chrony follows a source that answers.", clock::time_source_reachable),
@@ -94,7 +94,7 @@ pub static CHECKS: &[Check] = &[
     ),
     error(
         "cluster-name-valid",
-        "The cluster's name is one that Proxmox VE takes.",
+        "The cluster's name is one that Proxmox VE accepts.",
         cluster::cluster_name_valid,
     ),
     error(
@@ -136,7 +136,7 @@ pub static CHECKS: &[Check] = &[
     ),
     error(
         "address-current",
-        "pmxcfs and corosync.conf have the address that a member has now, not one of before; a certificate without it is a \
+        "pmxcfs and corosync.conf have the address that a member has now, not a previous one; a certificate without it is a \
          warning.",
         identity::address_current,
     ),
@@ -235,12 +235,12 @@ pub static CHECKS: &[Check] = &[
     ),
     error(
         "authkey-fits",
-        "corosync's key on a member has a size that corosync takes.",
+        "corosync's key on a member has a size that corosync accepts.",
         membership::authkey_fits,
     ),
     error(
         "no-qdevice",
-        "The cluster has no quorum device: pvecm(1) has it removed before nodes join.",
+        "The cluster has no quorum device: pvecm(1) says to remove it before nodes join.",
         membership::no_qdevice,
     ),
     warning(

@@ -119,7 +119,7 @@ fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let status = quorumtool::query(subject.node, subject.timeout)?.unwrap_or_default();
-    let hint = "bring the QNetd host up, see that its port 5403/tcp can be reached, and journalctl -u corosync-qdevice; \
+    let hint = "bring the QNetd host up, check that its port 5403/tcp can be reached, and journalctl -u corosync-qdevice; \
                 playbooks/qdevice.yml sets up what is missing";
     if let Some(fault) = qdevice::fault(&conf, &status) {
         return Finding::failed(fault, hint);

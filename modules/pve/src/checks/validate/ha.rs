@@ -15,7 +15,7 @@ use crate::tools::lrm::Manager;
 pub const CHECKS: &[(&str, Severity, &str)] = &[(
     "ha-manager",
     Severity::Error,
-    "The manager of high availability is active and armed, has taken up every resource, and has given up none.",
+    "The manager of high availability is active and armed, has picked up every resource, and has given up on none.",
 )];
 
 /// Makes all of them; none where high availability has no resources, or all are to be skipped.
@@ -79,7 +79,7 @@ fn manager(node: &Node, facts: &NodeFacts, config: &Config) -> anyhow::Result<Fi
     }
     if !waiting.is_empty() {
         return Finding::failed(
-            format!("the manager has not taken up {}", waiting.join(", ")),
+            format!("the manager has not picked up {}", waiting.join(", ")),
             "it does so every 10 s: see \"journalctl -u pve-ha-crm\" on the master",
         );
     }
@@ -121,7 +121,7 @@ mod tests {
             (status(&service("started"), NOW), ""),
             (String::new(), "no manager"),
             (status(&service("started"), NOW - 130), "no manager"),
-            (status("", NOW), "has not taken up ct:100"),
+            (status("", NOW), "has not picked up ct:100"),
             (status(&service("error"), NOW), "can't run ct:100 (error)"),
             (status(disarmed, NOW), "is disarmed"),
         ] {

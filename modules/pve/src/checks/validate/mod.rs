@@ -60,14 +60,14 @@ pub const CHECKS: &[(&str, Severity, &str)] = &[
     (
         "no-remnants",
         Severity::Error,
-        "No operation is left without an end, and the node is in its own cluster's list.",
+        "No operation is left unfinished, and the node is in its own cluster's list.",
     ),
     (
         "no-former-members",
         Severity::Warning,
         "No files and no authorised keys are left of nodes that the cluster does not list.",
     ),
-    ("time-synchronised", Severity::Error, "The clock follows a reference."),
+    ("time-synchronised", Severity::Error, "The clock is synchronised."),
     (
         "clocks-agree",
         Severity::Error,

@@ -260,8 +260,8 @@ fn never_member(node: &Node, decision: &Decision) -> anyhow::Result<()> {
     let has_been = |name: &&String| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
     let Some(name) = decision.pending.iter().find(has_been) else { return Ok(()) };
     anyhow::bail!(
-        "node {name:?} is a member that is off: start it, or have an administrator remove it first \
-         (playbooks/remove.yml -e pve_remove={name})"
+        "node {name:?} is a member that is off: start it, or ask an administrator to remove it first (playbooks/remove.yml -e \
+         pve_remove={name})"
     )
 }
 

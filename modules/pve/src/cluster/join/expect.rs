@@ -53,7 +53,7 @@ impl<'a> Dialogue<'a> {
         let is_question = last.ends_with(": ") || last.ends_with("? ") || !last.trim().is_empty();
         if is_silent && is_question && !NO_QUESTIONS.contains(&last.trim()) {
             let question = last.trim().to_owned();
-            return self.hang_up(format!("pvecm add asks {question:?}, which nobody here answers"));
+            return self.hang_up(format!("pvecm add asks {question:?}, which is an unexpected question"));
         }
         Turn::Wait
     }

@@ -258,9 +258,8 @@ pub fn may_settle(node: &Node, journal: &Journal, is_to_leave: bool) -> anyhow::
     observe::wait_until_quorate(node, cluster, &[], soon).map(drop).with_context(|| {
         format!(
             "{} was interrupted after this node became a member, and needs quorum to finish: run \"systemctl start \
-             pve-cluster\" here, start the other members, and run again\n  \
-             only if all others are off for good: \"pvecm expected 1\" here. It splits the cluster if they are only \
-             unreachable",
+             pve-cluster\" here, start the other members, and run again\n  only if all others are off for good: \"pvecm \
+             expected 1\" here, which otherwise splits the cluster",
             journal.title()
         )
     })

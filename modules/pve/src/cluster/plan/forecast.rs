@@ -83,8 +83,8 @@ pub(super) fn advice(cluster: &Standing) -> Vec<String> {
     match nodes.len() {
         0 | 1 => return notes,
         2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(
-            "two nodes and two_node: 1: when they don't see each other both go on alone, and both write to /etc/pve: add a third \
-             node or a quorum device (playbooks/qdevice.yml)"
+            "two nodes and two_node: 1: when they don't see each other both keep quorum, and both write to /etc/pve: add a \
+             third node or a quorum device (playbooks/qdevice.yml)"
                 .to_owned(),
         ),
         2 if !has_qdevice => notes.push(

@@ -34,8 +34,9 @@ pub(super) fn fault(conf: &CorosyncConf, nodes: usize) -> Option<String> {
     };
     (takes > PATIENCE).then(|| {
         format!(
-            "with {nodes} nodes corosync needs {} s to go on without one that fails, and high availability resets all nodes after 60 s: \
-             {remedy} in totem {{ }} of /etc/pve/corosync.conf, with config_version one higher, and run this again",
+            "with {nodes} nodes corosync needs {} s to recover from a node failure, and high availability resets all nodes \
+             after 60 s: {remedy} in totem {{ }} of /etc/pve/corosync.conf, with config_version one higher, and run this \
+             again",
             takes.as_secs()
         )
     })

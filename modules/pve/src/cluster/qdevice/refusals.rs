@@ -95,8 +95,8 @@ pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::R
             !is_to_come,
             "qnetd-unreachable",
             format!(
-                "nothing answers at {host}, port {PORT}/tcp, from this node ({error}): see that the \
-                 address is right, and what firewalls let through"
+                "nothing answers at {host}, port {PORT}/tcp, from this node ({error}): check that the address is right, and \
+                 what firewalls let through"
             ),
         );
     }

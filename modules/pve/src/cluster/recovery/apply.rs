@@ -45,7 +45,7 @@ pub fn apply(
 fn settle(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
     Ok(match operation::settle_earlier::<Work>(node, Kind::Unknown, "", deadline.left(node), false)? {
         Standing::Finished(_, text) | Standing::Recovered(text) | Standing::Unsettled(text) => text,
-        Standing::Clear | Standing::Attached(_) => "it has ended meanwhile".to_owned(),
+        Standing::Clear | Standing::Attached(_) => "it has finished meanwhile".to_owned(),
     })
 }
 

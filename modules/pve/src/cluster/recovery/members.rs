@@ -63,14 +63,8 @@ pub(super) fn no_quorum(
         .fold(truth, |best, facts| if online(facts).len() > online(best).len() { facts } else { best });
     let sees = online(truth);
     if sees.is_empty() {
-        let finding = "corosync runs on no member that could be asked";
-        diagnosis.add(
-            Action::Person,
-            "no-quorum",
-            "",
-            finding,
-            "quorum comes with the remedies for them below",
-        );
+        let finding = "corosync is not running on any reachable member";
+        diagnosis.add(Action::Person, "no-quorum", "", finding, "apply the remedies below to restore quorum");
         return;
     }
     let expected = sees.len();
@@ -82,8 +76,8 @@ pub(super) fn no_quorum(
         "",
         format!("no member is quorate; those that see each other: {}", parts.join(" | ")),
         format!(
-            "bring up {others}, or repair the network between the parts. Only if these are off for good, which \
-             nobody can tell from a partition: on {node} pvecm expected {expected} && pvecm delnode {each}",
+            "bring up {others}, or repair the network between the parts. Only if these are off for good, which looks the same \
+             as a partition: on {node} pvecm expected {expected} && pvecm delnode {each}",
             others = names(conf, sees, false, ", "),
             node = truth.node,
             each = names(conf, sees, false, &and_then),
@@ -218,7 +212,7 @@ pub(super) fn listed_node(
             "cut-off",
             name,
             format!("its corosync runs and sees no quorate member; links that are down: {}", down.join(", ")),
-            "repair the network of these links: UDP 5405 + link number, both ways; keys that differ look the same: \
+            "repair the network of these links: UDP 5405 + link number, both ways; different keys cause the same symptom: \
              compare what \"sha256sum /etc/corosync/authkey\" says here and on another member",
         );
     } else if is_online && facts.fingerprint.is_none() {
@@ -226,8 +220,8 @@ pub(super) fn listed_node(
             Action::Repair,
             "incomplete-member",
             name,
-            "it is a member and has no certificate, as of a join that failed at its end",
-            "make its certificate and share its keys (pve_cluster_trust)",
+            "it is a member and has no certificate, as after a join that failed late",
+            "create its certificate and share its keys (pve_cluster_trust)",
         );
     }
 }

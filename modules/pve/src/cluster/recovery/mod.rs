@@ -156,8 +156,8 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
                 "two-quorate-parts",
                 "",
                 format!("{} and {} are both quorate and don't see each other", truth.node, other.node),
-                "repair the network between them; where they don't become one again, decide which is the cluster, \
-                 and for the nodes of the other: playbooks/rejoin.yml -e pve_rejoin=NAME,…",
+                "repair the network between them; where they don't merge, decide which is the cluster, and for the nodes of \
+                 the other: playbooks/rejoin.yml -e pve_rejoin=NAME,…",
             );
         }
     } else {
@@ -221,8 +221,8 @@ fn renamed(diagnosis: &mut Picture, facts: &NodeFacts) {
         name,
         format!("it was renamed: the cluster has it as {former}, and its guests below that name"),
         format!(
-            "give it its name back: {former} in place of {name} in its /etc/hostname and /etc/hosts, \"hostnamectl hostname {former}\", \
-             \"systemctl restart pve-cluster pveproxy pvedaemon pvestatd\"; and call it so in the inventory"
+            "give it its name back: {former} in place of {name} in its /etc/hostname and /etc/hosts, \"hostnamectl hostname \
+             {former}\", \"systemctl restart pve-cluster pveproxy pvedaemon pvestatd\"; and use that name in the inventory"
         ),
     );
 }
@@ -298,10 +298,9 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
             "broken-configuration",
             name,
             format!("its corosync.conf can't be read: {problem}"),
-            "on one node whose /etc/corosync/corosync.conf is good still: perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' \
-             /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new \
-             /etc/pve/corosync.conf; where /etc/pve is read-only, give every node a good /etc/corosync/corosync.conf first, \
-             and restart corosync",
+            "on a node with a good local copy: perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf \
+             >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf; where /etc/pve is \
+             read-only, first repair all local copies and restart corosync",
         );
         // It is a member as before, whatever else it looks like without its configuration.
         return;

@@ -164,8 +164,8 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             let held = mounts::unmount(run.node, mounts.lines()).join(", ");
             if !held.is_empty() {
                 run.warn(format!(
-                    "{held}, a storage of the cluster that was left, was in use or did not answer: it is detached, but a program that has a \
-                     file open there can still write to it: end it, or reboot"
+                    "{held}, a storage of the cluster that was left, was in use or did not answer: it is detached, but a \
+                     program that has a file open there can still write to it: stop it, or reboot"
                 ));
             }
             Ok(((), mounts.replace('\n', ", ")))

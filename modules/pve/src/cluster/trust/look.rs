@@ -158,7 +158,7 @@ fn root_keys(
     match link_target(node, AUTHORIZED_KEYS) {
         Some(target) if target == shared => {}
         Some(target) => notes.push(format!(
-            "{AUTHORIZED_KEYS} is a link to {target}, not to {shared}: other nodes' keys don't let in here; remove it and \
+            "{AUTHORIZED_KEYS} is a link to {target}, not to {shared}: other nodes' keys are not accepted here; remove it and \
              run this again"
         )),
         None if node.exists(AUTHORIZED_KEYS) => {
@@ -180,7 +180,7 @@ fn root_keys(
             let is_own = |line: &str| line.split_whitespace().last() == Some(&comment);
             if lines.any(|line| is_own(line) && key_of(line).as_ref() != Some(&key)) {
                 notes.push(format!(
-                    "{shared} has another key of {comment}, as of an earlier installation: whoever has it is root on \
+                    "{shared} has another key of {comment}, probably from an earlier installation: whoever has it is root on \
                      every member; remove it"
                 ));
             }

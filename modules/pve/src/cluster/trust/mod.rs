@@ -135,9 +135,9 @@ impl Plan {
 }
 
 /// A new authority is everybody's matter: no node makes one for itself here.
-const NEW_AUTHORITY: &str = "a new authority makes every node's certificate foreign, so it is left to you: restore it from a \
-                             backup of /etc/pve, or remove its certificate and its key and run \"pvecm updatecerts --force\" on \
-                             every node";
+const NEW_AUTHORITY: &str = "a new authority invalidates every node's certificate, so it is left to you: restore it from a \
+                             backup of /etc/pve, or remove its certificate and its key and run \"pvecm updatecerts --force\" \
+                             on every node";
 
 /// What follows from what was found. An error where it can't be mended here without harm elsewhere.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {

@@ -130,7 +130,7 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     ensure!(ours.starts_with("$6$") && !ours.contains(':'), "openssl made no hash of the new password");
     let expires = seconds(node) + ttl;
     let kept = Kept { id: id.clone(), old: root_hash(node)?, ours, expires };
-    let bytes = Zeroizing::new(serde_json::to_vec(&kept).context("root's entry can't be written down")?);
+    let bytes = Zeroizing::new(serde_json::to_vec(&kept).context("root's entry can't be saved")?);
     // Who ends it comes first, so that a crash at any point leaves no hash that nobody clears away.
     let placed = RESTORE.set(node, expires, ttl).and_then(|()| {
         node.create_private_dir(STATE_DIR)?;

@@ -98,7 +98,7 @@ impl Token {
 
     /// Reads what follows the first word, and behind it whatever was pasted along.
     fn read(text: &str) -> anyhow::Result<Self> {
-        let cut = || format!("the token is cut off: {REMEDY}");
+        let cut = || format!("the token is truncated: {REMEDY}");
         let altered = || format!("the token was altered or damaged on its way: {REMEDY}");
         let (id, rest) = text.split_once('.').with_context(cut)?;
         ensure!(is_id(id), altered());
@@ -117,7 +117,7 @@ impl Token {
             let whole = rest.get(..length).with_context(|| {
                 let there = BEGIN.len() + text.len();
                 let all = there + length - rest.len();
-                format!("the token is cut off, {there} of {all} characters are there: {REMEDY}")
+                format!("the token is truncated, {there} of {all} characters are there: {REMEDY}")
             })?;
             base64::decode_url(whole).and_then(|bytes| compact::read(&bytes, id, seed.as_slice()))
         };

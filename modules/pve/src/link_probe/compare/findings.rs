@@ -69,8 +69,8 @@ pub(super) fn links_pass(mesh: &Mesh) -> Finding {
         groups.add(format!("link {}: {before}", path.link), &row.node, behind);
     }
     let hint = format!(
-        "let UDP {FIRST_PORT} to {LAST_PORT} in from the other nodes (see \"nft list ruleset\", pve-firewall and what \
-         filters between them), and see that cables, VLANs and addresses are right"
+        "let UDP {FIRST_PORT} to {LAST_PORT} in from the other nodes (see \"nft list ruleset\", pve-firewall and what filters \
+         between them), and check that cables, VLANs and addresses are right"
     );
     judged(fails.lines(), warns.lines(), "what each node sends arrives at every other, on every link", &hint)
 }
@@ -152,8 +152,8 @@ pub(super) fn link_latency(mesh: &Mesh) -> Finding {
         }
     }
     let hint = format!(
-        "corosync wants round trips below {WELL} ms and hardly works above {limit} ms: use a network of its own, \
-         without routers or a VPN; where only the median is high, the nodes or the network were busy"
+        "corosync needs round trips below {WELL} ms and hardly works above {limit} ms: use a network of its own, without \
+         routers or a VPN; where only the median is high, the nodes or the network were busy"
     );
     judged(fails, warns, "every round trip is short", &hint)
 }

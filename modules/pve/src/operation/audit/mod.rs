@@ -107,7 +107,7 @@ fn connection_of_parents(node: &Node) -> Option<String> {
 /// What is said of an entry that could not be appended when what it tells of had been done.
 pub fn not_audited(error: &anyhow::Error) -> String {
     format!(
-        "not audited, but for the line that \"journalctl -t sddc-pve\" shows: {error:#}; see that {LOG} can be written"
+        "not audited, except for the line that \"journalctl -t sddc-pve\" shows: {error:#}; check that {LOG} can be written"
     )
 }
 

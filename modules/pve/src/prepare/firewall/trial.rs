@@ -44,8 +44,7 @@ pub(super) fn begin(node: &Node, former: &str) -> anyhow::Result<()> {
     let Some(connection) = audit::connection(node) else { return Ok(()) };
     // A second change on trial does not make the first one the former state.
     let former = read(node)?.map_or_else(|| former.to_owned(), |trial| trial.former);
-    let text =
-        serde_json::to_vec(&Trial { connection, former }).context("the trial can't be written down")?;
+    let text = serde_json::to_vec(&Trial { connection, former }).context("the trial can't be saved")?;
     node.create_private_dir(STATE_DIR)?;
     node.write(STATE, &text, FileMode::Private)?;
     UNDO.set(node, unix_seconds(node) + LASTS, LASTS)

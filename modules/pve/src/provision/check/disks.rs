@@ -28,7 +28,7 @@ pub fn remark(disks: &Disks, count: Option<usize>) -> Option<String> {
 /// Everything that speaks against it. `count` is how many disks are meant, if that is known.
 pub fn faults(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
     match (disks.disk_list.is_empty(), disks.filter.is_empty()) {
-        (true, true) => faults.push("nothing says which disks are wiped: set pve_install_disks".to_owned()),
+        (true, true) => faults.push("no disks are given: set pve_install_disks".to_owned()),
         (false, false) => {
             faults.push(
                 "the answer file has disk-list and filter, and the installer takes one: remove one"
@@ -40,7 +40,7 @@ pub fn faults(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
     for name in &disks.disk_list {
         if !is_disk(name) {
             faults.push(format!(
-                "disk {name:?} is no whole disk by the kernel's name, as in \"sda\" or \"nvme0n1\""
+                "disk {name:?} is not a whole disk by the kernel's name, as in \"sda\" or \"nvme0n1\""
             ));
         }
     }
@@ -89,7 +89,7 @@ fn of_zfs(zfs: &Zfs, faults: &mut Vec<String>) {
 
 fn word(name: &str, given: &Option<String>, known: &[&str], faults: &mut Vec<String>) {
     if let Some(given) = given.as_ref().filter(|given| !known.contains(&given.as_str())) {
-        faults.push(format!("{name} is {given:?}: take one of {}", known.join(", ")));
+        faults.push(format!("{name} is {given:?}: use one of {}", known.join(", ")));
     }
 }
 
@@ -107,7 +107,7 @@ fn file_system(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
         "ext4" | "xfs" => "lvm",
         "zfs" | "btrfs" => filesystem,
         other => {
-            faults.push(format!("file system {other:?} is none of ext4, xfs, zfs, btrfs"));
+            faults.push(format!("file system {other:?} is not one of ext4, xfs, zfs, btrfs"));
             return;
         }
     };
@@ -116,7 +116,7 @@ fn file_system(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
     for (name, _) in given.iter().filter(|(name, is_given)| *is_given && *name != own) {
         faults.push(match raid {
             Some(raid) if own == "lvm" => {
-                format!("{filesystem} knows no RAID level {raid:?}: take zfs or btrfs")
+                format!("{filesystem} does not support RAID level {raid:?}: use zfs or btrfs")
             }
             _ => format!(
                 "the answer file has settings of {name}, which {filesystem} does not know: remove them"
@@ -126,7 +126,7 @@ fn file_system(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
     if own == "lvm" {
         if let Some(count) = count.filter(|count| *count > 1) {
             faults.push(format!(
-                "{filesystem} takes one disk, and {count} are given: take zfs or btrfs for several"
+                "{filesystem} takes one disk, and {count} are given: use zfs or btrfs for several"
             ));
         }
         return;
@@ -138,7 +138,10 @@ fn file_system(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
     let Some((.., fewest)) = RAIDS.iter().find(|(of, name, _)| of == filesystem && *name == level) else {
         let levels = RAIDS.iter().filter(|(of, ..)| of == filesystem).map(|(_, name, _)| *name);
         let levels: Vec<&str> = levels.collect();
-        faults.push(format!("{filesystem} knows no RAID level {level:?}: take one of {}", levels.join(", ")));
+        faults.push(format!(
+            "{filesystem} does not support RAID level {level:?}: use one of {}",
+            levels.join(", ")
+        ));
         return;
     };
     match count {

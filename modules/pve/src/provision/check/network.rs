@@ -13,7 +13,7 @@ pub fn faults(network: &Network, faults: &mut Vec<String>) {
         "from-dhcp" => {}
         "from-answer" => fixed(network, faults),
         other => faults.push(format!(
-            "the network is to come {other:?}: the installer knows \"from-answer\" and \"from-dhcp\""
+            "network.source is {other:?}: the installer knows \"from-answer\" and \"from-dhcp\""
         )),
     }
     if let Some(pinning) = &network.interface_name_pinning {
@@ -36,7 +36,7 @@ fn fixed(network: &Network, faults: &mut Vec<String>) {
     }
     match (gateway, gateway.as_ref().and_then(|text| text.parse::<IpAddr>().ok()), own) {
         (None, ..) => faults.push("no gateway is given: set pve_install_gateway".to_owned()),
-        (Some(text), None, _) => faults.push(format!("gateway {text:?} is no IP address")),
+        (Some(text), None, _) => faults.push(format!("gateway {text:?} is not an IP address")),
         (Some(text), Some(address), Some(own)) if address == own.addr() => {
             faults.push(format!("gateway {text:?} is the node's own address"));
         }
@@ -49,7 +49,7 @@ fn fixed(network: &Network, faults: &mut Vec<String>) {
     match dns {
         None => faults.push("no name server is given: set pve_install_dns".to_owned()),
         Some(dns) if !dns.parse().is_ok_and(is_other_host) => {
-            faults.push(format!("name server {dns:?} is no IP address of another host"));
+            faults.push(format!("name server {dns:?} is not an IP address of another host"));
         }
         Some(_) => {}
     }
@@ -60,7 +60,7 @@ fn fixed(network: &Network, faults: &mut Vec<String>) {
 fn card(filter: &BTreeMap<String, String>, faults: &mut Vec<String>) {
     if filter.is_empty() {
         faults.push(
-            "nothing says which network card gets its address: set pve_install_mac, or pve_install_interface to the card's name"
+            "no network card is given: set pve_install_mac, or pve_install_interface to the card's name"
                 .to_owned(),
         );
     }
@@ -94,7 +94,7 @@ fn names(pinning: &Pinning, faults: &mut Vec<String>) {
             faults.push(format!("{mac:?} is not a MAC address: write it as in \"52:54:00:12:00:01\""));
         }
         if pinning.mapping.values().take(index).any(|other| other == name) {
-            faults.push(format!("two network cards are to be called {name:?}"));
+            faults.push(format!("two network cards have the name {name:?}"));
         }
     }
 }

@@ -54,7 +54,7 @@ fn what_the_validator_accepts_and_can_not_work_is_refused() {
         ("bad-hash", "make one with `mkpasswd`"),
         ("gateway-outside", "outside of the node's network 192.0.2.0/24"),
         ("http-webhook", "over https"),
-        ("nofilter", "which network card"),
+        ("nofilter", "no network card"),
         ("nomask", "write it as in \"10.10.1.21/24\""),
     ] {
         let found = verdict(name);

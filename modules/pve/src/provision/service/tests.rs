@@ -328,5 +328,5 @@ fn an_outdated_medium_is_noted_where_somebody_waits() {
     let fake = with_open_medium(None, "52:54:00:12:00:01");
     note_distrust(&fake.node(), "10.10.1.99".parse().unwrap()).unwrap();
     let detail = order::all(&fake.node()).unwrap().remove(0).detail(order::now(&fake.node()));
-    assert!(detail.contains("prepare it anew"), "{detail}");
+    assert!(detail.contains("prepare it again"), "{detail}");
 }

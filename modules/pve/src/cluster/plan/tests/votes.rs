@@ -69,7 +69,8 @@ fn two_nodes_that_go_on_alone_are_told_what_that_means() {
     let plan = plan(&request(vec![settled("pve1", &two, &["pve2"]), settled("pve2", &two, &["pve1"])]));
     assert!(plan.outgrown.is_empty() && plan.conf_after == two);
     assert!(
-        plan.notes[0].starts_with("two nodes and two_node: 1: when they don't see each other both go on"),
+        plan.notes[0]
+            .starts_with("two nodes and two_node: 1: when they don't see each other both keep quorum"),
         "{:?}",
         plan.notes
     );

@@ -89,10 +89,8 @@ fn guests(facts: &Facts, request: &Request) -> Option<Fault> {
     fault(
         "guests",
         format!(
-            "node \"{name}\" has guests ({unnamed}): migrate them\n  \
-             if the node is lost: move their configuration from /etc/pve/nodes/{name}/qemu-server (or lxc) to another \
-             node\n  \
-             or give it up, with a copy kept: name them in guests",
+            "node \"{name}\" has guests ({unnamed}): migrate them\n  if it is lost: move their configuration from \
+             /etc/pve/nodes/{name} to another node's directory\n  or give it up, with a copy kept: name them in guests",
             name = request.name,
             unnamed = unnamed.join(", ")
         ),
@@ -136,9 +134,8 @@ fn forecast(facts: &Facts, request: &Request) -> Option<Fault> {
         "quorum-forecast",
         format!(
             "removing \"{name}\" would cost quorum ({rest} of {expected} votes left, {needed} needed): bring the other \
-             members up first\n  \
-             a cluster of two: take it apart with playbooks/reset.yml, and go on with one node\n  \
-             or switch \"{name}\" off for good, then \"pvecm expected {rest}\" and \"pvecm delnode {name}\" here",
+             members up\n  a cluster of two: take it apart with playbooks/reset.yml, and go on with one node\n  or switch \
+             \"{name}\" off for good, then \"pvecm expected {rest}\" and \"pvecm delnode {name}\" here",
             name = request.name
         ),
     )
