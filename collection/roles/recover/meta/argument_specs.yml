@@ -13,7 +13,8 @@ argument_specs:
         description:
           - V(apply) carries out the remedies that are safe. It finishes or undoes operations that were interrupted, gives nodes with an
             older corosync.conf the cluster's, reloads the configuration of corosync, starts services, removes nodes that never came
-            up and whose corosync is stopped, and creates missing certificates.
+            up and whose corosync is stopped, takes a failed join with a duplicate node id
+            out of corosync.conf, and creates missing certificates.
           - Any other value only shows the remedies.
       pve_recover_timeout:
         type: int

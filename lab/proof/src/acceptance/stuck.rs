@@ -5,7 +5,7 @@
 //! |---|---|---|---|
 //! | 03 link0-not-local | `pvecm create` on an address of nobody | `address-not-local` | printed: reset.yml, then site.yml |
 //! | 03 link0-unresolvable | `pvecm create` on a name that nobody knows | `address-not-local`, `no-quorum` | printed: the same |
-//! | 07 nodeid-taken, the member's corosync started anew | `pvecm add --nodeid` of the only member, restart | `duplicate-nodeid`, `no-quorum` | printed: the list without it, then rejoin.yml |
+//! | 07 nodeid-taken, the member's corosync started anew | `pvecm add --nodeid` of the only member, restart | `duplicate-nodeid`, `no-quorum` | applied, then printed: rejoin.yml |
 //! | 07 nodeid-taken | `pvecm add --nodeid` of one of three | `duplicate-nodeid` | printed: rejoin.yml, which stops nobody |
 //! | 14, 17 removed while off | `recover`: off, `delnode`, on | `removed` | printed: rejoin.yml |
 //! | 15 no quorum | all others lose their power for good | `no-quorum`, `unreachable` | printed: `pvecm expected`, `pvecm delnode` |
@@ -180,21 +180,21 @@ fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     by_console(scene, "both-broken-unreachable", second, nodes)?;
     let told = tell(scene, "both-broken", nodes)?;
     named(&told, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
-    let list = printed(&told, "on every node but pve2: ", "; when they are quorate")?;
+    let command = "safe to apply: playbooks/recover.yml -e pve_recover=apply";
+    named(&told, &[command])?;
     // Whatever a user has Ansible print it in.
     let yaml =
         scene.play("recover.yml", "both-broken-yaml").env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
-    named(&yaml, &[&list])?;
-    scene.sh(first, &list).with_context(|| list.clone())?;
+    named(&yaml, &[command])?;
+    // It fails in the end, since the second node has yet to rejoin.
+    let run = scene.play("recover.yml", "apply-both-broken").args(["-e", "pve_recover=apply"]).run()?;
+    named(&run, &["pve1 [duplicate-nodeid]: corosync runs with config version"])?;
     await_members(scene, first, 1)?;
-    let shared = printed(&told, "quorate, on one of them: ", "; then playbooks")?;
-    scene
-        .sh(first, &format!("timeout 30 sh -c 'until ({shared}) 2>/dev/null; do sleep 0.5; done'"))
-        .with_context(|| shared.clone())?;
+    scene.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
     scene.sh(first, MEMBER)?;
     play_printed(scene, &told, "rejoin.yml -e pve_rejoin=pve2")?;
     scene.healthy(nodes)?;
-    println!("  both sides broken: {list}");
+    println!("  both sides broken: repaired as printed");
     Ok(())
 }
 

@@ -166,3 +166,29 @@ fn services_that_start_with_the_node_are_waited_for() {
     );
     assert!(fake.machine().is_active("pveproxy.service"), "it was not waited for");
 }
+
+#[test]
+fn a_failed_join_with_a_duplicate_node_id_is_taken_out_of_both_files() {
+    let broken = golden::file_in(THREE).replace("nodeid: 3", "nodeid: 1");
+    let fakes =
+        [1, 2, 3].map(|number| Fake::member(&format!("pve{number}"), &format!("10.88.0.1{number}"), &broken));
+    let nodes = fakes.each_ref().map(|fake| {
+        fake.machine().online = Some([].into());
+        let mut facts = gather(&fake.node(), Duration::from_secs(1));
+        facts.quorum = None;
+        facts.fingerprint.take_if(|_| facts.node == "pve3");
+        json!({"name": facts.node, "address": facts.address, "info": facts})
+    });
+    let member = &fakes[1];
+    member.on(|machine, cmd| {
+        machine.online.take_if(|_| cmd.line().starts_with("systemctl start corosync"));
+        None
+    });
+    let args = json!({"cluster_name": "oracle", "nodes": nodes, "apply": true});
+    let result = fields(run(&member.node(), &invocation(&MODULE, args)));
+    let applied = ["pve2 [duplicate-nodeid]: corosync runs with config version 4, quorate"];
+    assert_eq!(result["applied"], json!(applied), "{result:?}");
+    let local = member.machine().read(LOCAL);
+    assert!(local.contains("pve1") && !local.contains("pve3"), "{local}");
+    assert_eq!(member.machine().read("/etc/pve/corosync.conf"), local);
+}

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::{Action, Diagnosis};
+use super::{Action, DUPLICATE, Diagnosis};
 use crate::cluster::reload;
 use crate::cluster::work::Work;
-use crate::formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use crate::formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
+use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
 use crate::operation::{self, Kind, Standing};
 use crate::tools::services::{self, OF_A_MEMBER};
 use crate::tools::{names, quorumtool};
@@ -27,7 +28,14 @@ pub fn apply(
 ) -> anyhow::Result<String> {
     match (found.action, newest) {
         (Action::Settle, _) => settle(node, deadline),
-        (Action::Adopt, Some(newest)) => adopt(node, newest, deadline),
+        (Action::Adopt, Some(newest)) => {
+            let outcome = adopt(node, newest, deadline)?;
+            // Without quorum, that is left to the member whose vote completes it.
+            if found.id == DUPLICATE && is_quorate(node)? {
+                share(node, newest, deadline)?;
+            }
+            Ok(outcome)
+        }
         (Action::Reload, _) => {
             let version = reload::reload(node, deadline.within(node, PATIENCE))?;
             Ok(format!("corosync of every member runs with config version {version}"))
@@ -61,10 +69,7 @@ fn adopt(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Result<String
             && has.config_version() <= conf.config_version(),
         "this node's corosync.conf belongs to another cluster or is newer: run this again"
     );
-    let is_quorate = || -> anyhow::Result<bool> {
-        Ok(quorumtool::query(node, TOOL_TIMEOUT)?.is_some_and(|status| status.quorum.quorate))
-    };
-    ensure!(!is_quorate()?, "this node is quorate by now: run this again");
+    ensure!(!is_quorate(node)?, "this node is quorate by now: run this again");
     services::systemctl(node, &["stop", "corosync"], SERVICE_TIME)?;
     node.write(LOCAL_CONF, newest.as_bytes(), FileMode::Public)?;
     // A start that failed often enough is refused until this.
@@ -77,6 +82,21 @@ fn adopt(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Result<String
         Err(_) => "not quorate yet".to_owned(),
     };
     Ok(format!("corosync runs with config version {version}, {outcome}"))
+}
+
+fn is_quorate(node: &Node) -> anyhow::Result<bool> {
+    Ok(quorumtool::query(node, TOOL_TIMEOUT)?.is_some_and(|status| status.quorum.quorate))
+}
+
+/// Writes the configuration that corosync runs with to /etc/pve, unless another member has done so.
+fn share(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Result<()> {
+    observe::wait_until_writable(node, deadline.within(node, SERVICE_TIME))?;
+    let _lock = ClusterLock::take(node, OF_PVE, deadline)?;
+    let shared = observe::shared_conf(node)?.and_then(|conf| conf.config_version());
+    if shared < CorosyncConf::parse(newest)?.config_version() {
+        node.write(SHARED_CONF, newest.as_bytes(), FileMode::Public)?;
+    }
+    Ok(())
 }
 
 /// What starts with the node waits for quorum (pveproxy.service runs `pvecm updatecerts` first): it is not down.

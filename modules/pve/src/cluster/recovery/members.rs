@@ -1,11 +1,12 @@
 //! What is wrong with nodes that the cluster lists, as the facts of all that could be asked show it. Pure.
 
-use super::{Action, Picture, names, online};
+use super::{Action, DUPLICATE, Picture, names, online};
+use crate::formats::corosync_conf::CorosyncConf;
 use crate::formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts};
 use crate::tools::services::OF_A_MEMBER;
 
 /// What stands in the way of services that are down, so that starting them is no remedy.
-const BEFORE_SERVICES: [&str; 2] = ["address-not-local", "duplicate-nodeid"];
+const BEFORE_SERVICES: [&str; 2] = ["address-not-local", DUPLICATE];
 
 /// Nodes whose id another one had before them.
 pub(super) fn duplicates(
@@ -20,29 +21,57 @@ pub(super) fn duplicates(
         facts.map_or(0, |facts| 2 * u8::from(facts.quorum.is_some()) + u8::from(facts.fingerprint.is_some()))
     };
     let had_it = |id: u32| conf.nodes.iter().rev().filter(|listed| listed.nodeid == id).max_by_key(rank);
+    let pairs: Vec<(&str, &str)> = conf
+        .nodes
+        .iter()
+        .filter_map(|listed| Some((listed.name.as_str(), had_it(listed.nodeid)?.name.as_str())))
+        .filter(|(name, first)| name != first)
+        .collect();
     let is_quorate = truth.state == ClusterState::Member;
-    for listed in &conf.nodes {
-        let Some(first) = had_it(listed.nodeid).filter(|first| first.name != listed.name) else { continue };
-        let (name, first) = (&listed.name, &first.name);
-        let remedy = match is_quorate {
+    let joiners: Vec<&str> = pairs.iter().map(|(name, _)| *name).collect();
+    let repaired = if is_quorate || joiners.is_empty() { None } else { without(&joiners, conf, known) };
+    if let Some(repaired) = &repaired {
+        diagnosis.newest = Some(repaired.render());
+        for member in repaired.nodes() {
+            let finding = format!("its corosync.conf lists {} with another node's id", joiners.join(", "));
+            let remedy = "playbooks/recover.yml -e pve_recover=apply";
+            diagnosis.add(Action::Adopt, DUPLICATE, &member.name, finding, remedy);
+        }
+    }
+    for (name, first) in pairs {
+        let rejoin = format!("playbooks/rejoin.yml -e pve_rejoin={name}");
+        let remedy = match (is_quorate, &repaired) {
             // Their corosyncs have kept the list before it.
-            true => format!("playbooks/rejoin.yml -e pve_rejoin={name} (pvecm delnode would stop {first})"),
-            false => format!(
-                "on every node but {name}: perl -0pi -e 's/node *[{{][^{{}}]* name: {name}[^-a-zA-Z0-9][^{{}}]*[}}]//; \
-                 s/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf && systemctl reset-failed corosync; systemctl \
-                 restart corosync; when they are quorate, on one of them: cp /etc/corosync/corosync.conf \
-                 /etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf; then \
-                 playbooks/rejoin.yml -e pve_rejoin={name}"
+            (true, _) => format!("{rejoin} (pvecm delnode would stop {first})"),
+            (false, Some(_)) => format!("once the others have quorum: {rejoin}"),
+            (false, None) => format!(
+                "on every other node, delete the section of {name} from /etc/corosync/corosync.conf, raise config_version \
+                 by one and restart corosync; with quorum, copy that file to /etc/pve/corosync.conf; then {rejoin}"
             ),
         };
-        diagnosis.add(
-            Action::Person,
-            "duplicate-nodeid",
-            name,
-            format!("its node id is that of {first} too: corosync starts on neither of them"),
-            remedy,
-        );
+        let finding = format!("its node id is that of {first} too: corosync starts on neither of them");
+        diagnosis.add(Action::Person, DUPLICATE, name, finding, remedy);
     }
+}
+
+/// The next configuration without these nodes, where that is safe: every listed node was asked, these never became members,
+/// and all others have the same file and would not be fenced when corosync restarts.
+fn without(joiners: &[&str], conf: &ClusterConfig, known: &[&NodeFacts]) -> Option<CorosyncConf> {
+    let mut repaired = CorosyncConf::parse(&conf.text).ok()?;
+    for listed in &conf.nodes {
+        let facts = known.iter().find(|facts| facts.node == listed.name)?;
+        let is_safe = if joiners.contains(&listed.name.as_str()) {
+            repaired.remove_node(&listed.name);
+            facts.quorum.is_none() && facts.fingerprint.is_none() && facts.guests.is_empty()
+        } else {
+            facts.fingerprint.is_some() && facts.cluster.as_ref().is_some_and(|own| own.text == conf.text)
+        };
+        if !is_safe || facts.ha.active || facts.operation.is_some() {
+            return None;
+        }
+    }
+    repaired.increase_version();
+    Some(repaired)
 }
 
 /// Who sees whom, where nobody is quorate.
@@ -195,9 +224,8 @@ pub(super) fn listed_node(
         return;
     }
     // With two of one id it starts nowhere.
-    let can_start = |unit: &&str| {
-        *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == "duplicate-nodeid")
-    };
+    let can_start =
+        |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE);
     let stopped: Vec<&str> =
         OF_A_MEMBER.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
     if !stopped.is_empty() && facts.operation.is_none() {

@@ -18,6 +18,9 @@ use crate::formats::network::is_same;
 pub use apply::apply;
 use members::{duplicates, listed_node, lost_key, no_quorum};
 
+/// Id of the diagnosis that two nodes have the same node id.
+const DUPLICATE: &str = "duplicate-nodeid";
+
 /// What carries a remedy out.
 #[derive(Clone, Copy, Debug, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]

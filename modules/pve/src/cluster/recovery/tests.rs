@@ -307,9 +307,26 @@ fn who_took_a_node_id_is_told_from_who_had_it() {
         assert_eq!(diagnosis.nodes(Action::Person), ["", joiner], "{diagnosis:?}");
         assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
         assert!(!diagnosis.diagnoses[0].remedy.contains("pvecm expected"), "{diagnosis:?}");
-        assert!(
-            diagnosis.diagnoses[1].remedy.contains(&format!(" name: {joiner}[^-a-zA-Z0-9]")),
-            "{diagnosis:?}"
-        );
+        assert_eq!(diagnosis.nodes(Action::Adopt), [holder], "{diagnosis:?}");
     }
+}
+
+#[test]
+fn a_duplicate_node_id_is_repaired_only_where_nothing_is_guessed() {
+    let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");
+    let repairs = |spoil: fn(&mut Vec<NodeFacts>)| {
+        let mut nodes = vec![member("pve1", &text, &[]), member("pve2", &text, &[])];
+        for facts in &mut nodes {
+            (facts.quorum, facts.state) = (None, ClusterState::NoQuorum);
+        }
+        nodes[1].fingerprint = None;
+        spoil(&mut nodes);
+        picture(nodes, &[]).nodes(Action::Adopt).join(" ")
+    };
+    assert_eq!(repairs(|_| ()), "pve1");
+    assert_eq!(repairs(|nodes| nodes.truncate(1)), "");
+    assert_eq!(repairs(|nodes| nodes[0].ha.active = true), "");
+    assert_eq!(repairs(|nodes| nodes[0].fingerprint = None), "");
+    assert_eq!(repairs(|nodes| nodes[1].fingerprint = Some("AB".into())), "");
+    assert_eq!(repairs(|nodes| nodes[1].operation = Some(UnendedOperation::default())), "");
 }
