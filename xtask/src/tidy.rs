@@ -8,6 +8,7 @@ mod folders;
 mod shape;
 mod sources;
 mod templates;
+mod texts;
 mod words;
 
 use anyhow::{Context, Result, bail};
@@ -50,6 +51,8 @@ const RULES: &[Rule] = &[
     Rule { name: "links-lead-somewhere", check: documents::links_lead_somewhere },
     Rule { name: "values-escaped", check: templates::values_escaped },
     Rule { name: "plain-words", check: words::plain_words },
+    Rule { name: "short-messages", check: words::short_messages },
+    Rule { name: "named-things-exist", check: words::names_exist },
 ];
 
 /// The command.

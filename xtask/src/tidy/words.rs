@@ -1,146 +1,235 @@
 //! Words that people read: refusals, hints, alerts, names of tasks, pages of ansible-doc. They are plain English, and those of
 //! pvecm(1), corosync(8) and ceph(8).
 
-use super::Finding;
-use super::sources::Source;
+use std::collections::BTreeSet;
 
-/// What a text must not have, and what says it better.
+use super::sources::Source;
+use super::{Finding, texts};
+
+/// What a text must not have, and what says it better. `a|b` is either word, `*` up to four words, `.` punctuation.
 const FOREIGN: &[(&str, &str)] = &[
-    ("is none:", "is not a valid …"),
-    ("told", "says, shows or reports"),
-    ("tells", "says, shows or reports"),
-    ("mend", "repair"),
-    ("mends", "repairs"),
-    ("mended", "repaired"),
+    ("is|are|was|were none", "is not a valid …"),
+    ("tell|tells|told|telling", "say, show or report"),
+    ("mend|mends|mended|mending", "repair"),
     ("shall", "must or should"),
     ("at rest", "idle, settled or disarmed"),
     ("for ever", "forever"),
-    ("speaks against", "prevents"),
-    ("speak against", "prevent"),
-    ("take back", "undo or revoke"),
-    ("taken back", "undone or revoked"),
-    ("takes back", "undoes or revokes"),
-    ("come home", "move back"),
-    ("comes home", "moves back"),
-    ("went home", "moved back"),
-    ("play this", "run this"),
-    ("played", "run"),
-    ("off the list", "from the cluster"),
-    ("certificate ends", "certificate expires"),
-    ("certificate ended", "certificate expired"),
+    ("anew", "again"),
+    ("speak|speaks against", "prevent"),
+    ("take|takes|taken|taking|took back", "undo or revoke"),
+    ("take|takes|taking|took it|them|that back", "undo or revoke"),
+    ("come|comes|came|go|goes|went home", "move back"),
+    ("played|playing", "run"),
+    ("play|plays this|it|them|again|PLAYBOOK", "run"),
+    ("to|you|then|it play|plays", "run"),
+    ("this plays", "this runs"),
+    (
+        ". have|has the|a|it|them|somebody * done|made|run|installed|removed|checked|answer|give",
+        "the verb itself",
+    ),
+    ("have|has it|them done|made|installed|removed|checked|repaired", "the verb itself"),
+    ("give|gives * free .", "release"),
+    ("off the|its list", "from the cluster"),
+    ("certificate|certificates|token|tokens|ticket|tickets|authority end|ends|ended", "expires"),
+    (
+        "certificate|certificates|token|tokens|ticket|tickets|authority that|to|has|have end|ends|ended",
+        "expires",
+    ),
 ];
 
-/// No text of the product has one of the words that only its authors understand.
+/// A message fits into so many lines of so many columns.
+const SCREEN: (usize, usize) = (3, 100);
+
+/// No text of the product or of its pages has one of the words that only its authors understand.
 pub fn plain_words(sources: &[Source]) -> Vec<Finding> {
+    let all = |source: &Source| [texts::of_product(source), texts::of_page(source)].concat();
+    findings(sources, all, |_, text| {
+        // Jinja has texts within its placeholders, too.
+        let within = text.split("{{").chain(text.split("{%")).filter(|part| part.len() < text.len());
+        let within = within.flat_map(|part| texts::quoted(part, '\'')).filter(|part| part.contains(' '));
+        let prose: Vec<String> = within.chain([text]).map(|part| texts::filled(part, "_")).collect();
+        let words = words(&prose.join(". "));
+        let is_in = |pattern: &str| (0..words.len()).any(|at| begins_with(&words[at..], pattern));
+        let foreign = FOREIGN.iter().filter(|(pattern, _)| is_in(pattern));
+        foreign.map(|(pattern, better)| format!("says {pattern:?} to its users: better {better:?}")).collect()
+    })
+}
+
+/// A message fits into three lines of a terminal, with a short name for each of its values.
+pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
+    findings(sources, texts::of_product, |source, text| {
+        let message = if source.is("rs") {
+            // Neither pages of ansible-doc, nor files and scripts, which have lines that are not indented.
+            let is_page = source.path.ends_with("/spec.rs");
+            let is_file = text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
+            Some(text).filter(|_| !is_page && !is_file)
+        } else {
+            ["msg: ", "fail_msg: ", "summary: "].iter().find_map(|key| text.strip_prefix(key))
+        };
+        let shown = texts::filled(message.unwrap_or_default(), "pve1");
+        let lines: usize = shown.lines().map(|line| line.chars().count().div_ceil(SCREEN.1)).sum();
+        let what = format!("a message takes {lines} lines of {} columns: {} at most", SCREEN.1, SCREEN.0);
+        (lines > SCREEN.0).then_some(what).into_iter().collect()
+    })
+}
+
+/// Every playbook, role, module and variable that a text of the product names is there.
+pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
+    let known: BTreeSet<String> = sources.iter().flat_map(defined).collect();
+    findings(sources, texts::of_product, |source, text| {
+        // Of YAML, only sentences: its other values name files of tasks.
+        let is_sentence = !source.is("yml") || texts::filled(text, "").split_whitespace().count() > 4;
+        let text = texts::filled(text, "*");
+        let names = text.split(|letter: char| !letter.is_alphanumeric() && !"_./*".contains(letter));
+        names
+            .map(|name| name.trim_end_matches('.').trim_start_matches("playbooks/"))
+            .filter(|name| is_sentence && !name.contains(['/', '*']))
+            .filter(|name| name.starts_with("pve_") || name.starts_with("sddc.pve.") || is_playbook(name))
+            .filter(|name| !known.contains(*name))
+            .map(|name| format!("names {name:?}, which is no playbook, role, module or variable"))
+            .collect()
+    })
+}
+
+/// The names that a file gives to users.
+fn defined(source: &Source) -> Vec<String> {
+    match source.path.split('/').collect::<Vec<_>>()[..] {
+        ["modules", "pve-modules", "src", module, "spec.rs"] => {
+            vec![module.to_owned(), format!("sddc.pve.{module}")]
+        }
+        ["collection", "roles", role, "meta", "argument_specs.yml"] => {
+            let keys = source.lines().filter_map(|(_, line)| Some(line.trim().split_once(':')?.0.to_owned()));
+            keys.chain([format!("sddc.pve.{role}")]).collect()
+        }
+        ["playbooks", file] => {
+            // A playbook's own variables are those that it passes to a filter, such as `default`.
+            let before_filters = source.text.split(" | ").filter_map(|part| part.rsplit([' ', '(']).next());
+            let name = format!("sddc.pve.{}", file.trim_end_matches(".yml"));
+            before_filters.chain([file, &name]).map(str::to_owned).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn is_playbook(word: &str) -> bool {
+    word.split_once('.').is_some_and(|(_, extension)| extension == "yml")
+}
+
+fn findings(
+    sources: &[Source],
+    texts: impl Fn(&Source) -> Vec<(usize, String)>,
+    faults: impl Fn(&Source, &str) -> Vec<String>,
+) -> Vec<Finding> {
     let mut found = Vec::new();
     for source in sources {
         for (line, text) in texts(source) {
-            let foreign = FOREIGN.iter().filter(|(words, _)| has(&text, words));
-            found.extend(foreign.map(|(words, better)| Finding {
-                path: source.path.clone(),
-                line,
-                what: format!("says {words:?} to its users: better {better:?}"),
-            }));
+            let finding = |what| Finding { path: source.path.clone(), line, what };
+            found.extend(faults(source, &text).into_iter().map(finding));
         }
     }
     found
 }
 
-/// What people read of a file, each text with the line on which it begins.
-fn texts(source: &Source) -> Vec<(usize, String)> {
-    let is_below = |folders: &[&str]| folders.iter().any(|folder| source.path.starts_with(folder));
-    // The words of the installation of machines are those of their own pages for now.
-    if source.path.contains("provision") {
-        Vec::new()
-    } else if source.is("rs") && is_below(&["modules/pve/src/", "modules/pve-modules/src/"]) {
-        // A name, a path or a field has no blank.
-        literals(source).into_iter().filter(|(_, text)| text.contains(' ')).collect()
-    } else if (source.is("yml") || source.is("md"))
-        && !source.path.ends_with(".test.yml")
-        && is_below(&["collection/roles/", "collection/changelogs/", "playbooks/"])
-    {
-        let is_text =
-            |line: &str| !["#", "{%", "{{"].iter().any(|start| line.trim_start().starts_with(start));
-        source
-            .lines()
-            .filter(|(_, line)| is_text(line))
-            .map(|(number, line)| (number, line.to_owned()))
-            .collect()
-    } else {
-        Vec::new()
+/// The words of a text in lower case, with `.` for punctuation. A name such as `V(mend)` or `address-told` is one word.
+fn words(text: &str) -> Vec<String> {
+    let mut words = vec![".".to_owned()];
+    let text = text.to_lowercase().replace(['<', '>'], " ");
+    for written in text.split_whitespace() {
+        let word = written.trim_matches(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        // "There is none" is English.
+        if word == "none" && words.iter().rev().nth(1).is_some_and(|before| before == "there") {
+            continue;
+        }
+        words.push(if is_playbook(word) { "PLAYBOOK" } else { word }.to_owned());
+        words.extend(written.ends_with(['.', ',', ':', ';']).then(|| ".".to_owned()));
     }
+    words.push(".".to_owned());
+    words
 }
 
-/// String literals of a program, with those that go over several lines as one.
-fn literals(source: &Source) -> Vec<(usize, String)> {
-    let mut found = Vec::new();
-    // Where the literal began that is open, its text so far, and whether it is a raw one, r#"…"#.
-    let mut open: Option<(usize, String, bool)> = None;
-    for (number, line) in source.program_lines() {
-        let mut before = ' ';
-        let mut rest = line.chars().peekable();
-        while let Some(letter) = rest.next() {
-            match &mut open {
-                None if letter == '"' && before != '\'' => {
-                    open = Some((number, String::new(), before == '#'));
-                }
-                None => {}
-                // At the end of a line it joins the next one; else what follows it is text, a quote as well.
-                Some((_, text, false)) if letter == '\\' => text.extend(rest.next()),
-                Some((_, _, is_raw)) if letter == '"' && (!*is_raw || rest.peek() == Some(&'#')) => {
-                    found.extend(open.take().map(|(number, text, _)| (number, text)));
-                }
-                Some((_, text, _)) => text.push(letter),
-            }
-            before = letter;
+fn begins_with(words: &[String], pattern: &str) -> bool {
+    let (first, rest) = pattern.split_once(' ').unwrap_or((pattern, ""));
+    match first {
+        "" => true,
+        "*" => {
+            let most = words.iter().take(4).take_while(|word| *word != ".").count();
+            (0..=most).any(|skipped| begins_with(&words[skipped..], rest))
         }
-        if let Some((_, text, true)) = &mut open {
-            text.push('\n');
+        _ => {
+            words.first().is_some_and(|word| first.split('|').any(|one| one == word))
+                && begins_with(&words[1..], rest)
         }
     }
-    found
-}
-
-/// Whether these words stand in a text by themselves, and not in a name, an option's value or a placeholder.
-fn has(text: &str, words: &str) -> bool {
-    text.match_indices(words).any(|(at, _)| {
-        let before = text[..at].chars().next_back();
-        let after = text[at + words.len()..].chars().next();
-        let is_part = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-');
-        !before.is_some_and(|letter| is_part(letter) || matches!(letter, '(' | '.' | '{' | '/'))
-            && !after.is_some_and(is_part)
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn found(path: &str, text: &str) -> Vec<usize> {
-        let source = Source { path: path.into(), text: text.into() };
-        plain_words(&[source]).into_iter().map(|found| found.line).collect()
+    const MODULE: &str = "modules/pve/src/provision/x.rs";
+
+    fn found(rule: fn(&[Source]) -> Vec<Finding>, path: &str, text: &str) -> Vec<usize> {
+        let sources = [(path, text), ("playbooks/remove.yml", "a: \"{{ pve_remove | default([]) }}\"")]
+            .map(|(path, text)| Source { path: path.into(), text: text.into() });
+        rule(&sources).into_iter().map(|found| found.line).collect()
+    }
+
+    #[test]
+    fn every_pattern_is_found() {
+        for text in [
+            "the hash is none of crypt(5)",
+            "Tells of each node",
+            "Play this without --limit",
+            "first play site.yml",
+            "Have the nodes installed",
+            "Give the nodes free",
+            "(taking it back: {})",
+            "Certificates end in",
+        ] {
+            assert_eq!(found(plain_words, MODULE, &format!("f({text:?})")), [1], "{text}");
+        }
     }
 
     #[test]
     fn foreign_words_are_found_where_people_read_them() {
-        let module = "//! Is told.\nlet told = \"name \\\"x\\\" is none: a\";\nf(\"taken \\\n  back {}\");\n";
-        assert_eq!(found("modules/pve/src/x.rs", module), [2, 3]);
-        assert_eq!(
-            found("modules/pve-modules/src/x.rs", "r#\"- name: a\n  b: c\n- name: Have it mended\n\"#"),
-            [1]
-        );
-        assert_eq!(found("playbooks/x.yml", "# told\n- name: Have somebody told\n"), [2]);
+        for (path, text) in [
+            (MODULE, "//! Is told.\nf(\"taken \\\n  back {}\");"),
+            ("playbooks/x.yml", "# told\nmsg: >-\n  it was taken\n  back\n"),
+            ("playbooks/templates/x.j2", "{# is told #}\n{{ 'it is mended' if a }}"),
+            ("collection/plugins/x.py", "told = \"told\"\nf(\"it shall be\")"),
+        ] {
+            assert_eq!(found(plain_words, path, text), [2], "{path}");
+        }
+        for path in ["README.md", "docs/x.md", "inventory.example"] {
+            assert_eq!(found(plain_words, path, "Run `ceph tell`.\n\nIt is at\nrest."), [3], "{path}");
+        }
     }
 
     #[test]
-    fn names_and_values_are_none() {
-        for text in
-            ["f(\"mended\", \"V(mend) repairs\", \"joined: {told}\")", "let shall = '\"'; // \"it tells\""]
-        {
-            assert_eq!(found("modules/pve/src/x.rs", text), Vec::<usize>::new(), "{text}");
+    fn names_values_and_plain_english_pass() {
+        for (path, text) in [
+            (MODULE, "f(\"mended\", \"V(mend) repairs\", \"joined: {told}\")"),
+            (MODULE, "let shall = '\"'; // \"it tells\""),
+            (MODULE, "f(\"the play fails if there is none\")"),
+            ("playbooks/x.yml", "{%- set told = [] -%}\nwhen: name in diagnosis.mend or a is none\n"),
+            ("xtask/src/x.rs", "f(\"it is told\")"),
+        ] {
+            assert_eq!(found(plain_words, path, text), [0; 0], "{text}");
         }
-        let tasks = "  {%- set told = [] -%}\n  when: name in diagnosis.mend\n";
-        assert_eq!(found("collection/roles/x/tasks/main.yml", tasks), Vec::<usize>::new());
-        assert_eq!(found("xtask/src/x.rs", "f(\"it is told\")"), Vec::<usize>::new());
+    }
+
+    #[test]
+    fn a_fourth_line_is_too_much() {
+        let line = "word ".repeat(20);
+        let module = format!("f(\"{line}{line}{line}\");\nf(\"{line}!\\n  or\\n  else\");");
+        assert_eq!(found(short_messages, MODULE, &module), [2]);
+        let task = format!("fail_msg: >-\n  {line}\n  {line}\n  {line}more\n");
+        assert_eq!(found(short_messages, "playbooks/x.yml", &task), [1]);
+    }
+
+    #[test]
+    fn a_command_names_only_what_exists() {
+        let module = "f(\"run playbooks/remove.yml -e pve_remove={name}\");\nf(\"run leave.yml\");\nf(\"set pve_gone\");";
+        assert_eq!(found(names_exist, MODULE, module), [2, 3]);
     }
 }
