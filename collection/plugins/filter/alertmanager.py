@@ -251,8 +251,7 @@ def telegram(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str,
     chat = parse_qs(url.query).get("chat_id", [""])[0]
     if not token or not re.fullmatch(r"-?\d+", chat):
         raise UnusableError(
-            "pve_monitoring_webhook is a Telegram URL without the bot's token or the chat id: "
-            + HOW_TELEGRAM
+            "pve_monitoring_webhook is a Telegram URL without the bot's token or the chat id: " + HOW_TELEGRAM
         )
     return "telegram", {
         "bot_token": token[1],

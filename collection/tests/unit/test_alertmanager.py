@@ -108,10 +108,10 @@ def test_who_logs_in_sends_under_that_address():
         ({**MAIL, "ignore": ["a.*"]}, "give ids of checks"),
         ({"webhook": "example.org/secret"}, "write it in full"),
         ({"webhook": "https://example.org/{{ secret }}"}, "is not a URL"),
-        ({"webhook": "https://hooks.slack.com/triggers/secret"}, "make an incoming webhook"),
+        ({"webhook": "https://hooks.slack.com/triggers/secret"}, "create an incoming webhook"),
         ({"webhook": "https://api.telegram.org/bot1:secret/sendMessage"}, "sendMessage?chat_id=NUMBER"),
         ({"webhook": "https://api.telegram.org/bot1:secret/sendMessage?chat_id=@us"}, "shows the number"),
-        ({"webhook": "https://discord.com/channels/1/secret"}, "make one in the settings of the channel"),
+        ({"webhook": "https://discord.com/channels/1/secret"}, "create one in the settings of the channel"),
         ({"webhook": "123456789:secret-and-thirty-letters-or-more"}, "the token of a Telegram bot: give"),
         (
             {"webhook": "https://discord.com/api/webhooks/1/secret", "version": "0.23.0-4"},

@@ -21,8 +21,8 @@
   ansible.builtin.assert:
     that: groups[pve_group] | difference(ansible_play_hosts_all) | length == 0
     fail_msg: >-
-      {{ groups[pve_group] | difference(ansible_play_hosts_all) | join(', ') }} is outside of --limit, and nothing has changed: only the other members know whether an offline node is a member. Run
-      this without --limit: pve_reinstall selects the nodes
+      {{ groups[pve_group] | difference(ansible_play_hosts_all) | join(', ') }} is outside of --limit, and nothing has changed:
+      only the other members know whether an offline node is a member. Run this without --limit: pve_reinstall selects the nodes
     quiet: true
   run_once: true
   when: __pve_reinstall | length > 0

@@ -24,7 +24,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
     // Killed between the directory that spends a token and the file that says who did: it is nobody's from now on.
     let text = issue(scene, first, "half", json!({}))?;
     scene.sh(second, &format!("mkdir {}/spent", home(&text)))?;
-    refuse(scene, "half-spent", joiner, &text, &["cut off", "issue another"])?;
+    refuse(scene, "half-spent", joiner, &text, &["interrupted", "issue another"])?;
     not_listed(scene, first, joiner)?;
     let half = id(&text).to_owned();
     let text = issue(scene, first, "instead", json!({ "replaces": [half] }))?;

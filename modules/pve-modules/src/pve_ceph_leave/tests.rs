@@ -233,7 +233,7 @@ fn an_osd_goes_when_its_data_is_elsewhere_and_leaves_an_empty_disk() {
     let before = state(&fake);
     let foretold =
         fields(run(&fake.node(), &checked(invocation(&MODULE, args(json!({"services": ["mon"]}))), true)));
-    assert_eq!(foretold["msg"], "pve3 would lose osd.2, its monitor", "{foretold:?}");
+    assert_eq!(foretold["msg"], "would remove from pve3: osd.2, its monitor", "{foretold:?}");
     assert_unchanged(&fake, &before);
     let result = call(&fake, json!({"services": ["mon"]}));
     let did =
@@ -345,7 +345,7 @@ fn what_a_node_had_that_is_gone_is_forgotten() {
     ceph.lock().unwrap().osds.get_mut(&3).unwrap().status = "down";
     ceph.lock().unwrap().is_quorate_without = Some("pve4");
     let result = call(&fake, gone.clone());
-    assert_eq!(result["msg"], "Ceph forgot osd.3, its monitor of pve4", "{result:?}");
+    assert_eq!(result["msg"], "removed osd.3, its monitor of pve4 from Ceph", "{result:?}");
     let left = ceph.lock().unwrap();
     assert_eq!((left.osds.len(), left.monitors.len(), left.hosts.len()), (3, 3, 3));
     drop(left);

@@ -90,7 +90,7 @@ fn a_node_that_another_controller_has_claimed_creates_nothing() {
     assert_eq!(call(&fake, args())["failed"], true);
     claim("a", "released");
     let over = call(&fake, json!({ "cluster_name": "prod", "claim": "a" }));
-    assert!(over["msg"].as_str().unwrap().contains("run out"), "{over:?}");
+    assert!(over["msg"].as_str().unwrap().contains("expired"), "{over:?}");
     assert_eq!(over["claimed_by_another"], false, "{over:?}");
     assert_unchanged(&fake, &before);
     claim("a", "claimed");

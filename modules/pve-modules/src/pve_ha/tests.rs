@@ -150,7 +150,7 @@ fn what_makes_no_sense_is_told_before_anything_is_looked_at() {
     for (key, value, text) in [
         ("resources", json!(["100"]), "\"100\" is not a resource"),
         ("resources", json!(["vm:100", "vm:100"]), "named twice"),
-        ("resources", json!([{"name": "vm:100", "state": "absent"}]), "rule apart is about it"),
+        ("resources", json!([{"name": "vm:100", "state": "absent"}]), "rule apart names it"),
         ("rules", json!([{"name": "a1", "resources": ["vm:100"]}]), "needs either nodes"),
     ] {
         let mut args = all();

@@ -184,7 +184,7 @@ fn the_unit_waits_for_the_end_of_an_operation() {
     let unit = |active: &str| pve::fake::FakeUnit { active: active.into(), enabled: String::new() };
     fake.machine().units.insert("sddc-pve-operation.service".to_owned(), unit("active"));
     let error = arm_as_unit(&fake.node()).unwrap_err().to_string();
-    assert!(error.contains("under way") && is_disarmed(&fake), "{error}");
+    assert!(error.contains("in progress") && is_disarmed(&fake), "{error}");
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
     let msg = refused["msg"].as_str().unwrap();
     assert!(
         msg.starts_with(
-            "nothing was changed: pve3 can't go out of service: [guest-stays] VM 103 can't move: it has"
+            "nothing was changed: pve3 can't go out of service: [guest-stays] VM 103 can't move: it uses"
         ),
         "{msg}"
     );

@@ -293,7 +293,7 @@ mod tests {
         let three = map(&[2, 1, 1], 3, 0);
         assert_eq!((three.osds[2].host.as_str(), three.osds[2].class.as_str()), ("pve2", "hdd"));
         assert!(three.homeless(&[0]).is_empty(), "the other OSD of the node takes them");
-        assert_eq!(three.homeless(&[2]), ["pool vm wants 3 copies on different nodes, and 2 would be left"]);
+        assert_eq!(three.homeless(&[2]), ["pool vm needs 3 copies on different nodes, and 2 would be left"]);
         assert!(map(&[1, 1, 1, 1], 3, 0).homeless(&[3]).is_empty());
         assert!(map(&[1, 1, 1], 2, 0).homeless(&[0]).is_empty());
         // Two nodes and three copies: the third has no place, whatever goes.
@@ -342,7 +342,7 @@ mod tests {
         assert!(map.homeless(&[0]).is_empty());
         let rules = json!([{"rule_id": 1, "steps": [{"op": "take", "item_name": "default~ssd"}, {"op": "chooseleaf_firstn", "type": "host"}]}]);
         map.pools = pools_of(&json!([{"pool_name": "fast", "size": 3, "crush_rule": 1}]), &rules);
-        assert_eq!(map.homeless(&[0]), ["pool fast wants 3 copies on different nodes, and 2 would be left"]);
+        assert_eq!(map.homeless(&[0]), ["pool fast needs 3 copies on different nodes, and 2 would be left"]);
         assert!(map.homeless(&[1]).is_empty());
     }
 

@@ -81,7 +81,7 @@ mod tests {
         assert!(check(&node, None).is_err());
         give_back(&node, "a").unwrap();
         check(&node, None).unwrap();
-        assert!(check(&node, Some("a")).unwrap_err().to_string().contains("run out"));
+        assert!(check(&node, Some("a")).unwrap_err().to_string().contains("expired"));
         // Who was killed gives nothing back.
         take(&node, "a", 3).unwrap();
         assert!(take(&node, "b", 60).is_err());

@@ -193,7 +193,7 @@ fn beside_another_operation_that_runs_nothing_is_begun() {
     let error = settle_earlier::<Work>(&node, Kind::Create, "x", Duration::from_secs(60), false)
         .unwrap_err()
         .to_string();
-    assert!(error.contains("join of pve2 into \"oracle\" (operation 1-join) is under way"), "{error}");
+    assert!(error.contains("join of pve2 into \"oracle\" (operation 1-join) is in progress"), "{error}");
     assert!(perform(&node, creation(), Duration::from_secs(60)).is_err());
     assert!(lines.lock().unwrap().is_empty());
 }

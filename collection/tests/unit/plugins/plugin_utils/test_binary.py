@@ -424,7 +424,7 @@ def test_a_refusal_in_a_role_has_its_reasons_once_and_any_other_task_gets_all_fi
     reasons = ["[guests] it has guests"]
     refusal = {"failed": True, "msg": f"refused: {reasons[0]}", "faults": reasons, "refusals": reasons}
     says(shipped, refusal)
-    assert json.dumps(action.run(task_vars=in_role)).count(reasons[0]) == 1
+    assert action.run(task_vars=in_role).keys() & refusal.keys() == {"failed", "msg"}
     assert refusal.items() <= action.run(task_vars={}).items()
     says(shipped, {**refusal, "refusals": ["guests"]})
     assert action.run(task_vars=in_role)["refusals"] == ["guests"]

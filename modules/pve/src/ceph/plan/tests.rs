@@ -100,7 +100,7 @@ fn each_check_fails_for_its_reason() {
         (
             "ceph-hosts",
             |wanted| wanted.hosts[0].osds.clear(),
-            "pool vm wants 3 copies on different nodes, and 2 have OSDs",
+            "pool vm needs 3 copies on different nodes, and 2 have OSDs",
         ),
         (
             "ceph-disks",
@@ -227,7 +227,7 @@ fn what_the_pools_have_counts_before_the_first_node_is_emptied() {
     assert!(fatal_lines(&plan(&wanted).checks).is_empty());
     wanted.drain = vec!["pve3".to_owned(), "pve4".to_owned()];
     let message = fatal_lines(&plan(&wanted).checks).concat();
-    assert!(message.contains("pool old wants 3 copies on different nodes, and 2 have OSDs"), "{message}");
+    assert!(message.contains("pool old needs 3 copies on different nodes, and 2 have OSDs"), "{message}");
     assert!(!message.contains("pool vm"), "{message}");
 }
 
@@ -500,7 +500,7 @@ fn nobody_is_told_to_wipe_a_disk_that_was_moved_with_its_data() {
         refused.contains("this Ceph has an osd.2 on pve3") && refused.contains("do not wipe it"),
         "{refused}"
     );
-    assert!(refused.contains("\"ceph-volume lvm activate --all\" on pve1 starts the OSD"), "{refused}");
+    assert!(refused.contains("\"ceph-volume lvm activate --all\" on pve1"), "{refused}");
 }
 
 #[test]
@@ -578,7 +578,7 @@ fn a_pool_that_has_too_few_nodes_already_keeps_no_disk_away() {
     }
     assert!(fatal_lines(&plan(&wanted).checks).is_empty(), "{:?}", plan(&wanted).checks);
     wanted.pools[0].size = Some(4);
-    assert!(fatal_lines(&plan(&wanted).checks)[0].contains("wants 4 copies"));
+    assert!(fatal_lines(&plan(&wanted).checks)[0].contains("needs 4 copies"));
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn whoever_can_t_move_is_named_and_shut_down_only_when_told_so() {
     assert_eq!(faults.len(), 5);
     let text = describe(&facts, &Request::default()).join("\n");
     for part in [
-        "VM 1 can't move: it has hostpci0",
+        "VM 1 can't move: it uses hostpci0",
         "is local: pve_maintenance_local_disks",
         "eject it",
         "(backup)",
@@ -248,12 +248,12 @@ fn what_proxmox_ve_does_not_move_is_not_planned_as_movable() {
             "vga: qxl,clipboard=vnc\n",
             "prevents migration before machine version 10.1, and it runs as an unknown one",
         ),
-        (vm, "ivshmem: size=32\n", "it has ivshmem: size=32 of this node"),
-        (vm, "hostpci0: mapping=nic\n", "it has hostpci0: mapping=nic of this node"),
+        (vm, "ivshmem: size=32\n", "it uses ivshmem: size=32 of this node"),
+        (vm, "hostpci0: mapping=nic\n", "it uses hostpci0: mapping=nic of this node"),
         (
             ct,
             "lxc.mount.entry: /dev/ttyUSB0 dev/ttyUSB0 none bind\n",
-            "it has lxc.mount.entry: /dev/ttyUSB0 of this node",
+            "it uses lxc.mount.entry: /dev/ttyUSB0 of this node",
         ),
         (vm, "scsi0: nas:1/a\n\n[PENDING]\nide2: local:iso/a.iso,media=cdrom\n", "a pending change has a CD"),
         (ct, "rootfs: disks:1/a\n", "disks, which no longer allows that content type: add rootdir"),
@@ -337,8 +337,8 @@ fn what_proxmox_ve_finds_when_it_looks_at_the_disks_is_known_before() {
         ),
         ("scsi0: off:1/a\n", "storage off, which it uses, is disabled or not for this node"),
         ("lock: backup\n", "\"qm unlock 1\" removes the lock"),
-        ("args: -device vfio-pci,host=01:00.0\n", "it has args: vfio-pci of this node"),
-        ("args: -drive file=/srv/a.img\n", "it has args: /srv/a.img of this node"),
+        ("args: -device vfio-pci,host=01:00.0\n", "it uses args: vfio-pci of this node"),
+        ("args: -drive file=/srv/a.img\n", "it uses args: /srv/a.img of this node"),
     ] {
         for is_managed in [false, true] {
             let mut facts = with(guest(1, config), is_managed);

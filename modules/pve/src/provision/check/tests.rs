@@ -31,16 +31,16 @@ fn what_the_validator_refuses_is_refused() {
         ("country", "\"xx\" is not valid"),
         ("dns-missing", "set pve_install_dns"),
         ("ext4-two-disks", "ext4 takes one disk"),
-        ("keyboard-unknown", "take one of de, de-ch"),
+        ("keyboard-unknown", "use one of de, de-ch"),
         ("long-name", "1 to 63 letters"),
         ("no-mail", "set pve_install_mail"),
         ("raid1-one-disk", "needs 2 disks, and 1"),
         ("raid10", "needs 4 disks"),
         ("short", "has no domain"),
-        ("shortpw", "8 letters"),
+        ("shortpw", "8 characters"),
         ("timezone-unknown", "\"Europe/Wien\""),
         ("underscore-name", "letters, digits and hyphens"),
-        ("unknown-section", "no section \"cluster\""),
+        ("unknown-section", "does not know section \"cluster\""),
     ] {
         let found = verdict(name);
         assert!(found.len() == 1 && found[0].contains(word), "{name}: {found:?}");
