@@ -10,7 +10,7 @@ static OPTIONS: &[Opt] = &[
     Opt::new("action", Kind::Str, &["What to do."])
         .choices(&["ok", "change", "fail", "panic", "race", "wait", "step", "error"])
         .default_text("ok"),
-    Opt::new("text", Kind::Str, &["Returned as O(text)."]).aliases(&["words"]),
+    Opt::new("text", Kind::Str, &["Returned as O(text)."]),
     Opt::new("token", Kind::Str, &["A secret."]).no_log(),
     Opt::new("number", Kind::Int, &["A number."]).default("7"),
     Opt::new("peers", Kind::List, &["Peers."]).elements(Kind::Dict).options(&[
@@ -22,7 +22,7 @@ static OPTIONS: &[Opt] = &[
 
 static SPEC: Spec = Spec {
     options: OPTIONS,
-    relations: Relations { required_together: &[&["text", "token"]], ..Relations::NONE },
+    relations: Relations { required_by: &[("text", &["token"]), ("token", &["text"])], ..Relations::NONE },
     supports_check_mode: true,
     supports_diff: true,
     examples: "- name: Probe the protocol\n  example.test.probe:\n    action: ok\n",

@@ -71,7 +71,7 @@ fn find(modules: &[&'static Module], name: &str) -> Option<&'static Module> {
 
 /// A default for all modules is dropped by those that have no such option; one that no module has is misspelt.
 fn takes(module: &Module, name: &str) -> bool {
-    module.spec.options.iter().any(|option| option.name == name || option.aliases.contains(&name))
+    module.spec.options.iter().any(|option| option.name == name)
 }
 
 fn names(modules: &[&Module]) -> String {
@@ -116,7 +116,8 @@ fn serve(
     let checked = validate(spec.options, &spec.relations, raw);
     checked.secrets.iter().for_each(|secret| redact::add(secret));
     let shown = shown_arguments(&checked);
-    let Checked { params, problems, mut warnings, deprecations, .. } = checked;
+    let Checked { params, problems, .. } = checked;
+    let mut warnings = Vec::new();
 
     let first = problems.into_iter().next();
     let refused = first.filter(|p| !(p.class == Class::Unsupported && invocation.ignore_unknown_opts));
@@ -140,15 +141,9 @@ fn serve(
         }
     };
     warnings.append(&mut fields.warnings);
-    let mut notices = deprecations;
-    notices.append(&mut fields.deprecations);
     let mut result = fields.map;
     if !warnings.is_empty() {
         result.insert("warnings".to_owned(), warnings.into());
-    }
-    if !notices.is_empty() {
-        let notices: Vec<Value> = notices.into_iter().map(|notice| notice.into_value()).collect();
-        result.insert("deprecations".to_owned(), notices.into());
     }
     if invocation.inject_invocation {
         let mut inner = Map::new();
@@ -171,7 +166,7 @@ fn skipped(name: &str) -> Fields {
     map.insert("changed".to_owned(), Value::Bool(false));
     let msg = format!("remote module ({name}) does not support check mode");
     map.insert("msg".to_owned(), Value::String(msg));
-    Fields { map, warnings: Vec::new(), deprecations: Vec::new() }
+    Fields { map, warnings: Vec::new() }
 }
 
 fn end_early(failure: Failure) -> ! {

@@ -55,9 +55,6 @@ fn options(text: &mut String, options_of: &[Opt], indent: usize) {
         if !opt.choices.is_empty() {
             facts.push_str(&format!(", one of {}", opt.choices.join(" ")));
         }
-        if !opt.aliases.is_empty() {
-            facts.push_str(&format!(", also {}", opt.aliases.join(" ")));
-        }
         let star = if opt.required { "*" } else { "" };
         text.push_str(&format!("{:indent$}{}{star} ({facts})\n", "", opt.name));
         for paragraph in opt.description {

@@ -51,9 +51,7 @@ fn message(options: &[Opt], params: &Map<String, Value>) -> (String, Vec<String>
     let mut warnings = Vec::new();
     let mut shown = Vec::new();
     for (name, value) in params {
-        let option = options
-            .iter()
-            .find(|option| option.name == name.as_str() || option.aliases.contains(&name.as_str()));
+        let option = options.iter().find(|option| option.name == name.as_str());
         let shown_value = match option.and_then(|option| option.no_log) {
             Some(true) => "NOT_LOGGING_PARAMETER".to_owned(),
             None if looks_secret(name) => {

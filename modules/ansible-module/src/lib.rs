@@ -26,5 +26,5 @@ pub mod validate;
 pub use entry::{main, main_with};
 pub use invocation::{Invocation, Module};
 pub use manual::{Attribute, Ret, SeeAlso, Spec, Support};
-pub use outcome::{DeprecationNotice, Diff, Failure, Outcome};
-pub use spec::{DeprecatedAlias, Deprecation, Kind, Opt, Preset, Relations, Removal, RequiredIf};
+pub use outcome::{Diff, Failure, Outcome};
+pub use spec::{Kind, Opt, Preset, Relations, RequiredIf};

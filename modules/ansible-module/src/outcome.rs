@@ -66,34 +66,6 @@ impl Diff {
     }
 }
 
-/// A deprecation as the result carries it. A plain string there breaks Ansible's output.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DeprecationNotice {
-    /// What is deprecated.
-    pub msg: String,
-    /// The version in which it goes away.
-    pub version: Option<String>,
-    /// The date after which it goes away.
-    pub date: Option<String>,
-    /// The collection, as `namespace.name`.
-    pub collection_name: Option<String>,
-}
-
-impl DeprecationNotice {
-    pub(crate) fn into_value(self) -> Value {
-        let mut map = Map::new();
-        map.insert("msg".to_owned(), Value::String(self.msg));
-        let rest =
-            [("version", self.version), ("date", self.date), ("collection_name", self.collection_name)];
-        for (key, value) in rest {
-            if let Some(value) = value {
-                map.insert(key.to_owned(), Value::String(value));
-            }
-        }
-        Value::Object(map)
-    }
-}
-
 /// A run that did what it was asked.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
@@ -105,8 +77,6 @@ pub struct Outcome {
     pub diff: Vec<Diff>,
     /// Shown to the user.
     pub warnings: Vec<String>,
-    /// Shown to the user.
-    pub deprecations: Vec<DeprecationNotice>,
     /// Further fields of the result.
     pub data: Map<String, Value>,
 }
@@ -173,7 +143,7 @@ impl Outcome {
             let diff = if diffs.len() == 1 { diffs.swap_remove(0) } else { Value::Array(diffs) };
             map.insert("diff".to_owned(), diff);
         }
-        Fields { map, warnings: self.warnings, deprecations: self.deprecations }
+        Fields { map, warnings: self.warnings }
     }
 }
 
@@ -227,7 +197,7 @@ impl Failure {
         map.extend(self.data);
         map.insert("failed".to_owned(), Value::Bool(true));
         map.insert("msg".to_owned(), Value::String(self.msg));
-        Fields { map, warnings: self.warnings, deprecations: Vec::new() }
+        Fields { map, warnings: self.warnings }
     }
 }
 
@@ -242,7 +212,6 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 pub(crate) struct Fields {
     pub map: Map<String, Value>,
     pub warnings: Vec<String>,
-    pub deprecations: Vec<DeprecationNotice>,
 }
 
 fn to_value(value: impl Serialize) -> Value {

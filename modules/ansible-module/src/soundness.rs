@@ -21,7 +21,7 @@ pub fn defects(spec: &Spec) -> Vec<String> {
         defects.push("the module needs an author and examples".to_owned());
     }
     options(spec.options, "", &mut defects);
-    relations(&spec.relations, spec.options, "", &mut defects);
+    relations(&spec.relations, spec.options, &mut defects);
     returns(spec.returns, "", &mut defects);
     defects
 }
@@ -30,15 +30,12 @@ fn options(all: &[Opt], prefix: &str, defects: &mut Vec<String>) {
     let mut names: Vec<&str> = Vec::new();
     for opt in all {
         let place = format!("option {prefix}{}", opt.name);
-        for name in std::iter::once(&opt.name).chain(opt.aliases) {
-            if names.contains(name) {
-                defects.push(format!("{place}: the name {name:?} is taken"));
-            }
-            names.push(name);
+        if names.contains(&opt.name) {
+            defects.push(format!("{place}: the name is taken"));
         }
+        names.push(opt.name);
         defects.extend(option(opt).into_iter().map(|defect| format!("{place}: {defect}")));
         options(opt.options, &format!("{prefix}{}.", opt.name), defects);
-        relations(&opt.relations, opt.options, &format!("{prefix}{}.", opt.name), defects);
     }
 }
 
@@ -56,9 +53,6 @@ fn option(opt: &Opt) -> Vec<String> {
     }
     if !opt.options.is_empty() && inner != Kind::Dict {
         defects.push("only a dict, or a list of dicts, has suboptions".to_owned());
-    }
-    if let Some(alias) = opt.deprecated_aliases.iter().find(|alias| !opt.aliases.contains(&alias.name)) {
-        defects.push(format!("the deprecated alias {:?} is no alias", alias.name));
     }
     for choice in opt.choices {
         let value = serde_json::Value::from(*choice);
@@ -90,15 +84,14 @@ fn option(opt: &Opt) -> Vec<String> {
     defects
 }
 
-fn relations(relations: &Relations, all: &[Opt], prefix: &str, defects: &mut Vec<String>) {
-    let groups = [relations.mutually_exclusive, relations.required_together, relations.required_one_of];
-    let mut names: Vec<&str> = groups.into_iter().flatten().copied().flatten().copied().collect();
+fn relations(relations: &Relations, all: &[Opt], defects: &mut Vec<String>) {
+    let mut names: Vec<&str> = relations.mutually_exclusive.concat();
     for rule in relations.required_if {
         names.push(rule.option);
         names.extend(rule.requires);
         let choices = all.iter().find(|opt| opt.name == rule.option).map_or(&[][..], |opt| opt.choices);
         if !choices.is_empty() && !choices.contains(&rule.value) {
-            defects.push(format!("relations of {prefix}{}: {:?} is no choice", rule.option, rule.value));
+            defects.push(format!("relations of {}: {:?} is no choice", rule.option, rule.value));
         }
     }
     for (option, requires) in relations.required_by {
@@ -107,7 +100,7 @@ fn relations(relations: &Relations, all: &[Opt], prefix: &str, defects: &mut Vec
     }
     for name in names {
         if !all.iter().any(|opt| opt.name == name) {
-            defects.push(format!("relations: there is no option {prefix}{name}"));
+            defects.push(format!("relations: there is no option {name}"));
         }
     }
 }
@@ -143,7 +136,7 @@ mod tests {
         static OPTIONS: &[Opt] = &[
             Opt::new("name", Kind::Str, &["x"]).required().default_text("a"),
             Opt::new("count", Kind::Int, &["x"]).default("\"many\""),
-            Opt::new("text", Kind::Str, &["x"]).default("bare").aliases(&["name"]),
+            Opt::new("name", Kind::Str, &["x"]).default("bare"),
             Opt::new("mode", Kind::Str, &["x"]).choices(&["a", "b"]).default_text("c"),
             Opt::new("level", Kind::Int, &[]).choices(&["one"]),
             Opt::new("password", Kind::Str, &["x"]),
@@ -166,8 +159,8 @@ mod tests {
             [
                 "option name: required and default exclude each other",
                 "option count: the default is no int: \"'many'\" cannot be converted to an int",
-                "option text: the name \"name\" is taken",
-                "option text: the default bare is not JSON: use default_text for text",
+                "option name: the name is taken",
+                "option name: the default bare is not JSON: use default_text for text",
                 "option mode: the default is not among the choices",
                 "option level: no description",
                 "option level: the choice \"one\" is no int",

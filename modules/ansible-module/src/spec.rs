@@ -1,6 +1,6 @@
 //! The table a module is described by: options, relations, results, documentation.
 //!
-//! One static `Spec` is the single source of types, defaults, choices, aliases, `no_log`, relations and
+//! One static `Spec` is the single source of types, defaults, choices, `no_log`, relations and
 //! documentation. This file owns the shape of that table and how it is written down; what the table means for
 //! given arguments is `validate`, how it is rendered is `docs` and `help`.
 
@@ -19,16 +19,8 @@ pub enum Kind {
     List,
     /// A mapping, or its text as JSON, as a Python literal or as `key=value` pairs.
     Dict,
-    /// Text with `~` and `$VARIABLE` expanded.
-    Path,
     /// Anything, untouched.
     Raw,
-    /// JSON text; lists and mappings are serialised.
-    Json,
-    /// A size such as `2MB`, as a number of bytes.
-    Bytes,
-    /// A size such as `2Mb`, as a number of bits.
-    Bits,
 }
 
 impl Kind {
@@ -42,11 +34,7 @@ impl Kind {
             Kind::Bool => "bool",
             Kind::List => "list",
             Kind::Dict => "dict",
-            Kind::Path => "path",
             Kind::Raw => "raw",
-            Kind::Json => "json",
-            Kind::Bytes => "bytes",
-            Kind::Bits => "bits",
         }
     }
 }
@@ -58,35 +46,6 @@ pub enum Preset {
     Json(&'static str),
     /// Plain text.
     Text(&'static str),
-}
-
-/// When an option or an alias goes away.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Removal {
-    /// In this version of the collection.
-    Version(&'static str),
-    /// After this date, `YYYY-MM-DD`.
-    Date(&'static str),
-}
-
-/// An alias that still works and warns.
-#[derive(Clone, Copy, Debug)]
-pub struct DeprecatedAlias {
-    /// The alias.
-    pub name: &'static str,
-    /// When it goes away.
-    pub removal: Removal,
-    /// The collection it goes away from, as `namespace.name`.
-    pub collection: &'static str,
-}
-
-/// An option that goes away.
-#[derive(Clone, Copy, Debug)]
-pub struct Deprecation {
-    /// When it goes away.
-    pub removal: Removal,
-    /// The collection it goes away from, as `namespace.name`.
-    pub collection: &'static str,
 }
 
 /// If `option` has `value`, the `requires` must be given: all of them, or with `any` one of them.
@@ -107,10 +66,6 @@ pub struct RequiredIf {
 pub struct Relations {
     /// At most one of each group.
     pub mutually_exclusive: &'static [&'static [&'static str]],
-    /// All of each group or none.
-    pub required_together: &'static [&'static [&'static str]],
-    /// At least one of each group.
-    pub required_one_of: &'static [&'static [&'static str]],
     /// Required by a value of another option.
     pub required_if: &'static [RequiredIf],
     /// If the first is given, the others must be.
@@ -119,13 +74,7 @@ pub struct Relations {
 
 impl Relations {
     /// No relation at all.
-    pub const NONE: Relations = Relations {
-        mutually_exclusive: &[],
-        required_together: &[],
-        required_one_of: &[],
-        required_if: &[],
-        required_by: &[],
-    };
+    pub const NONE: Relations = Relations { mutually_exclusive: &[], required_if: &[], required_by: &[] };
 }
 
 /// One option.
@@ -143,20 +92,10 @@ pub struct Opt {
     pub default: Option<Preset>,
     /// The only values allowed, in the option's own type.
     pub choices: &'static [&'static str],
-    /// Other names.
-    pub aliases: &'static [&'static str],
-    /// Other names that go away.
-    pub deprecated_aliases: &'static [DeprecatedAlias],
     /// Secret, known not to be secret, or not said.
     pub no_log: Option<bool>,
     /// Options of a mapping, or of each element of a list of mappings.
     pub options: &'static [Opt],
-    /// Relations between those.
-    pub relations: Relations,
-    /// Defaults of the suboptions apply even where the option is not given.
-    pub apply_defaults: bool,
-    /// The option goes away.
-    pub deprecation: Option<Deprecation>,
     /// One paragraph an entry, in Ansible's markup.
     pub description: &'static [&'static str],
     /// The collection version that brought it, where not the module's own.
@@ -174,13 +113,8 @@ impl Opt {
             required: false,
             default: None,
             choices: &[],
-            aliases: &[],
-            deprecated_aliases: &[],
             no_log: None,
             options: &[],
-            relations: Relations::NONE,
-            apply_defaults: false,
-            deprecation: None,
             description,
             version_added: None,
         }
@@ -210,18 +144,6 @@ impl Opt {
         Opt { choices, ..self }
     }
 
-    /// Other names.
-    #[must_use]
-    pub const fn aliases(self, aliases: &'static [&'static str]) -> Opt {
-        Opt { aliases, ..self }
-    }
-
-    /// Other names that go away; list them in `aliases` too.
-    #[must_use]
-    pub const fn deprecated_aliases(self, deprecated_aliases: &'static [DeprecatedAlias]) -> Opt {
-        Opt { deprecated_aliases, ..self }
-    }
-
     /// The value is a secret: never logged, never returned.
     #[must_use]
     pub const fn no_log(self) -> Opt {
@@ -244,24 +166,6 @@ impl Opt {
     #[must_use]
     pub const fn options(self, options: &'static [Opt]) -> Opt {
         Opt { options, ..self }
-    }
-
-    /// Relations between the suboptions.
-    #[must_use]
-    pub const fn relations(self, relations: Relations) -> Opt {
-        Opt { relations, ..self }
-    }
-
-    /// Defaults of the suboptions apply even where the option is not given.
-    #[must_use]
-    pub const fn apply_defaults(self) -> Opt {
-        Opt { apply_defaults: true, ..self }
-    }
-
-    /// The option goes away.
-    #[must_use]
-    pub const fn deprecated(self, removal: Removal, collection: &'static str) -> Opt {
-        Opt { deprecation: Some(Deprecation { removal, collection }), ..self }
     }
 
     /// The collection version that brought the option.

@@ -283,7 +283,7 @@ fn a_person_is_helped() {
     assert_eq!(text(&["--version"]), format!("probe {}\n", env!("CARGO_PKG_VERSION")));
     let spec: Value = serde_json::from_str(&text(&["probe", "--argspec"])).expect("JSON");
     assert_eq!(spec["argument_spec"]["peers"]["options"]["name"], json!({"type": "str", "required": true}));
-    assert_eq!(spec["required_together"], json!([["text", "token"]]));
+    assert_eq!(spec["required_by"]["text"], json!(["token"]));
     assert_eq!(
         only_object(&feed(&["--nonsense"], b""))["msg"],
         "unknown option \"--nonsense\": see probe --help"

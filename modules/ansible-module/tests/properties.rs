@@ -8,39 +8,23 @@ use ansible_module::{Kind, Opt, Relations, RequiredIf, redact};
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
-const KINDS: [Kind; 11] = [
-    Kind::Str,
-    Kind::Int,
-    Kind::Float,
-    Kind::Bool,
-    Kind::List,
-    Kind::Dict,
-    Kind::Path,
-    Kind::Raw,
-    Kind::Json,
-    Kind::Bytes,
-    Kind::Bits,
-];
+const KINDS: [Kind; 7] = [Kind::Str, Kind::Int, Kind::Float, Kind::Bool, Kind::List, Kind::Dict, Kind::Raw];
 
 static OPTIONS: &[Opt] = &[
-    Opt::new("name", Kind::Str, &[]).required().aliases(&["nm"]),
+    Opt::new("name", Kind::Str, &[]).required(),
     Opt::new("count", Kind::Int, &[]).default("7"),
     Opt::new("mode", Kind::Str, &[]).choices(&["a", "on"]),
     Opt::new("token", Kind::Raw, &[]).no_log(),
-    Opt::new("map", Kind::Dict, &[]).apply_defaults().options(&[
-        Opt::new("key", Kind::Str, &[]).no_log().aliases(&["k"]),
-        Opt::new("size", Kind::Bytes, &[]).default_text("2K"),
-    ]),
+    Opt::new("map", Kind::Dict, &[])
+        .options(&[Opt::new("key", Kind::Str, &[]).no_log(), Opt::new("size", Kind::Int, &[]).default("2")]),
     Opt::new("list", Kind::List, &[]).elements(Kind::Dict).options(&[
         Opt::new("key", Kind::Str, &[]).no_log(),
-        Opt::new("path", Kind::Path, &[]).default_text("/x"),
+        Opt::new("path", Kind::Str, &[]).default_text("/x"),
     ]),
 ];
 
 const RELATIONS: Relations = Relations {
     mutually_exclusive: &[&["mode", "list"]],
-    required_together: &[&["token", "map"]],
-    required_one_of: &[&["count", "mode"]],
     required_if: &[RequiredIf { option: "count", value: "7", requires: &["name", "mode"], any: true }],
     required_by: &[("mode", &["name"])],
 };
@@ -53,8 +37,6 @@ fn text() -> impl Strategy<Value = String> {
         "[-+0-9._eExX \\t]{0,10}",
         "[{}\\[\\]()'\":,=\\\\ #0-9a-zrux\\n]{0,24}",
         "\\{'[a-z]': [-0-9.'\"a-z\\\\x]{0,8}\\}",
-        "[~$]\\{?[A-Z]{0,5}\\}?/?[a-z]{0,3}",
-        "[0-9.]{1,4} ?[KMGBbkibyte]{0,5}",
         Just("9".repeat(400)),
         Just("1e99999999999999999999".to_owned()),
         Just("1e-9223372036854775808".to_owned()),
@@ -81,8 +63,7 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 fn params() -> impl Strategy<Value = Map<String, Value>> {
-    const NAMES: &[&str] =
-        &["name", "nm", "count", "mode", "token", "map", "list", "key", "k", "size", "other"];
+    const NAMES: &[&str] = &["name", "count", "mode", "token", "map", "list", "key", "size", "other"];
     let fields = || proptest::collection::vec((proptest::sample::select(NAMES), value()), 0..5);
     let object = |pairs: Vec<(&str, Value)>| -> Map<String, Value> {
         pairs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
@@ -116,10 +97,7 @@ proptest! {
     fn any_value_converts_or_is_refused_and_what_converted_stays(value in value()) {
         for kind in KINDS {
             if let Ok(converted) = convert(kind, &value) {
-                // A path may hold a variable's value that holds a dollar sign, so it is left out here.
-                if kind != Kind::Path {
-                    prop_assert_eq!(convert(kind, &converted), Ok(converted), "{:?}", kind);
-                }
+                prop_assert_eq!(convert(kind, &converted), Ok(converted), "{:?}", kind);
             }
         }
     }
@@ -169,7 +147,7 @@ proptest! {
     #[test]
     fn every_secret_of_accepted_arguments_is_known(secret in "[a-z]{4,9}", nested in "[a-z]{4,9}") {
         let params = serde_json::json!({
-            "name": "n", "mode": "a", "token": [1, {"deep": secret.clone()}], "map": {"k": nested.clone()},
+            "name": "n", "mode": "a", "token": [1, {"deep": secret.clone()}], "map": {"key": nested.clone()},
         });
         let checked = validate(OPTIONS, &RELATIONS, params.as_object().cloned().unwrap_or_default());
         prop_assert_eq!(&checked.problems, &vec![]);

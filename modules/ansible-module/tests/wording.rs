@@ -5,23 +5,20 @@ use ansible_module::{Kind, Opt, Relations, RequiredIf};
 use serde_json::{Value, json};
 
 const OPTIONS: &[Opt] = &[
-    Opt::new("name", Kind::Str, &[]).required().aliases(&["nm"]),
+    Opt::new("name", Kind::Str, &[]).required(),
     Opt::new("state", Kind::Str, &[]).choices(&["present", "absent"]).default_text("present"),
     Opt::new("timeout", Kind::Int, &[]).default("60"),
     Opt::new("force", Kind::Bool, &[]),
     Opt::new("ids", Kind::List, &[]).elements(Kind::Int),
     Opt::new("key", Kind::Str, &[]).no_log(),
     Opt::new("owner", Kind::Str, &[]),
-    Opt::new("links", Kind::List, &[]).elements(Kind::Dict).options(&[
-        Opt::new("address", Kind::Str, &[]).required().aliases(&["addr"]),
-        Opt::new("priority", Kind::Int, &[]),
-    ]),
+    Opt::new("links", Kind::List, &[])
+        .elements(Kind::Dict)
+        .options(&[Opt::new("address", Kind::Str, &[]).required(), Opt::new("priority", Kind::Int, &[])]),
 ];
 
 const RELATIONS: Relations = Relations {
     mutually_exclusive: &[&["force", "ids"]],
-    required_together: &[&["force", "key"]],
-    required_one_of: &[],
     required_if: &[RequiredIf { option: "state", value: "absent", requires: &["ids"], any: false }],
     required_by: &[("links", &["owner"])],
 };
@@ -49,7 +46,6 @@ fn refusals_have_ansibles_words() {
             json!({"name": "a", "key": "k", "force": true, "ids": "1,2"}),
             "parameters are mutually exclusive: force|ids",
         ),
-        (json!({"name": "a", "force": "yes"}), "parameters are required together: force, key"),
         (
             json!({"name": "a", "state": "absent"}),
             "state is absent but all of the following are missing: ids",
@@ -68,28 +64,13 @@ fn refusals_have_ansibles_words() {
         ),
         (
             json!({"name": "a", "owner": "o", "links": [{"address": "x", "prio": 1}]}),
-            "links.prio. Supported parameters include: address, priority (addr).",
+            "links.prio. Supported parameters include: address, priority.",
         ),
         (
             json!({"nam": "a", "name": "a"}),
-            "nam. Supported parameters include: force, ids, key, links, name, owner, state, timeout (nm).",
+            "nam. Supported parameters include: force, ids, key, links, name, owner, state, timeout.",
         ),
     ] {
         assert_eq!(refusal(&params), msg, "{params}");
     }
-}
-
-#[test]
-fn an_alias_beside_its_option_warns_and_wins() {
-    let params = json!({"name": "a", "nm": "b", "owner": "o", "links": [{"address": "x", "addr": "y"}]});
-    let checked = validate(OPTIONS, &RELATIONS, params.as_object().cloned().expect("an object"));
-    assert_eq!(checked.problems, []);
-    assert_eq!(checked.params["name"], "b");
-    assert_eq!(
-        checked.warnings,
-        [
-            "Both option links[0].address and its alias links[0].addr are set.",
-            "Both option name and its alias nm are set.",
-        ]
-    );
 }

@@ -3,19 +3,15 @@
 //! Follows the `check_type_*` functions of ansible-core's `module_utils/common/validation.py`. Knows types, not
 //! options. Where it differs on purpose, `tests/differential/differences.md` says so and why.
 
-mod expand;
 mod literal;
 mod number;
 mod pairs;
-mod size;
 
 use serde_json::Value;
-use serde_json::ser::Formatter;
 
 use crate::python::{class_name, repr, strip, text};
 use crate::spec::Kind;
 
-pub use expand::expand;
 pub use literal::parse_literal;
 
 /// Converts, or says why not in the words that ansible-core puts after `unable to convert to …:`.
@@ -36,13 +32,7 @@ pub fn convert(kind: Kind, value: &Value) -> Result<Value, String> {
         },
         Kind::List => list(value),
         Kind::Dict => dict(value),
-        Kind::Path => Ok(Value::String(expand(&string(value)))),
         Kind::Raw => Ok(value.clone()),
-        Kind::Json => json(value),
-        Kind::Bytes => size::bytes(value)
-            .ok_or_else(|| format!("{} cannot be converted to a Byte value", class_name(value))),
-        Kind::Bits => size::bits(value)
-            .ok_or_else(|| format!("{} cannot be converted to a Bit value", class_name(value))),
     }
 }
 
@@ -104,64 +94,5 @@ pub fn dict(value: &Value) -> Result<Value, String> {
             .ok_or_else(|| "unable to evaluate string in the \"key=value\" format as dictionary".to_owned()),
         Value::String(_) => Err("dictionary requested, could not parse JSON or key=value".to_owned()),
         _ => Err(format!("{} cannot be converted to a dict", class_name(value))),
-    }
-}
-
-fn json(value: &Value) -> Result<Value, String> {
-    match value {
-        Value::String(text) => Ok(Value::String(strip(text).to_owned())),
-        Value::Array(_) | Value::Object(_) => {
-            let mut out = Vec::new();
-            let mut serializer = serde_json::Serializer::with_formatter(&mut out, PythonJson);
-            serde::Serialize::serialize(value, &mut serializer).map_err(|error| error.to_string())?;
-            String::from_utf8(out).map(Value::String).map_err(|error| error.to_string())
-        }
-        _ => Err(format!("{} cannot be converted to a json string", class_name(value))),
-    }
-}
-
-/// `json.dumps` with its default separators and ASCII only.
-struct PythonJson;
-
-impl Formatter for PythonJson {
-    fn begin_array_value<W: ?Sized + std::io::Write>(
-        &mut self,
-        out: &mut W,
-        first: bool,
-    ) -> std::io::Result<()> {
-        if first { Ok(()) } else { out.write_all(b", ") }
-    }
-
-    fn begin_object_key<W: ?Sized + std::io::Write>(
-        &mut self,
-        out: &mut W,
-        first: bool,
-    ) -> std::io::Result<()> {
-        if first { Ok(()) } else { out.write_all(b", ") }
-    }
-
-    fn begin_object_value<W: ?Sized + std::io::Write>(&mut self, out: &mut W) -> std::io::Result<()> {
-        out.write_all(b": ")
-    }
-
-    fn write_f64<W: ?Sized + std::io::Write>(&mut self, out: &mut W, float: f64) -> std::io::Result<()> {
-        out.write_all(repr(&Value::from(float)).as_bytes())
-    }
-
-    fn write_string_fragment<W: ?Sized + std::io::Write>(
-        &mut self,
-        out: &mut W,
-        fragment: &str,
-    ) -> std::io::Result<()> {
-        for c in fragment.chars() {
-            if (' '..='~').contains(&c) {
-                out.write_all(&[c as u8])?;
-            } else {
-                for unit in c.encode_utf16(&mut [0; 2]) {
-                    write!(out, "\\u{unit:04x}")?;
-                }
-            }
-        }
-        Ok(())
     }
 }

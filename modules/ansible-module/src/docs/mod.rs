@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::argspec::argument_spec;
 use crate::manual::{Ret, SeeAlso, Spec, Support};
-use crate::spec::{Kind, Opt};
+use crate::spec::Opt;
 use crate::validate::{in_type, preset};
 
 const HEADER: &str = "\
@@ -134,9 +134,6 @@ fn option(opt: &Opt) -> Value {
         let kind = opt.elements.unwrap_or(opt.kind);
         set("choices", opt.choices.iter().map(|choice| in_type(kind, choice)).collect());
     }
-    if !opt.aliases.is_empty() {
-        set("aliases", opt.aliases.into());
-    }
     if let Some(version) = opt.version_added {
         set("version_added", version.into());
     }
@@ -157,11 +154,9 @@ fn returned(ret: &Ret) -> Value {
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     set("description", ret.description.into());
     set("returned", ret.returned.into());
-    // A path comes back as the text it is.
-    let word = |kind: Kind| if kind == Kind::Path { "str" } else { kind.word() };
-    set("type", word(ret.kind).into());
+    set("type", ret.kind.word().into());
     if let Some(kind) = ret.elements {
-        set("elements", word(kind).into());
+        set("elements", kind.word().into());
     }
     if let Some(version) = ret.version_added {
         set("version_added", version.into());

@@ -3,7 +3,6 @@
 //! Only the first error reaches a user (as with `AnsibleModule`), so the order matters. Knows no internals of the
 //! task, no output.
 
-mod names;
 mod relations;
 mod secrets;
 mod suboptions;
@@ -11,7 +10,6 @@ mod values;
 
 use serde_json::{Map, Value};
 
-use crate::outcome::DeprecationNotice;
 use crate::spec::{Opt, Relations};
 
 pub(crate) use values::{in_type, in_type_of, preset};
@@ -21,8 +19,6 @@ pub use crate::convert::boolean;
 /// What kind of error, by the name of ansible-core's exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// `AliasError`
-    Alias,
     /// `NoLogError`
     NoLog,
     /// `UnsupportedError`
@@ -37,10 +33,6 @@ pub enum Class {
     Element,
     /// `ArgumentValueError`
     ArgumentValue,
-    /// `RequiredTogetherError`
-    RequiredTogether,
-    /// `RequiredOneOfError`
-    RequiredOneOf,
     /// `RequiredIfError`
     RequiredIf,
     /// `RequiredByError`
@@ -61,14 +53,10 @@ pub struct Problem {
 /// The arguments after the check.
 #[derive(Clone, Debug, Default)]
 pub struct Checked {
-    /// Converted, with defaults; `null` where not given. Aliases that were used stay beside their option.
+    /// Converted, with defaults; `null` where not given.
     pub params: Map<String, Value>,
     /// Every error, in ansible-core's order.
     pub problems: Vec<Problem>,
-    /// Warnings for the user.
-    pub warnings: Vec<String>,
-    /// Deprecations for the user.
-    pub deprecations: Vec<DeprecationNotice>,
     /// Values of `no_log` options.
     pub secrets: Vec<String>,
     /// Options that the table does not know, with the names of the options they stand in.
@@ -81,19 +69,8 @@ pub fn validate(options: &[Opt], relations: &Relations, params: Map<String, Valu
     let mut check = Check { checked: Checked::default(), context: Vec::new(), supported: Vec::new() };
     let mut params = params;
 
-    let aliases = names::apply_aliases(options, &mut params);
-    for notice in names::deprecated_aliases(options, &aliases.given_deprecated, "") {
-        check.checked.deprecations.push(notice);
-    }
-    let alias_warnings = names::double_use(&aliases.double, "");
-    check.note_secrets(options, &params);
-    names::deprecated_options(options, &params, "", &mut check.checked.deprecations);
-    check.note_unsupported(options, &params);
-    check.relation(relations::mutually_exclusive(relations, &params, &[]), Class::MutuallyExclusive);
-    check.fill_and_convert(options, relations, &mut params);
-    check.suboptions(options, &mut params, "");
+    check.level(options, relations, &mut params);
     check.unsupported_error();
-    check.checked.warnings.extend(alias_warnings);
     // ansible-core knows the secret only as it was given; here also as it was converted.
     secrets::collect(options, &params, &mut check.checked.secrets, &mut None);
     check.checked.params = params;
@@ -129,32 +106,34 @@ impl Check {
     }
 
     fn note_unsupported(&mut self, options: &[Opt], params: &Map<String, Value>) {
-        for key in params.keys().filter(|key| !names::is_known(options, key)) {
+        for key in params.keys().filter(|key| options.iter().all(|option| option.name != *key)) {
+            let mut names: Vec<&str> = options.iter().map(|option| option.name).collect();
+            names.sort_unstable();
             let mut path = self.context.clone();
             path.push(key.clone());
-            self.supported.push((path.clone(), names::supported(options)));
+            self.supported.push((path.clone(), names.join(", ")));
             self.checked.unsupported.push(path);
         }
     }
 
-    /// Defaults, required options, types, choices and relations of one level.
-    fn fill_and_convert(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
+    /// Defaults, required options, types, choices and relations of one level, then the levels below it.
+    fn level(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
+        self.note_secrets(options, params);
+        self.note_unsupported(options, params);
+        self.relation(relations::mutually_exclusive(relations, params), Class::MutuallyExclusive);
         values::set_defaults(options, params, &mut self.checked.secrets);
         let missing = relations::required(options, params, &self.context);
         self.relation(missing, Class::Required);
         self.convert(options, params);
         self.choices(options, params);
-        let context = std::mem::take(&mut self.context);
-        self.relation(relations::required_together(relations, params, &context), Class::RequiredTogether);
-        self.relation(relations::required_one_of(relations, params, &context), Class::RequiredOneOf);
-        self.relation(relations::required_if(relations, options, params, &context), Class::RequiredIf);
-        self.relation(relations::required_by(relations, params, &context), Class::RequiredBy);
-        self.context = context;
+        self.relation(relations::required_if(relations, options, params), Class::RequiredIf);
+        self.relation(relations::required_by(relations, params), Class::RequiredBy);
         for option in options {
             if !params.contains_key(option.name) {
                 params.insert(option.name.to_owned(), Value::Null);
             }
         }
+        self.suboptions(options, params);
     }
 
     /// One error for all unsupported options. ansible-core names the supported ones of whichever its set gives

@@ -19,7 +19,7 @@ pub fn preset(preset: Preset) -> Value {
 /// A word of the table (a choice, a condition) in the type of the option it is about.
 pub fn in_type(kind: Kind, word: &str) -> Value {
     match kind {
-        Kind::Int | Kind::Float | Kind::Bool | Kind::Bytes | Kind::Bits => {
+        Kind::Int | Kind::Float | Kind::Bool => {
             convert(kind, &Value::String(word.to_owned())).unwrap_or_else(|_| Value::String(word.to_owned()))
         }
         _ => Value::String(word.to_owned()),

@@ -106,16 +106,12 @@ def compare(
     found: list[Mismatch] = []
     if theirs["ok"] != mine["ok"]:
         found.append(("ok", theirs["ok"], mine["ok"]))
-    spec = case["argument_spec"]
-    if not same(without_aliases(spec, theirs["params"]), without_aliases(spec, mine["params"])):
+    if not same(theirs["params"], mine["params"]):
         found.append(("params", theirs["params"], mine["params"]))
     expected = [[name, normal(text)] for name, text in theirs["errors"]]
     actual = [[name, normal(text)] for name, text in mine["errors"]]
     if expected != actual:
         found.append(("errors", theirs["errors"], mine["errors"]))
-    for field in ("warnings", "deprecations"):
-        if theirs[field] != mine[field]:
-            found.append((field, theirs[field], mine[field]))
     found.extend(compare_secrets(case, theirs, mine))
     return found, rule
 
@@ -156,19 +152,6 @@ def deliberate(case: dict[str, Any], theirs: dict[str, Any]) -> str | None:
     if any(isinstance(value, int) and not -(2**63) <= value < 2**64 for value in values):
         return "64 bits"
     return None
-
-
-def without_aliases(options: dict[str, Any], params: Any) -> Any:
-    """Row "used aliases": without the structures that aliases hold, which ansible-core shares with their options."""
-    if isinstance(params, list):
-        return [without_aliases(options, item) for item in params]
-    if not isinstance(params, dict):
-        return params
-    aliases = {alias for option in options.values() for alias in option.get("aliases", [])}
-    kept = {
-        key: item for key, item in params.items() if key not in aliases or not isinstance(item, (dict, list))
-    }
-    return {key: without_aliases(options.get(key, {}).get("options", {}), item) for key, item in kept.items()}
 
 
 def leaves(value: Any) -> Any:
