@@ -5,6 +5,7 @@ use std::io::Read;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::Context;
 use pve::cluster::answer;
 use pve::cluster::answer::pvecm::{self, Served};
 use pve::cluster::work::Work;
@@ -18,65 +19,24 @@ use pve_modules::pve_cluster_join::{self, token_file};
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().take(32).collect();
     match words.as_slice() {
-        [_, command, id] if command == operation::COMMAND => {
-            match operation::run_unit::<Work>(&Node::real_that_undoes(), id) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) => {
-                    eprintln!("operation {id}: {error:#}");
-                    ExitCode::FAILURE
-                }
-            }
+        [_, command, id] if command == operation::COMMAND => ended(
+            operation::run_unit::<Work>(&Node::real_that_undoes(), id).context(format!("operation {id}")),
+        ),
+        [_, command] if command == link_probe::unit::COMMAND => {
+            ended(link_probe::unit::run(&Node::real()).context("link probe"))
         }
-        [_, command] if command == link_probe::unit::COMMAND => match link_probe::unit::run(&Node::real()) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("link probe: {error:#}");
-                ExitCode::FAILURE
-            }
-        },
-        [_, command] if command == monitor::COMMAND => match monitor::write(&Node::real()) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("metrics: {error:#}");
-                ExitCode::FAILURE
-            }
-        },
+        [_, command] if command == monitor::COMMAND => {
+            ended(monitor::write(&Node::real()).context("metrics"))
+        }
         // A unit of an earlier release.
         [_, command] if command == "__provision" => {
             let cmd = Cmd::new(&operation::installer(), [command.as_str()], Duration::MAX);
             eprintln!("{}: run provision.yml again", Node::real().become_program(&cmd));
             ExitCode::FAILURE
         }
-        [_, command] if command == password::COMMAND => match password::restore_as_unit(&Node::real()) {
-            Ok(text) => {
-                println!("{text}");
-                ExitCode::SUCCESS
-            }
-            Err(error) => {
-                eprintln!("{error:#}");
-                ExitCode::FAILURE
-            }
-        },
-        [_, command] if command == disarm::COMMAND => match disarm::arm_as_unit(&Node::real()) {
-            Ok(text) => {
-                println!("{text}");
-                ExitCode::SUCCESS
-            }
-            Err(error) => {
-                eprintln!("{error:#}");
-                ExitCode::FAILURE
-            }
-        },
-        [_, command] if command == trial::COMMAND => match trial::undo_as_unit(&Node::real()) {
-            Ok(text) => {
-                println!("{text}");
-                ExitCode::SUCCESS
-            }
-            Err(error) => {
-                eprintln!("{error:#}");
-                ExitCode::FAILURE
-            }
-        },
+        [_, command] if command == password::COMMAND => printed(password::restore_as_unit(&Node::real())),
+        [_, command] if command == disarm::COMMAND => printed(disarm::arm_as_unit(&Node::real())),
+        [_, command] if command == trial::COMMAND => printed(trial::undo_as_unit(&Node::real())),
         [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {
             None => replied(&answer::answer(&Node::real(), id, &question())),
             Some(served) => serve(served),
@@ -98,6 +58,16 @@ fn main() -> ExitCode {
             None => ansible_module::main(pve_modules::MODULES),
         },
     }
+}
+
+fn ended(outcome: anyhow::Result<()>) -> ExitCode {
+    let Err(error) = outcome else { return ExitCode::SUCCESS };
+    eprintln!("{error:#}");
+    ExitCode::FAILURE
+}
+
+fn printed(outcome: anyhow::Result<impl std::fmt::Display>) -> ExitCode {
+    ended(outcome.map(|text| println!("{text}")))
 }
 
 fn question() -> String {

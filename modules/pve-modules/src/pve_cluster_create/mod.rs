@@ -8,7 +8,7 @@ use pve::Node;
 use pve::cluster::claim;
 use pve::cluster::create::Request;
 use pve::cluster::work::Work;
-use pve::operation::Kind;
+use pve::operation::{Kind, Operation};
 use pve::tools::names;
 use serde_json::{Value, json};
 

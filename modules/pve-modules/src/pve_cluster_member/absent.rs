@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Outcome};
-use pve::cluster::removal::{self, Facts, Fault, Leftovers};
+use pve::cluster::removal::{self, Facts, Leftovers};
 use pve::cluster::withdrawal;
 use pve::cluster::work::Work;
 use pve::formats::corosync_conf::CorosyncConf;
 use pve::formats::inventory::is_node_name;
+use pve::formats::verdict::Fault;
 use pve::host::deadline::Expired;
-use pve::operation::{self, Journal, Kind};
+use pve::operation::{self, Journal, Kind, Operation};
 use pve::tools::ceph;
 use pve::{Deadline, Node, Progress, observe};
 

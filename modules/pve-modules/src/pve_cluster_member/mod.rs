@@ -8,7 +8,7 @@ use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::cluster::admission::{self, Request};
 use pve::cluster::work::Work;
 use pve::credential::seal;
-use pve::operation::Kind;
+use pve::operation::{Kind, Operation};
 use pve::{Node, observe};
 use serde_json::{Map, Value};
 

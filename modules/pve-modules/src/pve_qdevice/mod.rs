@@ -5,7 +5,8 @@ mod spec;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
-use pve::cluster::qdevice::{self, Facts, Fault, Request, qnetd};
+use pve::cluster::qdevice::{self, Facts, Request, qnetd};
+use pve::formats::verdict::Fault;
 use pve::tools::names;
 use pve::{Deadline, Node};
 use serde_json::{Map, Value};

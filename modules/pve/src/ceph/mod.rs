@@ -21,7 +21,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::formats::ceph::{WantedOsd, WantedPool};
-use crate::operation::Run;
+use crate::operation::audit::Entry;
+use crate::operation::{Operation, Run};
 use crate::tools::ceph;
 use crate::{Cmd, Node, Output};
 pub use apply::{Step, due};
@@ -57,17 +58,6 @@ impl Change {
             Self::End(request) => (&request.cluster_name, &request.own),
         }
     }
-
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        let (_, own) = self.place();
-        match self {
-            Self::Make(_) => target(own),
-            Self::Leave(_) => leave_target(own),
-            Self::Forget(_) => forget_target(own),
-            Self::End(_) => end_target(own),
-        }
-    }
 }
 
 /// What [`Change::Make`] is about.
@@ -90,18 +80,36 @@ pub fn end_target(own: &str) -> String {
     format!("all of Ceph from {own}")
 }
 
-/// Does it.
-pub fn run(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
-    run.mark(MARK, &serde_json::to_string(change)?)?;
-    phases(run, change)
-}
+impl Operation for Change {
+    const GOES_ON_AFTER_A_CRASH: bool = true;
 
-/// Goes on with what was cut off.
-pub fn resume(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    let Some(text) = run.marked(MARK).map(str::to_owned) else { return Ok(None) };
-    let change: Change = serde_json::from_str(&text).context("the journal's mark \"ceph\"")?;
-    place::restore(run)?;
-    phases(run, &change).map(Some)
+    fn target(&self) -> String {
+        let (_, own) = self.place();
+        match self {
+            Self::Make(_) => target(own),
+            Self::Leave(_) => leave_target(own),
+            Self::Forget(_) => forget_target(own),
+            Self::End(_) => end_target(own),
+        }
+    }
+
+    fn audit_entry(&self) -> Entry {
+        let (cluster, own) = self.place();
+        Entry::about(cluster, vec![own.to_owned()])
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        phases(run, &self)
+    }
+
+    /// Goes on with what was cut off.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        let Some(text) = run.marked(MARK).map(str::to_owned) else { return Ok(None) };
+        let change: Change = serde_json::from_str(&text).context("the journal's mark \"ceph\"")?;
+        place::restore(run)?;
+        phases(run, &change).map(Some)
+    }
 }
 
 fn phases(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {

@@ -12,8 +12,9 @@ use crate::credential::authorized_keys;
 use crate::formats::corosync_conf::{self, AUTHKEY, CorosyncConf, LOCAL_CONF, LinkAddress, SHARED_CONF};
 use crate::formats::root_keys;
 use crate::observe::{self, View};
-use crate::operation::Run;
+use crate::operation::audit::Entry;
 use crate::operation::snapshot::{self, Snapshot};
+use crate::operation::{Operation, Run};
 use crate::tools::{lrm, names, services, sshd};
 use crate::{Cmd, Node};
 
@@ -53,11 +54,6 @@ pub struct Request {
 }
 
 impl Request {
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        format!("cluster {:?} on {}", self.cluster_name, self.node)
-    }
-
     fn command(&self) -> Vec<String> {
         let mut args = vec!["create".to_owned(), self.cluster_name.clone()];
         for link in &self.links {
@@ -100,49 +96,113 @@ pub fn name_fault(name: &str) -> Option<String> {
     ))
 }
 
-/// Makes the cluster.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    run.step("take a snapshot", |run| {
-        let id = run.id().to_owned();
-        // Known before it is there, so that it goes whenever this is cut off.
-        run.mark("snapshot", &id)?;
-        Snapshot::begin(run.node, &id)?.take(&TOUCHED)?;
-        run.mark("had_known_hosts", if run.node.exists(KNOWN_HOSTS) { "yes" } else { "no" })?;
-        Ok(((), format!("{} paths", TOUCHED.len())))
-    })?;
-    run.step("keep root's keys on this node", |run| Ok(((), sshd::keep_own_keys(run.node)?)))?;
-    // Without quorum a node with active high availability resets itself after a minute: it is undone before.
-    let is_armed = lrm::is_armed(run.node, &request.node, &lrm::Manager::read(run.node)?)?;
-    run.step("pvecm create", |run| {
-        run.mark("began", &request.cluster_name)?;
-        let cmd = Cmd::new("pvecm", request.command(), run.deadline.left(run.node));
-        let output = run.node.run(&cmd)?;
-        // Exit 0 proves nothing; another one, or no configuration, is at least a reason.
-        ensure!(
-            run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF),
-            "pvecm create made no configuration: {}",
-            output.tail()
-        );
-        Ok(((), output.tail().replace('\n', " | ")))
-    })?;
-    let deadline = if is_armed { run.deadline.within(run.node, UNARMED) } else { run.deadline };
-    run.step("wait for corosync", |run| {
-        observe::wait_until_votes_suffice(run.node, deadline)?;
-        // PVE starts pmxcfs before corosync (the units' order). One that found no corosync looks again only seconds
-        // later (pmxcfs: loop.c); started anew it finds it at once.
-        if observe::is_pmxcfs_quorate(run.node)? {
-            return Ok(((), "quorate, and so is pmxcfs".to_owned()));
+impl Operation for Request {
+    fn target(&self) -> String {
+        format!("cluster {:?} on {}", self.cluster_name, self.node)
+    }
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.node.clone()])
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        run.step("take a snapshot", |run| {
+            let id = run.id().to_owned();
+            // Known before it is there, so that it goes whenever this is cut off.
+            run.mark("snapshot", &id)?;
+            Snapshot::begin(run.node, &id)?.take(&TOUCHED)?;
+            run.mark("had_known_hosts", if run.node.exists(KNOWN_HOSTS) { "yes" } else { "no" })?;
+            Ok(((), format!("{} paths", TOUCHED.len())))
+        })?;
+        run.step("keep root's keys on this node", |run| Ok(((), sshd::keep_own_keys(run.node)?)))?;
+        // Without quorum a node with active high availability resets itself after a minute: it is undone before.
+        let is_armed = lrm::is_armed(run.node, &self.node, &lrm::Manager::read(run.node)?)?;
+        run.step("pvecm create", |run| {
+            run.mark("began", &self.cluster_name)?;
+            let cmd = Cmd::new("pvecm", self.command(), run.deadline.left(run.node));
+            let output = run.node.run(&cmd)?;
+            // Exit 0 proves nothing; another one, or no configuration, is at least a reason.
+            ensure!(
+                run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF),
+                "pvecm create made no configuration: {}",
+                output.tail()
+            );
+            Ok(((), output.tail().replace('\n', " | ")))
+        })?;
+        let deadline = if is_armed { run.deadline.within(run.node, UNARMED) } else { run.deadline };
+        run.step("wait for corosync", |run| {
+            observe::wait_until_votes_suffice(run.node, deadline)?;
+            // PVE starts pmxcfs before corosync (the units' order). One that found no corosync looks again only seconds
+            // later (pmxcfs: loop.c); started anew it finds it at once.
+            if observe::is_pmxcfs_quorate(run.node)? {
+                return Ok(((), "quorate, and so is pmxcfs".to_owned()));
+            }
+            services::systemctl(run.node, &["restart", "pve-cluster"], deadline.left(run.node))?;
+            Ok(((), "quorate; pve-cluster was restarted".to_owned()))
+        })?;
+        let view = run.step("wait for quorum", |run| {
+            let view = observe::wait_until_quorate(run.node, &self.cluster_name, &[], deadline)?;
+            observe::wait_until_writable(run.node, deadline)?;
+            check_configuration(run.node, &self)?;
+            Ok((view, "quorate, /etc/pve is writable".to_owned()))
+        })?;
+        conclude(run, &view, &self.node)
+    }
+
+    /// Finishes a creation whose process was killed, when the cluster is there and quorate.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        let Some(cluster_name) = run.marked("began").map(str::to_owned) else { return Ok(None) };
+        let soon = run.deadline.within(run.node, SETTLING);
+        if !run.node.exists(LOCAL_CONF) {
+            return Ok(None);
         }
-        services::systemctl(run.node, &["restart", "pve-cluster"], deadline.left(run.node))?;
-        Ok(((), "quorate; pve-cluster was restarted".to_owned()))
-    })?;
-    let view = run.step("wait for quorum", |run| {
-        let view = observe::wait_until_quorate(run.node, &request.cluster_name, &[], deadline)?;
-        observe::wait_until_writable(run.node, deadline)?;
-        check_configuration(run.node, request)?;
-        Ok((view, "quorate, /etc/pve is writable".to_owned()))
-    })?;
-    conclude(run, &view, &request.node)
+        let Ok(view) = observe::wait_until_quorate(run.node, &cluster_name, &[], soon) else {
+            return Ok(None);
+        };
+        observe::wait_until_writable(run.node, run.deadline)?;
+        let name = names::own_name(run.node)?;
+        conclude(run, &view, &name).map(Some)
+    }
+
+    /// Separates the node again from the cluster that this operation made.
+    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+        let id = run.marked("snapshot").unwrap_or_default().to_owned();
+        let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(true) };
+        // Killed long ago, it may have become a cluster that others have joined since.
+        let is_shared = [SHARED_CONF, LOCAL_CONF].iter().any(|path| {
+            // One that was cut off while it was written names nobody.
+            let conf = run.node.read(path).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
+            conf.is_some_and(|conf| conf.nodes().len() > 1)
+        });
+        if is_shared {
+            run.warn("the cluster has other nodes by now, so it was left as it is".to_owned());
+            return Ok(false);
+        }
+        let is_begun = run.marked("began").is_some();
+        let is_made = run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
+        if is_begun && is_made {
+            let forget_hosts = run.marked("had_known_hosts") == Some("no");
+            run.step("separate this node again", |run| {
+                separate(run, |node| match forget_hosts {
+                    true => node.remove(KNOWN_HOSTS).map(drop),
+                    false => Ok(()),
+                })?;
+                Ok(((), "as pvecm's manual says".to_owned()))
+            })?;
+        }
+        run.step("restore files", |run| {
+            let had_drop_in = run.node.exists(sshd::DROP_IN);
+            let config = run.node.read("/etc/ssh/sshd_config")?;
+            snapshot.restore(&TOUCHED)?;
+            let is_other = run.node.read("/etc/ssh/sshd_config")? != config;
+            if is_other || had_drop_in != run.node.exists(sshd::DROP_IN) {
+                sshd::reload(run.node)?;
+            }
+            Ok(((), "content, mode and owner".to_owned()))
+        })?;
+        snapshot::discard(run.node, &id)?;
+        Ok(true)
+    }
 }
 
 fn conclude(run: &mut Run<'_>, view: &View, name: &str) -> anyhow::Result<Value> {
@@ -178,19 +238,6 @@ fn hand_on_no_refusal(run: &mut Run<'_>) -> anyhow::Result<()> {
     })
 }
 
-/// Finishes a creation whose process was killed, when the cluster is there and quorate.
-pub fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    let Some(cluster_name) = run.marked("began").map(str::to_owned) else { return Ok(None) };
-    let soon = run.deadline.within(run.node, SETTLING);
-    if !run.node.exists(LOCAL_CONF) {
-        return Ok(None);
-    }
-    let Ok(view) = observe::wait_until_quorate(run.node, &cluster_name, &[], soon) else { return Ok(None) };
-    observe::wait_until_writable(run.node, run.deadline)?;
-    let name = names::own_name(run.node)?;
-    conclude(run, &view, &name).map(Some)
-}
-
 const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
 
 fn check_configuration(node: &Node, request: &Request) -> anyhow::Result<()> {
@@ -209,46 +256,6 @@ fn check_configuration(node: &Node, request: &Request) -> anyhow::Result<()> {
         request.votes
     );
     Ok(())
-}
-
-/// Separates the node again from the cluster that this operation made.
-pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
-    let id = run.marked("snapshot").unwrap_or_default().to_owned();
-    let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(true) };
-    // Killed long ago, it may have become a cluster that others have joined since.
-    let is_shared = [SHARED_CONF, LOCAL_CONF].iter().any(|path| {
-        // One that was cut off while it was written names nobody.
-        let conf = run.node.read(path).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
-        conf.is_some_and(|conf| conf.nodes().len() > 1)
-    });
-    if is_shared {
-        run.warn("the cluster has other nodes by now, so it was left as it is".to_owned());
-        return Ok(false);
-    }
-    let is_begun = run.marked("began").is_some();
-    let is_made = run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
-    if is_begun && is_made {
-        let forget_hosts = run.marked("had_known_hosts") == Some("no");
-        run.step("separate this node again", |run| {
-            separate(run, |node| match forget_hosts {
-                true => node.remove(KNOWN_HOSTS).map(drop),
-                false => Ok(()),
-            })?;
-            Ok(((), "as pvecm's manual says".to_owned()))
-        })?;
-    }
-    run.step("restore files", |run| {
-        let had_drop_in = run.node.exists(sshd::DROP_IN);
-        let config = run.node.read("/etc/ssh/sshd_config")?;
-        snapshot.restore(&TOUCHED)?;
-        let is_other = run.node.read("/etc/ssh/sshd_config")? != config;
-        if is_other || had_drop_in != run.node.exists(sshd::DROP_IN) {
-            sshd::reload(run.node)?;
-        }
-        Ok(((), "content, mode and owner".to_owned()))
-    })?;
-    snapshot::discard(run.node, &id)?;
-    Ok(true)
 }
 
 #[cfg(test)]

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 use crate::cluster::admission::{LOCK, Standing};
 use crate::cluster::{admission, delist, reload};
 use crate::formats::corosync_conf::ConfNode;
+use crate::operation::audit::Entry;
 use crate::operation::cluster_lock::ClusterLock;
-use crate::operation::{Journal, Kind, Run, State};
+use crate::operation::{Journal, Kind, Operation, Run, State};
 use crate::{Cmd, Node, Progress, observe};
 
 /// The node to take off the list.
@@ -30,13 +31,6 @@ pub struct Request {
     /// Other nodes of which the same has been shown: they are to go too.
     #[serde(default)]
     pub also_stopped: Vec<String>,
-}
-
-impl Request {
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        format!("{} from {:?}", self.name, self.cluster_name)
-    }
 }
 
 /// What taking a node off the list means at present.
@@ -144,53 +138,62 @@ fn expect_one(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> 
     Ok(((), "quorate with this node alone".to_owned()))
 }
 
-/// Takes the node off the list.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let name = request.name.clone();
-    let verdict = decide(run.node, request)?;
-    if verdict == Verdict::NotListed {
-        return Ok(json!({ "removed": [] }));
+impl Operation for Request {
+    fn target(&self) -> String {
+        format!("{} from {:?}", self.name, self.cluster_name)
     }
-    if verdict == Verdict::Alone {
-        run.step("expect one vote", |run| expect_one(run, request))?;
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.name.clone()])
     }
-    let deadline = run.deadline.within(run.node, Duration::from_secs(30));
-    let lock = ClusterLock::take_for(run, LOCK, deadline)?;
-    // It may have come up, or have gone, while the lock was waited for.
-    if decide(run.node, request)? == Verdict::NotListed {
-        return Ok(json!({ "removed": [] }));
-    }
-    run.step(&format!("remove {name} from the cluster"), |run| {
-        let message = delist::ask(run, &name)?;
-        let what = format!("{name:?} to disappear from corosync.conf");
-        run.deadline
-            .within(run.node, Duration::from_secs(15))
-            .wait(run.node, &what, Duration::from_millis(100), || {
-                Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(&name)) {
-                    None => Progress::Done(()),
-                    Some(_) => Progress::Pending("it is listed".to_owned()),
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        let name = self.name.clone();
+        let verdict = decide(run.node, &self)?;
+        if verdict == Verdict::NotListed {
+            return Ok(json!({ "removed": [] }));
+        }
+        if verdict == Verdict::Alone {
+            run.step("expect one vote", |run| expect_one(run, &self))?;
+        }
+        let deadline = run.deadline.within(run.node, Duration::from_secs(30));
+        let lock = ClusterLock::take_for(run, LOCK, deadline)?;
+        // It may have come up, or have gone, while the lock was waited for.
+        if decide(run.node, &self)? == Verdict::NotListed {
+            return Ok(json!({ "removed": [] }));
+        }
+        run.step(&format!("remove {name} from the cluster"), |run| {
+            let message = delist::ask(run, &name)?;
+            let what = format!("{name:?} to disappear from corosync.conf");
+            run.deadline
+                .within(run.node, Duration::from_secs(15))
+                .wait(run.node, &what, Duration::from_millis(100), || {
+                    Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(&name)) {
+                        None => Progress::Done(()),
+                        Some(_) => Progress::Pending("it is listed".to_owned()),
+                    })
                 })
-            })
-            .with_context(|| format!("pvecm delnode did not remove it: {message}"))?;
-        reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
-        Ok(((), message))
-    })?;
-    // With the new list corosync counts its nodes again, of which more may be stopped.
-    let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
-    if verdict == Verdict::Alone && !Standing::of(run.node, &conf)?.is_quorate {
-        run.step("expect one vote once more", |run| expect_one(run, request))?;
+                .with_context(|| format!("pvecm delnode did not remove it: {message}"))?;
+            reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
+            Ok(((), message))
+        })?;
+        // With the new list corosync counts its nodes again, of which more may be stopped.
+        let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
+        if verdict == Verdict::Alone && !Standing::of(run.node, &conf)?.is_quorate {
+            run.step("expect one vote once more", |run| expect_one(run, &self))?;
+        }
+        run.step("remove its files", |run| {
+            let dir = format!("/etc/pve/nodes/{name}");
+            run.node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))?;
+            Ok(((), dir))
+        })?;
+        run.step("restore what was taken out for it", |run| {
+            let lines = admission::outgrown::put_back(run)?;
+            Ok(((), lines.unwrap_or_else(|| "nothing".to_owned())))
+        })?;
+        drop(lock);
+        Ok(json!({ "removed": [name] }))
     }
-    run.step("remove its files", |run| {
-        let dir = format!("/etc/pve/nodes/{name}");
-        run.node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))?;
-        Ok(((), dir))
-    })?;
-    run.step("restore what was taken out for it", |run| {
-        let lines = admission::outgrown::put_back(run)?;
-        Ok(((), lines.unwrap_or_else(|| "nothing".to_owned())))
-    })?;
-    drop(lock);
-    Ok(json!({ "removed": [name] }))
 }
 
 #[cfg(test)]

@@ -4,6 +4,16 @@ use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
+/// A reason against an operation.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("[{id}] {text}")]
+pub struct Fault {
+    /// Stable id.
+    pub id: &'static str,
+    /// What is wrong, and what to do.
+    pub text: String,
+}
+
 /// How much a failed check weighs.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]

@@ -2,7 +2,7 @@
 //! a deadline of its own, so that a lost connection stops nothing; who asks again attaches to it, and what a
 //! crash left behind is undone before anything else is begun.
 //!
-//! What the single kinds do is a [`Task`] of who asks for them; where they run is `unit`.
+//! Each kind implements [`Operation`], and the list of them [`Task`]; where they run is `unit`.
 
 pub mod audit;
 pub mod cluster_lock;
@@ -26,7 +26,7 @@ use crate::{Deadline, Node, Progress};
 pub use deferred::Deferred;
 pub use journal::{Journal, Kind, State, Step};
 pub use run::Run;
-pub use task::Task;
+pub use task::{Operation, Task};
 pub(crate) use unit::until_gone;
 pub use unit::{COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer, program, run_unit};
 

@@ -8,7 +8,32 @@ use super::{Journal, Kind, Run};
 use crate::Node;
 use crate::operation::audit::Entry;
 
-/// What an operation is to do, with everything it needs; may hold secrets. What a crash has left is known by its journal alone.
+/// One kind of operation, implemented by its request. What a crash has left is known by its journal alone.
+pub trait Operation {
+    /// Whether one that was interrupted continues, and is not undone.
+    const GOES_ON_AFTER_A_CRASH: bool = false;
+
+    /// What it is about: the same words whenever the same is asked for.
+    fn target(&self) -> String;
+
+    /// What the audit trail says of it.
+    fn audit_entry(&self) -> Entry;
+
+    /// Does it.
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
+
+    /// Finishes one whose process was killed; `None` when it is not that far, and has to be undone.
+    fn finish(_run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        Ok(None)
+    }
+
+    /// Undoes one, and returns whether the node is now as it was; `false` when nothing can be undone on this node.
+    fn undo(_run: &mut Run<'_>) -> anyhow::Result<bool> {
+        Ok(false)
+    }
+}
+
+/// An [`Operation`] of any kind, with everything it needs; may hold secrets.
 pub trait Task: DeserializeOwned + Serialize {
     /// What is to be had undone elsewhere when the work was undone here.
     type Withdrawal;
@@ -16,10 +41,10 @@ pub trait Task: DeserializeOwned + Serialize {
     /// Its kind.
     fn kind(&self) -> Kind;
 
-    /// What it is about: the same words whenever the same is asked for.
+    /// [`Operation::target`] of the kind.
     fn target(&self) -> String;
 
-    /// What the audit trail says of it.
+    /// [`Operation::audit_entry`] of the kind.
     fn audit_entry(&self) -> Entry;
 
     /// What is to be had undone elsewhere when the work was undone here.
@@ -28,24 +53,22 @@ pub trait Task: DeserializeOwned + Serialize {
     /// Stops what of this product is in the way of every operation.
     fn make_way(node: &Node) -> anyhow::Result<()>;
 
-    /// Does it.
+    /// [`Operation::run`] of the kind.
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
 
     /// Has it undone elsewhere; tells what came of it.
     fn withdraw(run: &mut Run<'_>, what: &Self::Withdrawal) -> Option<String>;
 
-    /// Undoes what an operation of a kind has done, from its journal alone. Tells whether the node is now as it
-    /// was; `false` when there is nothing that can be undone on this node.
+    /// [`Operation::undo`] of the kind.
     fn undo(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<bool>;
 
     /// Whether what was cut off can be settled now, beside what is asked for, without taking from the node what cannot be had
     /// again.
     fn may_settle(node: &Node, journal: &Journal, kind: Kind, target: &str) -> anyhow::Result<()>;
 
-    /// Whether what was cut off is not taken back, but goes on.
+    /// [`Operation::GOES_ON_AFTER_A_CRASH`] of the kind.
     fn goes_on_after_a_crash(kind: Kind) -> bool;
 
-    /// Finishes what an operation of a kind has all but done when its process was killed; `None` when it is not that
-    /// far, and has to be undone.
+    /// [`Operation::finish`] of the kind.
     fn finish(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<Option<Value>>;
 }

@@ -9,10 +9,13 @@ mod standing;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::formats::corosync_conf::ConfNode;
 use crate::formats::network;
-pub use list::{run, sealed_material, was_asked_by};
+use crate::operation::audit::Entry;
+use crate::operation::{Operation, Run};
+pub use list::{sealed_material, was_asked_by};
 pub use standing::Standing;
 
 /// Lock of whoever changes the list of nodes.
@@ -62,14 +65,23 @@ pub struct Decision {
 }
 
 impl Request {
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        format!("{} into {:?}", self.names().join(", "), self.cluster_name)
-    }
-
     /// Names of the nodes.
     pub fn names(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.name.clone()).collect()
+    }
+}
+
+impl Operation for Request {
+    fn target(&self) -> String {
+        format!("{} into {:?}", self.names().join(", "), self.cluster_name)
+    }
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, self.names())
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        list::run(run, &self)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::formats::corosync_conf::by_number;
 use crate::formats::inventory::is_node_name;
 use crate::observe::gather::gather;
 use crate::operation::audit::{self, Entry, Origin};
-use crate::operation::{self, Report};
+use crate::operation::{self, Operation, Report};
 use crate::tools::names;
 use crate::{Node, observe};
 

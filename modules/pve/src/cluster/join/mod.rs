@@ -24,13 +24,13 @@ use serde_json::{Value, json};
 use crate::credential::seal;
 use crate::formats::corosync_conf::{LOCAL_CONF, LinkAddress};
 use crate::host::https::Fingerprint;
+use crate::operation::audit::Entry;
 use crate::operation::snapshot::{self, Snapshot};
-use crate::operation::{Journal, Kind, Run};
+use crate::operation::{Journal, Kind, Operation, Run};
 use crate::tools::{names, sshd};
 use crate::{Deadline, Node, observe};
 use finish::Api;
 pub use finish::is_complete;
-pub use rollback::undo;
 pub use ssh::{SshJoin, user_faults};
 pub use token::{TokenJoin, question};
 
@@ -122,11 +122,6 @@ pub enum ApiSecret {
 }
 
 impl Request {
-    /// What the operation is about: the same for every method, since it is the same join.
-    pub fn target(&self) -> String {
-        target(&self.node, &self.cluster_name)
-    }
-
     /// What is to be had undone elsewhere when this join was undone here.
     pub(crate) fn withdraw(&self) -> Option<token::Withdrawal> {
         let how = match &self.how {
@@ -167,47 +162,82 @@ pub fn target(node: &str, cluster_name: &str) -> String {
     format!("{node} into {cluster_name:?}")
 }
 
-/// Joins.
-pub fn run(run: &mut Run<'_>, request: Request) -> anyhow::Result<Value> {
-    run.mark("nodes_before", &request.nodes_before.to_string())?;
-    run.mark("cluster_name", &request.cluster_name)?;
-    let api = if request.wait_for_api { Api::Awaited } else { Api::Begun };
-    if !matches!(request.how, How::Finish) {
-        run.step("take a snapshot", |run| {
-            let id = run.id().to_owned();
-            // Known before it is there, so that it goes whenever this is cut off.
-            run.mark("snapshot", &id)?;
-            let mut snapshot = Snapshot::begin(run.node, &id)?;
-            snapshot.take(&ACCESS_FILES)?;
-            snapshot.take(&SYSTEM_FILES)?;
-            snapshot.take(&[PVE_KEYS])?;
-            Ok(((), "corosync's, sshd's and root's files".to_owned()))
-        })?;
-        run.step("keep root's keys on this node", |run| {
-            run.mark("access", "kept")?;
-            Ok(((), sshd::keep_own_keys(run.node)?))
-        })?;
+impl Operation for Request {
+    /// What the operation is about: the same for every method, since it is the same join.
+    fn target(&self) -> String {
+        target(&self.node, &self.cluster_name)
     }
-    match &request.how {
-        How::Brokered { material } => brokered::run(run, &request, material, api)?,
-        How::Token(how) => token::run(run, &request, how, api)?,
-        How::Ssh(how) => ssh::run(run, &request, how, api)?,
-        How::Api { secret, peer, fingerprint, password, nodeid, votes, .. } => {
-            let options = api::Options {
-                secret: *secret,
-                peer: *peer,
-                fingerprint: *fingerprint,
-                nodeid: *nodeid,
-                votes: *votes,
-            };
-            api::run(run, &request, &options, password, api)?;
-        }
-        How::Finish => {
-            finish::wait_for_membership(run, &request.cluster_name, &request.node)?;
-            finish::complete(run, &request.node, api)?;
-        }
+
+    fn audit_entry(&self) -> Entry {
+        let entry = Entry::about(&self.cluster_name, vec![self.node.clone()]);
+        Entry { method: Some(self.method().to_owned()), credential: self.credential(), ..entry }
     }
-    conclude(run, &request.cluster_name, &request.node)
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        run.mark("nodes_before", &self.nodes_before.to_string())?;
+        run.mark("cluster_name", &self.cluster_name)?;
+        let api = if self.wait_for_api { Api::Awaited } else { Api::Begun };
+        if !matches!(self.how, How::Finish) {
+            run.step("take a snapshot", |run| {
+                let id = run.id().to_owned();
+                // Known before it is there, so that it goes whenever this is cut off.
+                run.mark("snapshot", &id)?;
+                let mut snapshot = Snapshot::begin(run.node, &id)?;
+                snapshot.take(&ACCESS_FILES)?;
+                snapshot.take(&SYSTEM_FILES)?;
+                snapshot.take(&[PVE_KEYS])?;
+                Ok(((), "corosync's, sshd's and root's files".to_owned()))
+            })?;
+            run.step("keep root's keys on this node", |run| {
+                run.mark("access", "kept")?;
+                Ok(((), sshd::keep_own_keys(run.node)?))
+            })?;
+        }
+        match &self.how {
+            How::Brokered { material } => brokered::run(run, &self, material, api)?,
+            How::Token(how) => token::run(run, &self, how, api)?,
+            How::Ssh(how) => ssh::run(run, &self, how, api)?,
+            How::Api { secret, peer, fingerprint, password, nodeid, votes, .. } => {
+                let options = api::Options {
+                    secret: *secret,
+                    peer: *peer,
+                    fingerprint: *fingerprint,
+                    nodeid: *nodeid,
+                    votes: *votes,
+                };
+                api::run(run, &self, &options, password, api)?;
+            }
+            How::Finish => {
+                finish::wait_for_membership(run, &self.cluster_name, &self.node)?;
+                finish::complete(run, &self.node, api)?;
+            }
+        }
+        conclude(run, &self.cluster_name, &self.node)
+    }
+
+    /// Finishes a join whose process was killed, when corosync has made the node a quorate member meanwhile: the others
+    /// count on it already.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        let Some(cluster_name) = run.marked("cluster_name").map(str::to_owned) else { return Ok(None) };
+        if run.marked("pvecm").is_some() {
+            api::stop_what_runs(run.node);
+        }
+        let soon = run.deadline.within(run.node, SETTLING);
+        if !run.node.exists(LOCAL_CONF)
+            || observe::wait_until_quorate(run.node, &cluster_name, &[], soon).is_err()
+        {
+            return Ok(None);
+        }
+        let name = names::own_name(run.node)?;
+        finish::wait_for_membership(run, &cluster_name, &name)?;
+        finish::complete(run, &name, Api::Awaited)?;
+        token::forget(run)?;
+        conclude(run, &cluster_name, &name).map(Some)
+    }
+
+    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+        rollback::undo(run)
+    }
 }
 
 /// Looks once more, and clears away what only the join needed.
@@ -263,26 +293,6 @@ pub fn may_settle(node: &Node, journal: &Journal, is_to_leave: bool) -> anyhow::
             journal.title()
         )
     })
-}
-
-/// Finishes a join whose process was killed, when corosync has made the node a quorate member meanwhile: the others
-/// count on it already.
-pub fn finish_after_crash(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    let Some(cluster_name) = run.marked("cluster_name").map(str::to_owned) else { return Ok(None) };
-    if run.marked("pvecm").is_some() {
-        api::stop_what_runs(run.node);
-    }
-    let soon = run.deadline.within(run.node, SETTLING);
-    if !run.node.exists(LOCAL_CONF)
-        || observe::wait_until_quorate(run.node, &cluster_name, &[], soon).is_err()
-    {
-        return Ok(None);
-    }
-    let name = names::own_name(run.node)?;
-    finish::wait_for_membership(run, &cluster_name, &name)?;
-    finish::complete(run, &name, Api::Awaited)?;
-    token::forget(run)?;
-    conclude(run, &cluster_name, &name).map(Some)
 }
 
 /// The address of a peer that is given as an address or a name.

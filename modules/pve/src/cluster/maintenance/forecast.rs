@@ -3,7 +3,7 @@
 use super::Request;
 use super::facts::Facts;
 use super::plan::fault;
-use crate::cluster::removal::Fault;
+use crate::formats::verdict::Fault;
 
 /// Every reason. Without quorum there is no further one.
 pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Fault> {

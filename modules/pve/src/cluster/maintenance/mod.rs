@@ -26,7 +26,8 @@ use serde_json::{Value, json};
 use crate::cluster::admission::Standing;
 use crate::formats::guest_config;
 use crate::formats::inventory::WantedNode;
-use crate::operation::{Run, audit};
+use crate::operation::audit::Entry;
+use crate::operation::{Operation, Run, audit};
 use crate::tools::guests::{self, Kind};
 use crate::tools::{ceph, ha_manager, lrm, names};
 use crate::{Deadline, Node, Progress, ha, observe};
@@ -86,11 +87,6 @@ pub enum Action {
 }
 
 impl Request {
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        target(&self.own, &self.action)
-    }
-
     fn is_ignored(&self, id: &str) -> bool {
         self.ignore.iter().any(|ignored| ignored == id)
     }
@@ -193,45 +189,56 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
     })
 }
 
-/// Does it.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    run.mark(MARK, &serde_json::to_string(request)?)?;
-    phases(run, request)
-}
+impl Operation for Request {
+    const GOES_ON_AFTER_A_CRASH: bool = true;
 
-/// Goes on with what was cut off.
-pub fn resume(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    request(run)?.map(|request| phases(run, &request)).transpose()
+    fn target(&self) -> String {
+        target(&self.own, &self.action)
+    }
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.target()])
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        phases(run, &self)
+    }
+
+    /// Goes on with what was cut off.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        request(run)?.map(|request| phases(run, &request)).transpose()
+    }
+
+    /// Takes a node back into service whose guests did not all leave it: those that were shut down start again. Those that have moved run
+    /// well where they are.
+    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+        let Some(request) = request(run)?.filter(|request| request.action == Action::Leave) else {
+            return Ok(false);
+        };
+        let own = &request.own;
+        if Record::load(run.node, own)?.is_none_or(|record| record.is_back) {
+            return Ok(false);
+        }
+        return_to_service(run, own, true, false)?;
+        let away = Record::load(run.node, own)?.unwrap_or_default().moved;
+        let away: Vec<String> = away.iter().map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
+        let text = match away.is_empty() {
+            true => String::new(),
+            false => format!(
+                ". Guests that already moved keep running ({}): playbooks/maintenance.yml -e pve_maintenance={own} -e \
+             pve_maintenance_state=absent brings them back",
+                away.join(", ")
+            ),
+        };
+        run.warn(format!("{own} is in service again{text}"));
+        Ok(true)
+    }
 }
 
 fn request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
     let read = |text| serde_json::from_str(text).context("the journal's mark \"maintenance\"");
     run.marked(MARK).map(read).transpose()
-}
-
-/// Takes a node back into service whose guests did not all leave it: those that were shut down start again. Those that have moved run
-/// well where they are.
-pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
-    let Some(request) = request(run)?.filter(|request| request.action == Action::Leave) else {
-        return Ok(false);
-    };
-    let own = &request.own;
-    if Record::load(run.node, own)?.is_none_or(|record| record.is_back) {
-        return Ok(false);
-    }
-    return_to_service(run, own, true, false)?;
-    let away = Record::load(run.node, own)?.unwrap_or_default().moved;
-    let away: Vec<String> = away.iter().map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
-    let text = match away.is_empty() {
-        true => String::new(),
-        false => format!(
-            ". Guests that already moved keep running ({}): playbooks/maintenance.yml -e pve_maintenance={own} -e \
-             pve_maintenance_state=absent brings them back",
-            away.join(", ")
-        ),
-    };
-    run.warn(format!("{own} is in service again{text}"));
-    Ok(true)
 }
 
 fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {

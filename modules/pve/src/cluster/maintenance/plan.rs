@@ -4,7 +4,7 @@ use super::facts::{Facts, Guest};
 use super::record::{Moved, Stopped};
 use super::way::{Way, take_room, way};
 use super::{Request, forecast};
-use crate::cluster::removal::Fault;
+use crate::formats::verdict::Fault;
 use crate::tools::guests::Kind;
 
 /// Refusal of a node whose guests need more memory than the others have.

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::reboots::{self, Reasons};
-use crate::operation::Run;
+use crate::operation::audit::Entry;
+use crate::operation::{Operation, Run};
 use crate::tools::apt::{self, Change};
 use crate::tools::packages;
 use crate::{Cmd, Node, observe};
@@ -151,18 +152,29 @@ fn is_kernel(change: &Change) -> bool {
     change.from.is_none() && change.to.is_some() && rest.is_some_and(|rest| rest.contains("-pve"))
 }
 
-/// Updates.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    run.mark(MARK, &serde_json::to_string(request)?)?;
-    phases(run)
-}
+impl Operation for Request {
+    const GOES_ON_AFTER_A_CRASH: bool = true;
 
-/// Goes on with an update that was cut off.
-pub fn resume(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    if run.marked(MARK).is_none() {
-        return Ok(None);
+    fn target(&self) -> String {
+        target(&self.own)
     }
-    phases(run).map(Some)
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.own.clone()])
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        phases(run)
+    }
+
+    /// Goes on with an update that was cut off.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        if run.marked(MARK).is_none() {
+            return Ok(None);
+        }
+        phases(run).map(Some)
+    }
 }
 
 fn phases(run: &mut Run<'_>) -> anyhow::Result<Value> {

@@ -22,7 +22,7 @@ use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
 use crate::tools::quorumtool::{self, QuorumStatus};
 use crate::tools::{names, services};
 use crate::{Deadline, FileMode, Node, Progress};
-pub use refusals::{Fault, against_removal, against_setup, offline};
+pub use refusals::{against_removal, against_setup, offline};
 
 /// Port of QNetd (corosync-qnetd(8)).
 pub const PORT: u16 = 5403;

@@ -8,8 +8,9 @@ use anyhow::{Context, ensure};
 use serde_json::{Map, Value};
 
 use super::database::{show, tool, with_file};
-use super::{Fault, LOOK, PORT, TOOL_TIMEOUT};
+use super::{LOOK, PORT, TOOL_TIMEOUT};
 use crate::formats::base64;
+use crate::formats::verdict::Fault;
 use crate::tools::services;
 use crate::{Deadline, Node, Progress};
 

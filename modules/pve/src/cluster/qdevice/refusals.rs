@@ -8,18 +8,9 @@ use super::{Facts, PORT, Request, UNIT, address};
 use crate::Node;
 use crate::formats::corosync_conf::ConfNode;
 use crate::formats::network::is_same;
+use crate::formats::verdict::Fault;
 use crate::formats::votequorum::{Options, votes};
 use crate::tools::lrm::DISARM;
-
-/// A reason, by its id.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("[{id}] {text}")]
-pub struct Fault {
-    /// Stable id.
-    pub id: &'static str,
-    /// What is so, and what to do.
-    pub text: String,
-}
 
 /// Every reason against adding the device, or against what is left to do on this member.
 pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Fault>> {

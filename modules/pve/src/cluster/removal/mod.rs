@@ -17,13 +17,14 @@ use serde_json::{Value, json};
 use crate::cluster::admission::LOCK;
 use crate::cluster::{delist, reload};
 use crate::formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use crate::operation::audit::Entry;
 use crate::operation::cluster_lock::ClusterLock;
-use crate::operation::{Run, copies};
+use crate::operation::{Operation, Run, copies};
 use crate::tools::quorumtool;
 use crate::{Progress, observe};
 pub use leftovers::{Edit, Leftovers};
 pub use look::{Facts, answers, look};
-pub use refusals::{Fault, IGNORABLE, refusals, will_end};
+pub use refusals::{IGNORABLE, refusals, will_end};
 
 /// Where copies of a removed node's directory are kept.
 const COPIES: &str = "/var/lib/sddc-pve/removed";
@@ -54,31 +55,36 @@ pub struct Request {
 }
 
 impl Request {
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        format!("{} from {:?}", self.name, self.cluster_name)
-    }
-
     fn directory(&self) -> String {
         format!("/etc/pve/nodes/{}", self.name)
     }
 }
 
-/// Removes the node.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let mut request = request.clone();
-    let facts = look(run.node, &request)?;
-    // Once it is not listed any more, nothing tells its addresses.
-    request.addresses.clone_from(&facts.addresses);
-    run.mark(MARK, &serde_json::to_string(&request)?)?;
-    phases(run, &request)
-}
+impl Operation for Request {
+    const GOES_ON_AFTER_A_CRASH: bool = true;
 
-/// Goes on with a removal whose process was killed.
-pub fn resume(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    let Some(text) = run.marked(MARK) else { return Ok(None) };
-    let request: Request = serde_json::from_str(text).context("the journal's mark \"remove\"")?;
-    phases(run, &request).map(Some)
+    fn target(&self) -> String {
+        format!("{} from {:?}", self.name, self.cluster_name)
+    }
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.name.clone()])
+    }
+
+    fn run(mut self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        let facts = look(run.node, &self)?;
+        // Once it is not listed any more, nothing tells its addresses.
+        self.addresses.clone_from(&facts.addresses);
+        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        phases(run, &self)
+    }
+
+    /// Goes on with a removal whose process was killed.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        let Some(text) = run.marked(MARK) else { return Ok(None) };
+        let request: Request = serde_json::from_str(text).context("the journal's mark \"remove\"")?;
+        phases(run, &request).map(Some)
+    }
 }
 
 fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {

@@ -21,7 +21,8 @@ use crate::formats::facts::ClusterState;
 use crate::host::FileMode;
 use crate::host::paths::{self, NONCES};
 use crate::observe::gather::gather;
-use crate::operation::{Journal, Kind, Run, State, copies};
+use crate::operation::audit::Entry;
+use crate::operation::{Journal, Kind, Operation, Run, State, copies};
 use crate::tools::{mounts, names, services, sshd};
 use crate::{Cmd, Node, observe};
 
@@ -79,35 +80,39 @@ pub struct Other {
     pub addresses: Vec<String>,
 }
 
-impl Request {
-    /// What the operation is about.
-    pub fn target(&self) -> String {
-        target(&self.node, &self.cluster_name)
-    }
-}
-
 /// What the reset of a node is called.
 pub fn target(node: &str, cluster_name: &str) -> String {
     format!("{node} out of {cluster_name:?}")
 }
 
-/// Separates the node.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    // After a crash the configuration that says all this may be gone.
-    run.mark(MARK, &serde_json::to_string(request)?)?;
-    phases(run, request)
-}
+impl Operation for Request {
+    const GOES_ON_AFTER_A_CRASH: bool = true;
 
-/// Goes on with a reset whose process was killed, once it has begun to separate the node. Before that nothing is lost, and
-/// whether the node may go must be decided anew.
-pub fn resume(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    if run.marked(SEPARATING).is_none() {
-        copies::forget_partial(run.node, COPIES)?;
-        return Ok(None);
+    fn target(&self) -> String {
+        target(&self.node, &self.cluster_name)
     }
-    let Some(text) = run.marked(MARK) else { return Ok(None) };
-    let request: Request = serde_json::from_str(text).context("the journal's mark \"reset\"")?;
-    phases(run, &request).map(Some)
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.node.clone()])
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        // After a crash the configuration that says all this may be gone.
+        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        phases(run, &self)
+    }
+
+    /// Goes on with a reset whose process was killed, once it has begun to separate the node. Before that nothing is lost, and
+    /// whether the node may go must be decided anew.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        if run.marked(SEPARATING).is_none() {
+            copies::forget_partial(run.node, COPIES)?;
+            return Ok(None);
+        }
+        let Some(text) = run.marked(MARK) else { return Ok(None) };
+        let request: Request = serde_json::from_str(text).context("the journal's mark \"reset\"")?;
+        phases(run, &request).map(Some)
+    }
 }
 
 /// The last operation of this node, if it was a reset that failed: no facts may show any more what is still to be done.

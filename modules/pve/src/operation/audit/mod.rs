@@ -49,6 +49,13 @@ pub struct Entry {
     pub id: Option<String>,
 }
 
+impl Entry {
+    /// One about these subjects of a cluster.
+    pub fn about(cluster: &str, subjects: Vec<String>) -> Self {
+        Self { cluster: cluster.to_owned(), subjects, ..Self::default() }
+    }
+}
+
 /// Who asked for an operation, as far as the process knows.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 pub struct Origin {

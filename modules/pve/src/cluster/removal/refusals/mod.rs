@@ -3,10 +3,10 @@
 //! What may be ignored is what costs no data and no quorum. Guests are named one by one instead: the cluster forgets their
 //! configuration, of which only the copy stays.
 
-use std::fmt;
 use std::time::Duration;
 
 use super::{Facts, Request};
+use crate::formats::verdict::Fault;
 use crate::tools::ceph;
 
 /// Ids that a caller may ignore.
@@ -14,21 +14,6 @@ pub const IGNORABLE: [&str; 3] = ["node-answers", "replication", "ceph-services"
 /// corosync takes a node for online until its token and the consensus without it have timed out: 5 s for three nodes, half a
 /// minute for thirty.
 const NOTICE: Duration = Duration::from_secs(45);
-
-/// A reason, by its id.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    /// Stable id.
-    pub id: &'static str,
-    /// What is so, and what to do.
-    pub text: String,
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "[{}] {}", self.id, self.text)
-    }
-}
 
 /// Every reason against it, none ignored that may not be.
 pub fn refusals(facts: &Facts, request: &Request) -> Vec<Fault> {
