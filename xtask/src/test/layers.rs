@@ -229,9 +229,9 @@ fn differential(project: &Project, is_full: bool) -> Result<()> {
 /// On nodes that fake systemd and corosync; the whole product has the lab's nodes, with the genuine ones, as well.
 fn contract(project: &Project, is_full: bool) -> Result<()> {
     tool::linker()?;
+    // With the features of the whole workspace, its dependencies are those that `unit` has built.
     let contract = || {
-        let cmd =
-            Cmd::cargo().args(["test", "--quiet", "--locked", "--package", "pve-lab", "--test", "contract"]);
+        let cmd = Cmd::cargo().args(["test", "--quiet", "--locked", "--workspace", "--test", "contract"]);
         cmd.dir(project.root())
     };
     contract().run()?;
