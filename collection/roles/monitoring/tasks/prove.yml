@@ -70,16 +70,16 @@
     url: http://{{ __pve_api }}:9093/metrics
     return_content: true
   register: __pve_sent
-  until: __pve_alerting.ways | reject('in', __pve_sent_by) | length == 0 or __pve_failed_by | length > 0
+  until: __pve_delivery.missing | length == 0 or __pve_delivery.given_up | length > 0
   retries: 45
   delay: 2
   ignore_errors: true
 
 - name: Check that the test alert has arrived
   ansible.builtin.assert:
-    that: __pve_alerting.ways | reject('in', __pve_sent_by) | length == 0
+    that: __pve_delivery.missing | length == 0
     fail_msg: >-
-      Alertmanager on {{ inventory_hostname }} could not send an alert by {{ __pve_alerting.ways | reject('in', __pve_sent_by) | join(', ') }}: see
+      Alertmanager on {{ inventory_hostname }} could not send an alert by {{ __pve_delivery.missing | join(', ') }}: see
       "journalctl -u prometheus-alertmanager" there, and correct pve_monitoring_smarthost (mail) or pve_monitoring_webhook. The role's documentation
       lists the supported chats
     quiet: true

@@ -58,30 +58,8 @@ __pve_listen: "{{ '[' ~ pve_monitoring_listen ~ ']' if ':' in pve_monitoring_lis
 # Where the two answer on their own host.
 __pve_api: "{{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(__pve_listen, __pve_listen) }}"
 
-# Ways by which a message has arrived since the test began: asked of the receiver, and not refused by it. Alertmanager counts a message as
-# told before it tries, and as failed when it gives up, a minute later.
-__pve_sent_by: >-
-  {%- set found = [] -%}
-  {%- for way in __pve_alerting.ways -%}
-  {%-   set arrived = [] -%}
-  {%-   for text in [__pve_sent_before.content, __pve_sent.content | default('')] -%}
-  {%-     set pattern = '(?m)^alertmanager_notification_requests%s_total\\{[^}]*integration="' ~ way ~ '"[^}]*\\} ([0-9.e+]+)$' -%}
-  {%-     set asked = text | regex_findall(pattern | replace('%s', '')) | map('float') | sum -%}
-  {%-     set _ = arrived.append(asked - text | regex_findall(pattern | replace('%s', '_failed')) | map('float') | sum) -%}
-  {%-   endfor -%}
-  {%-   if arrived[1] > arrived[0] -%}{%- set _ = found.append(way) -%}{%- endif -%}
-  {%- endfor -%}
-  {{ found }}
-__pve_failed_by: >-
-  {%- set found = [] -%}
-  {%- for way in __pve_alerting.ways -%}
-  {%-   set pattern = '(?m)^alertmanager_notifications_failed_total\\{[^}]*integration="' ~ way ~ '"[^}]*\\} ([0-9.e+]+)$' -%}
-  {%-   if __pve_sent.content | default('') | regex_findall(pattern) | map('float') | sum
-            > __pve_sent_before.content | regex_findall(pattern) | map('float') | sum -%}
-  {%-     set _ = found.append(way) -%}
-  {%-   endif -%}
-  {%- endfor -%}
-  {{ found }}
+# What came of the test alert.
+__pve_delivery: "{{ __pve_alerting.ways | sddc.pve.delivery(__pve_sent_before.content, __pve_sent.content | default('')) }}"
 
 # Ceph's managers, each with an exporter of its own.
 __pve_ceph_managers: >-
