@@ -38,6 +38,7 @@ pub mod pve_provision;
 pub mod pve_provision_info;
 pub mod pve_qdevice;
 pub mod pve_update;
+pub mod pve_update_plan;
 pub mod ranges;
 pub mod steps;
 pub mod vocabulary;
@@ -63,6 +64,7 @@ pub static MODULES: &[&Module] = &[
     &pve_cluster_reset::MODULE,
     &pve_maintenance::MODULE,
     &pve_update::MODULE,
+    &pve_update_plan::MODULE,
     &pve_ceph_info::MODULE,
     &pve_ceph_plan::MODULE,
     &pve_ceph::MODULE,

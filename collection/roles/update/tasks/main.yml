@@ -43,21 +43,19 @@
   changed_when: ansible_check_mode and __pve_updates.is_due | default(false)
   any_errors_fatal: true
 
-- name: Check that no node would have to reboot the controller
-  ansible.builtin.assert:
-    that: ansible_connection | default('ssh') != 'local'
-    fail_msg: >-
-      You are running this on {{ __pve_name }}, which must reboot. Nothing has changed. Run it from another machine, or with
-      -e pve_update_reboot=never and reboot {{ __pve_name }} yourself
-    quiet: true
-  when:
-    - pve_update_reboot == 'auto'
-    - (__pve_updates.reboot | default([]) + __pve_updates.reboot_after | default([])) | length > 0
+- name: Plan the order of the nodes
+  sddc.pve.pve_update_plan:
+    updates: "{{ dict(__pve_members | zip(__pve_member_hosts | map('extract', hostvars, '__pve_updates'))) }}"
+    reboot: "{{ pve_update_reboot == 'auto' }}"
+    controller: "{{ __pve_name if ansible_connection | default('ssh') == 'local' else omit }}"
+    ignore: "{{ pve_maintenance_ignore }}"
+  # On each node, since these variables may be its own.
+  register: __pve_update_plan
   any_errors_fatal: true
 
 - name: Show the pending updates
   ansible.builtin.debug:
-    msg: "{{ __pve_update_table | join('\n') if __pve_is_yaml else __pve_update_table }}"
+    msg: "{{ __pve_update_plan.report | join('\n') if __pve_is_yaml else __pve_update_plan.report }}"
   run_once: true
 
 # All nodes are asked before the first one goes: a guest that can't move would stop the update in the middle.
@@ -66,7 +64,7 @@
     name: sddc.pve.maintenance
     tasks_from: look
   vars:
-    __pve_maintenance_ignored: "{{ __pve_forecast_ignored }}"
+    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].update }}"
   when: __pve_due_nodes | length > 0
 
 - name: Update one node after the other

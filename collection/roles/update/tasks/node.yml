@@ -10,7 +10,7 @@
     tasks_from: leave
   vars: &serviced
     __pve_serviced: "{{ __pve_updating }}"
-    __pve_maintenance_ignored: "{{ __pve_forecast_ignored }}"
+    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].update }}"
 
 - name: Update the packages
   sddc.pve.pve_update:

@@ -11,7 +11,7 @@
     tasks_from: leave
   vars:
     __pve_serviced: "{{ __pve_updating }}"
-    __pve_maintenance_ignored: "{{ ['maintenance-forecast'] + pve_maintenance_ignore }}"
+    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].reboot }}"
 
 - name: Reboot, and wait until the node has started again
   ansible.builtin.reboot:

@@ -1,0 +1,73 @@
+//! The table of `pve_update_plan`.
+
+use ansible_module::{Kind, Opt, Ret, SeeAlso, Spec};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::vocabulary::{AUTHOR, MSG};
+
+/// Checked arguments.
+#[derive(Deserialize)]
+pub(super) struct Args {
+    pub(super) updates: Map<String, Value>,
+    pub(super) reboot: bool,
+    pub(super) controller: Option<String>,
+    pub(super) ignore: Vec<String>,
+}
+
+pub(super) static SPEC: Spec = TABLE.as_sent();
+
+const TABLE: Spec = Spec {
+    options: &[
+        Opt::new(
+            "updates",
+            Kind::Dict,
+            &["The result of M(sddc.pve.pve_update) on each node, by the node's name."],
+        )
+        .required(),
+        Opt::new("reboot", Kind::Bool, &["Whether nodes that need a reboot get one."]).default("true"),
+        Opt::new(
+            "controller",
+            Kind::Str,
+            &["The node on which Ansible runs, if any. The plan is refused if it has to reboot."],
+        ),
+        Opt::new("ignore", Kind::List, &["Refusals of M(sddc.pve.pve_maintenance) that you accept, by id."])
+            .elements(Kind::Str)
+            .default("[]"),
+    ],
+    supports_check_mode: true,
+    check_mode_details: &["Changes nothing in either mode."],
+    examples: EXAMPLES,
+    returns: &[
+        MSG,
+        Ret::new("order", Kind::List, &["The nodes with anything to do, in their order."])
+            .elements(Kind::Str)
+            .sample(r#"["node2", "node1"]"#),
+        Ret::new(
+            "ignore",
+            Kind::Dict,
+            &[
+                "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before its C(update) and its C(reboot).",
+            ],
+        ),
+        Ret::new("report", Kind::List, &["What will be done, a line for each node."]).elements(Kind::Str),
+    ],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Looks for updates, and installs them.")],
+    author: AUTHOR,
+    ..Spec::new(
+        "pve_update_plan",
+        "Plan the rolling update of a Proxmox VE cluster",
+        &[
+            "A node that an earlier run left out of service goes first, then those with a Ceph monitor, then the others.",
+        ],
+    )
+};
+
+const EXAMPLES: &str = r#"- name: Plan from what sddc.pve.pve_update returned on each node
+  sddc.pve.pve_update_plan:
+    updates:
+      node1: {is_due: false}
+      node2: {is_due: true, packages: [{name: pve-manager}]}
+  run_once: true
+  register: update
+"#;
