@@ -5,6 +5,7 @@
     node: "{{ __pve_serviced }}"
     nodes: "{{ __pve_nodes_with_room }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
+    stays_on: "{{ __pve_stays_on | default(false) }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
     audit: "{{ pve_audit }}"

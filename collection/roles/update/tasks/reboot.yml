@@ -5,13 +5,14 @@
   vars:
     __pve_settles: true
 
-- name: Check that no guest has arrived in the meantime
+- name: Shut down the guests that can't move, and move any that came meanwhile
   ansible.builtin.include_role:
     name: sddc.pve.maintenance
     tasks_from: leave
   vars:
     __pve_serviced: "{{ __pve_updating }}"
     __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].reboot }}"
+    __pve_stays_on: false
 
 - name: Reboot, and wait until the node has started again
   ansible.builtin.reboot:

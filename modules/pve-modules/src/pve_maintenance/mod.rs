@@ -40,6 +40,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         own: own.clone(),
         action: action.clone(),
         shut_down: args.shutdown,
+        stays_on: args.stays_on,
         local_disks: args.local_disks,
         ignore: args.ignore,
         ..Request::default()
@@ -63,8 +64,12 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         })?,
         _ => Plan::default(),
     };
+    request.stays = plan.stays;
     if session.look("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
+            Action::Leave if !request.stays.is_empty() => {
+                format!("{own} is out of service: only guests that can't move run there")
+            }
             Action::Leave => format!("{own} is out of service: no guest runs there"),
             Action::Return { .. } => format!("{own} is in service"),
             Action::SendHome { to } => format!("{own} has no guest of {to}"),

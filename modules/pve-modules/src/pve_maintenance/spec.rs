@@ -17,6 +17,7 @@ pub(super) struct Args {
     pub(super) state: State,
     pub(super) nodes: Vec<WantedNode>,
     pub(super) shutdown: Vec<u32>,
+    pub(super) stays_on: bool,
     pub(super) local_disks: bool,
     pub(super) bring_home: bool,
     pub(super) ignore: Vec<String>,
@@ -56,6 +57,13 @@ const TABLE: Spec = Spec {
         Opt::new("shutdown", Kind::List, &["IDs of guests that may be shut down where they can't move."])
             .elements(Kind::Int)
             .default("[]"),
+        Opt::new(
+            "stays_on",
+            Kind::Bool,
+            &["The node is not switched off yet: the guests of O(shutdown) keep running, unless high availability manages them. Run \
+               the module again without this before a reboot."],
+        )
+        .default("false"),
         Opt::new(
             "local_disks",
             Kind::Bool,

@@ -100,6 +100,51 @@ fn a_migration_that_fails_is_told_and_the_next_run_goes_on() {
     assert_eq!(call(&fake, args("absent"))["moved"].as_array().map(Vec::len), Some(2));
 }
 
+/// With two containers that can't move, of which high availability manages 104; and the arguments that allow to shut them down.
+fn with_devices() -> (Fake, Value) {
+    let fake = member();
+    for vmid in [103, 104] {
+        fake.machine().put_guest(vmid, "lxc", "pve3", "dev0: /dev/ttyUSB0\n");
+    }
+    fake.machine().guests.managed.insert("ct:104".to_owned(), "pve3".to_owned());
+    let mut arguments = args("present");
+    arguments["shutdown"] = json!([103, 104]);
+    (fake, arguments)
+}
+
+#[test]
+fn only_a_guest_of_high_availability_is_off_for_all_of_its_maintenance_mode() {
+    let (fake, arguments) = with_devices();
+    call(&fake, arguments);
+    call(&fake, args("absent"));
+    let order = [
+        "pct shutdown 104",
+        "node-maintenance enable",
+        "pct shutdown 103",
+        "pct start 103",
+        "node-maintenance disable",
+        "pct start 104",
+    ];
+    let calls = fake.calls();
+    let found: Vec<&str> =
+        calls.iter().filter_map(|call| order.into_iter().find(|words| call.contains(words))).collect();
+    assert_eq!(found, order);
+}
+
+#[test]
+fn a_guest_that_can_t_move_runs_for_as_long_as_its_node_stays_on() {
+    let (fake, before_reboot) = with_devices();
+    let mut before_update = before_reboot.clone();
+    before_update["stays_on"] = json!(true);
+    assert_eq!(call(&fake, before_update.clone())["stopped"], json!([{"vmid": 104, "kind": "lxc"}]));
+    assert_eq!(fake.machine().guests.running, [103]);
+    assert_eq!(call(&fake, before_update)["changed"], false);
+    call(&fake, before_reboot);
+    assert!(fake.machine().guests.running.is_empty());
+    call(&fake, args("absent"));
+    assert_eq!(fake.machine().guests.running, [103, 104]);
+}
+
 #[test]
 fn a_container_that_starts_nowhere_else_runs_at_home_again() {
     let fake = member();

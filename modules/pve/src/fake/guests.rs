@@ -86,11 +86,15 @@ fn ha_status(machine: &mut Machine) -> String {
     let is_leaving = !guests.maintenance.is_empty();
     guests.looks = if is_leaving { guests.looks.saturating_sub(1) } else { guests.looks };
     for (sid, node) in &mut guests.managed {
+        let vmid = sid.split(':').next_back().and_then(|id| id.parse::<u32>().ok());
+        if *node == machine.hostname && !guests.running.iter().any(|running| Some(*running) == vmid) {
+            text.push_str(&format!("service {sid} ({node}, stopped)\n"));
+            continue;
+        }
         let must_go = guests.maintenance.contains(node);
         text.push_str(&format!("service {sid} ({node}, {})\n", if must_go { "migrate" } else { "started" }));
         if must_go && guests.looks == 0 {
             *node = "pve1".to_owned();
-            let vmid = sid.split(':').next_back().and_then(|id| id.parse::<u32>().ok());
             guests.running.retain(|running| Some(*running) != vmid);
         }
     }

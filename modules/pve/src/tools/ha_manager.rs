@@ -46,6 +46,11 @@ impl Status {
         there.map(|(sid, (_, state))| format!("{sid} ({state})")).collect()
     }
 
+    /// Whether it starts, stops and moves this resource.
+    pub fn manages(&self, sid: &str) -> bool {
+        self.services.get(sid).is_some_and(|(_, state)| state != "ignored")
+    }
+
     /// Resources that it gave up.
     pub fn failed(&self) -> Vec<String> {
         let failed = self.services.iter().filter(|(_, (_, state))| state == "error");

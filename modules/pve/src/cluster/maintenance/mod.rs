@@ -32,7 +32,7 @@ use crate::tools::guests::{self, Kind};
 use crate::tools::{ceph, ha_manager, lrm, names};
 use crate::{Deadline, Node, Progress, ha, observe};
 pub use facts::{Facts, Guest};
-use movement::{migrate, shut_down, start};
+use movement::{migrate, shut_all_down, start_all};
 pub use plan::{Plan, plan};
 pub use record::{Moved, Record, Stopped, all as in_maintenance};
 
@@ -57,6 +57,8 @@ pub struct Request {
     pub action: Action,
     /// Guests that may be shut down where they can't move.
     pub shut_down: Vec<u32>,
+    /// The node is not about to be switched off, so those guests can keep running.
+    pub stays_on: bool,
     /// Whether disks on local storages may be copied.
     pub local_disks: bool,
     /// Refusals that are to be none.
@@ -65,6 +67,8 @@ pub struct Request {
     pub moves: Vec<Moved>,
     /// Guests that are shut down.
     pub stops: Vec<Stopped>,
+    /// Guests that keep running here.
+    pub stays: Vec<u32>,
 }
 
 /// The ways of a node and its guests.
@@ -118,6 +122,15 @@ fn running(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>> {
 fn has_ha(node: &Node) -> anyhow::Result<bool> {
     let has_resources = node.read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
     Ok(has_resources || lrm::Manager::read(node)?.has_maintenance())
+}
+
+/// Those of the guests that high availability manages, and the others.
+fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
+    if guests.is_empty() || !has_ha(node)? {
+        return Ok((Vec::new(), guests));
+    }
+    let status = ha_manager::status(node, TOOL_TIMEOUT)?;
+    Ok(guests.into_iter().partition(|guest| status.manages(&guest.kind.sid(guest.vmid))))
 }
 
 /// Names of the nodes that are out of service, by the record of it or by high availability's own mode.
@@ -182,7 +195,8 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
     Ok(match &request.action {
         Action::Leave => {
             let is_known = Record::load(node, &facts.own)?.is_some_and(|record| !record.is_back);
-            is_known && facts.guests.is_empty() && (facts.ha.is_none() || is_marked)
+            let is_empty = facts.guests.iter().all(|guest| request.stays.contains(&guest.vmid));
+            is_known && is_empty && (facts.ha.is_none() || is_marked)
         }
         Action::Return { .. } => Record::load(node, &facts.own)?.is_none() && !is_marked,
         Action::SendHome { to } => guests_of(node, to, &facts.own)?.is_empty(),
@@ -262,6 +276,9 @@ fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         record.save(run.node, own)?;
         Ok(((), format!("{} migrate, {} are shut down", request.moves.len(), request.stops.len())))
     })?;
+    let (managed, unmanaged) = split_by_ha(run.node, request.stops.clone())?;
+    // In maintenance mode, high availability migrates every guest that runs, whether or not it can run elsewhere.
+    shut_all_down(run, own, &managed)?;
     // Before the others leave, so that it sends none here meanwhile.
     if has_ha(run.node)? {
         run.step("migrate the guests of high availability", |run| {
@@ -287,13 +304,15 @@ fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         })?;
     }
     // Last, so that they are off for as short as can be, and not at all where another one does not move.
-    for stop in &request.stops {
-        run.step(&format!("shut {} {} down", stop.kind.word(), stop.vmid), |run| shut_down(run, own, stop))?;
-    }
+    shut_all_down(run, own, &unmanaged)?;
     run.step("check whether a guest is left", |run| {
-        let left: Vec<String> = running(run.node, own)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
+        let left: Vec<String> = running(run.node, own)?
+            .iter()
+            .filter(|(vmid, _)| !request.stays.contains(vmid))
+            .map(|(vmid, _)| vmid.to_string())
+            .collect();
         ensure!(left.is_empty(), "new guests run on {own}: {}: run again", left.join(", "));
-        Ok(((), "none runs here".to_owned()))
+        Ok(((), "none is left to move".to_owned()))
     })?;
     if ceph::has_osd(&ceph::here(run.node)?) {
         run.step("make Ceph wait for the node", |run| {
@@ -332,6 +351,13 @@ fn ensure_moving(
 
 fn come_back(run: &mut Run<'_>, request: &Request, with_guests: bool) -> anyhow::Result<Value> {
     let moved = return_to_service(run, &request.own, with_guests, true)?;
+    if has_ha(run.node)? {
+        for guest in ha_manager::status(run.node, TOOL_TIMEOUT)?.failed() {
+            run.warn(format!(
+                "high availability has given up {guest}: \"journalctl -u pve-ha-lrm\" there says why"
+            ));
+        }
+    }
     Ok(json!({ "moved": moved, "stopped": [] }))
 }
 
@@ -343,6 +369,16 @@ fn return_to_service(
     with_guests: bool,
     is_patient: bool,
 ) -> anyhow::Result<Vec<Moved>> {
+    let mut record = Record::load(run.node, own)?.unwrap_or_default();
+    let places = observe::all_guests(run.node)?;
+    let is_here = |vmid: u32| places.get(own).is_some_and(|here| here.iter().any(|found| found.vmid == vmid));
+    // A container whose migration was cut off is off, and never left.
+    let never_left = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_here(guest.vmid));
+    let never_left: Vec<Stopped> =
+        never_left.map(|guest| Stopped { vmid: guest.vmid, kind: guest.kind }).collect();
+    let (managed, unmanaged) = split_by_ha(run.node, [record.stopped.clone(), never_left].concat())?;
+    // These need not wait for high availability, which takes minutes to bring its guests back.
+    let mut failed = start_all(run, own, &unmanaged);
     if has_ha(run.node)? {
         run.step("give the node back to high availability", |run| {
             ha_manager::set_maintenance(run.node, own, false, TOOL_TIMEOUT)?;
@@ -367,7 +403,6 @@ fn return_to_service(
             })
         })?;
     }
-    let mut record = Record::load(run.node, own)?.unwrap_or_default();
     // Also where none of its OSDs came up again.
     if record.is_ceph_waiting && run.node.exists(crate::ceph::CONF) {
         run.step("stop Ceph from waiting for the node", |run| {
@@ -376,20 +411,9 @@ fn return_to_service(
             record.save(run.node, own).map(|()| ((), String::new()))
         })?;
     }
+    failed.extend(start_all(run, own, &managed));
+    record.stopped.clear();
     let places = observe::all_guests(run.node)?;
-    let is_here = |vmid: u32| places.get(own).is_some_and(|here| here.iter().any(|found| found.vmid == vmid));
-    // A container whose migration was cut off is off, and never left.
-    let never_left = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_here(guest.vmid));
-    let never_left: Vec<Stopped> =
-        never_left.map(|guest| Stopped { vmid: guest.vmid, kind: guest.kind }).collect();
-    let mut failed = Vec::new();
-    for stopped in std::mem::take(&mut record.stopped).into_iter().chain(never_left) {
-        let title = format!("{} {}", stopped.kind.word(), stopped.vmid);
-        // One that does not start keeps no other one off.
-        if let Err(error) = run.step(&format!("start {title}"), |run| start(run, own, &stopped)) {
-            failed.push(format!("{title}: {error:#}"));
-        }
-    }
     // A guest that somebody has moved since is where it shall be.
     let is_there = |guest: &Moved| {
         places.get(&guest.to).is_some_and(|there| there.iter().any(|found| found.vmid == guest.vmid))

@@ -63,7 +63,7 @@ pub(super) fn migrate(
 }
 
 /// Shuts a guest down, and never takes its power.
-pub(super) fn shut_down(run: &mut Run<'_>, own: &str, stop: &Stopped) -> anyhow::Result<((), String)> {
+fn shut_down(run: &mut Run<'_>, own: &str, stop: &Stopped) -> anyhow::Result<((), String)> {
     let is_running = |node: &Node| anyhow::Ok(running(node, own)?.iter().any(|(vmid, _)| *vmid == stop.vmid));
     if !is_running(run.node)? {
         return Ok(((), "it was off".to_owned()));
@@ -86,8 +86,25 @@ pub(super) fn shut_down(run: &mut Run<'_>, own: &str, stop: &Stopped) -> anyhow:
     })
 }
 
+/// Shuts guests down, each in a step of its own.
+pub(super) fn shut_all_down(run: &mut Run<'_>, own: &str, stops: &[Stopped]) -> anyhow::Result<()> {
+    stops.iter().try_for_each(|stop| {
+        run.step(&format!("shut {} {} down", stop.kind.word(), stop.vmid), |run| shut_down(run, own, stop))
+    })
+}
+
+/// Starts guests, and returns why some did not start: none of those keeps another one off.
+pub(super) fn start_all(run: &mut Run<'_>, own: &str, guests: &[Stopped]) -> Vec<String> {
+    let failure = |guest: &Stopped| {
+        let title = format!("{} {}", guest.kind.word(), guest.vmid);
+        let error = run.step(&format!("start {title}"), |run| start(run, own, guest)).err()?;
+        Some(format!("{title}: {error:#}"))
+    };
+    guests.iter().filter_map(failure).collect()
+}
+
 /// Starts a guest, and waits until it runs.
-pub(super) fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<((), String)> {
+fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<((), String)> {
     let is_running =
         |node: &Node| anyhow::Ok(running(node, own)?.iter().any(|(vmid, _)| *vmid == guest.vmid));
     if !is_here(run.node, own, guest.vmid)? {

@@ -17,6 +17,8 @@ pub struct Plan {
     pub moves: Vec<Moved>,
     /// Guests that are shut down.
     pub stops: Vec<Stopped>,
+    /// Guests that keep running while the node is on.
+    pub stays: Vec<u32>,
     /// Guests that high availability takes away.
     pub managed: Vec<String>,
     /// All of it, a line for each guest.
@@ -80,6 +82,14 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
                 );
                 faults.push(fault("guest-stays", text));
             }
+            Err(_)
+                if request.shut_down.contains(&guest.vmid)
+                    && request.stays_on
+                    && !is_managed(facts, guest) =>
+            {
+                plan.report.push(format!("{} keeps running while {own} is on", guest.title()));
+                plan.stays.push(guest.vmid);
+            }
             Err(_) if request.shut_down.contains(&guest.vmid) => {
                 plan.report.push(format!("{} is shut down", guest.title()));
                 plan.stops.push(Stopped { vmid: guest.vmid, kind: guest.kind });
@@ -94,6 +104,9 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
 
 /// Whether high availability would shut it down: of a virtual machine it takes the power in the end (PVE/HA/Resources/PVEVM.pm).
 fn is_forced(facts: &Facts, guest: &Guest) -> bool {
-    let state = facts.ha.as_ref().and_then(|ha| ha.services.get(&guest.sid()));
-    guest.kind == Kind::Qemu && state.is_some_and(|(_, state)| state != "ignored")
+    guest.kind == Kind::Qemu && is_managed(facts, guest)
+}
+
+fn is_managed(facts: &Facts, guest: &Guest) -> bool {
+    facts.ha.as_ref().is_some_and(|ha| ha.manages(&guest.sid()))
 }
