@@ -20,7 +20,7 @@ class StagedCollection(BuildHookInterface[Any]):
         cargo = shutil.which("cargo")
         if cargo is None:
             sys.exit(
-                "cargo is missing, and sddc.pve is compiled from its sources: install Rust 1.85 or newer"
+                "cargo is missing, and sddc.pve is compiled from its sources: install Rust 1.88 or newer"
             )
         stage = subprocess.run([cargo, "xtask", "stage"], cwd=self.root, check=False)  # noqa: S603
         if stage.returncode != 0:

@@ -182,7 +182,8 @@ fn take(
     workers: usize,
 ) -> Option<(Row, Column)> {
     let mut state = queue.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_mine = |(row, _): &(Row, Column)| (row.operation <= Operation::JoinSecond) == (number % 2 == 0);
+    let is_mine =
+        |(row, _): &(Row, Column)| (row.operation <= Operation::JoinSecond) == number.is_multiple_of(2);
     let fits = |(row, _): &(Row, Column)| Some(row.operation.members().0) == members;
     let find = |wanted: &dyn Fn(&(Row, Column)) -> bool| state.cells.iter().position(wanted);
     let at = match workers {

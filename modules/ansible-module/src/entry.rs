@@ -177,10 +177,10 @@ fn end_early(failure: Failure) -> ! {
 fn shown_arguments(checked: &Checked) -> Map<String, Value> {
     let mut shown = checked.params.clone();
     for path in &checked.unsupported {
-        if let Some((first, rest)) = path.split_first() {
-            if let Some(value) = shown.get_mut(first) {
-                hide(value, rest);
-            }
+        if let Some((first, rest)) = path.split_first()
+            && let Some(value) = shown.get_mut(first)
+        {
+            hide(value, rest);
         }
     }
     shown

@@ -64,10 +64,10 @@ fn option(opt: &Opt) -> Vec<String> {
         if opt.required {
             defects.push("required and default exclude each other".to_owned());
         }
-        if let Preset::Json(json) = default {
-            if serde_json::from_str::<serde_json::Value>(json).is_err() {
-                defects.push(format!("the default {json} is not JSON: use default_text for text"));
-            }
+        if let Preset::Json(json) = default
+            && serde_json::from_str::<serde_json::Value>(json).is_err()
+        {
+            defects.push(format!("the default {json} is not JSON: use default_text for text"));
         }
         let value = preset(default);
         match convert(opt.kind, &value) {

@@ -122,10 +122,10 @@ impl CfsFuse {
 
     fn find(&self, parent: INodeNo, name: &OsStr, state: &State) -> Result<INodeNo, Errno> {
         let name = name.to_str().ok_or(Errno::ENOENT)?;
-        if parent == INodeNo::ROOT {
-            if let Some((inode, ..)) = virtual_names().find(|(_, _, known)| *known == name) {
-                return Ok(INodeNo(inode));
-            }
+        if parent == INodeNo::ROOT
+            && let Some((inode, ..)) = virtual_names().find(|(_, _, known)| *known == name)
+        {
+            return Ok(INodeNo(inode));
         }
         let child = state.tree.child(tree_inode(parent)?, name).ok_or(Errno::ENOENT)?;
         Ok(INodeNo(child.inode + 1))

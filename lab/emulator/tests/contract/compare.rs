@@ -187,10 +187,10 @@ fn current(bench: &dyn Bench, known: &Known, text: &str) -> String {
         }
     }
     let token = Regex::new(r"(PVEAPIToken=(\S+?)=)[0-9a-f]{8}-[0-9a-f-]{27}").expect("a valid rule");
-    if let Some(found) = token.captures(&text) {
-        if let Some(secret) = known.tokens.get(&found[2]).filter(|_| !found[0].contains("00000000-")) {
-            text = token.replace(&text, format!("${{1}}{secret}")).into_owned();
-        }
+    if let Some(found) = token.captures(&text)
+        && let Some(secret) = known.tokens.get(&found[2]).filter(|_| !found[0].contains("00000000-"))
+    {
+        text = token.replace(&text, format!("${{1}}{secret}")).into_owned();
     }
     let task = Regex::new(r"UPID%3A(\w+)%3A\w+%3A\w+%3A\w+%3A(\w+)%3A").expect("a valid rule");
     let replaced = task.replace_all(&text, |found: &regex::Captures<'_>| {
@@ -216,10 +216,10 @@ impl Known {
                 self.tasks.insert(format!("{} {}", &found[1], &found[2]), found[0].replace(':', "%3A"));
             }
         }
-        if let Ok(value) = serde_json::from_str::<serde_json::Value>(&outcome.stdout) {
-            if let (Some(name), Some(secret)) = (value["full-tokenid"].as_str(), value["value"].as_str()) {
-                self.tokens.insert(name.to_owned(), secret.to_owned());
-            }
+        if let Ok(value) = serde_json::from_str::<serde_json::Value>(&outcome.stdout)
+            && let (Some(name), Some(secret)) = (value["full-tokenid"].as_str(), value["value"].as_str())
+        {
+            self.tokens.insert(name.to_owned(), secret.to_owned());
         }
     }
 }

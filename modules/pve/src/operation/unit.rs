@@ -193,10 +193,11 @@ pub fn installer() -> String {
 /// In b4dcb61 the program of the nodes answered installers, too, and a unit of that time still starts it.
 fn keep_installer(node: &Node) -> anyhow::Result<()> {
     let unit = node.read("/etc/systemd/system/sddc-pve-provision.service")?.unwrap_or_default();
-    if unit.contains(&format!("{} __provision", program())) && !node.exists(&installer()) {
-        if let Some(bytes) = node.read_bytes(&program())? {
-            node.write(&installer(), &bytes, FileMode::Program)?;
-        }
+    if unit.contains(&format!("{} __provision", program()))
+        && !node.exists(&installer())
+        && let Some(bytes) = node.read_bytes(&program())?
+    {
+        node.write(&installer(), &bytes, FileMode::Program)?;
     }
     Ok(())
 }

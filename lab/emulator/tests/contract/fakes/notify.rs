@@ -34,12 +34,11 @@ impl Listener {
         let begin = Instant::now();
         let mut buffer = [0; 256];
         while begin.elapsed() < limit {
-            if let Ok(length) = self.socket.recv(&mut buffer) {
-                if buffer[..length].starts_with(b"READY=1")
-                    || buffer[..length].windows(8).any(|w| w == b"\nREADY=1")
-                {
-                    return Some(Ok(()));
-                }
+            if let Ok(length) = self.socket.recv(&mut buffer)
+                && (buffer[..length].starts_with(b"READY=1")
+                    || buffer[..length].windows(8).any(|w| w == b"\nREADY=1"))
+            {
+                return Some(Ok(()));
             }
             if let Some(how) = ended() {
                 return Some(Err(how));

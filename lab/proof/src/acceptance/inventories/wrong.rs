@@ -136,13 +136,13 @@ impl<'s, 'a> Bench<'s, 'a> {
 fn played(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Result<Vec<String>> {
     let mut book = Book::right(&nodes[..3]);
     // Every other fault is in the last host only.
-    let at = if number % 2 == 0 { 2 } else { (number + SEED) % 3 };
+    let at = if number.is_multiple_of(2) { 2 } else { (number + SEED) % 3 };
     let other = (at + 1 + (number / 2 + SEED) % 2) % 3;
     (fault.spoil)(&mut book, at, other);
     let host = |at: usize| book.hosts.get(at).map(|(name, _)| name.clone()).unwrap_or_default();
     let (host, other) = (host(at), host(other));
     let controller = Controller::new(scene, nodes, fault.name)?;
-    let (name, text) = book.file((number + SEED) % 2 == 0);
+    let (name, text) = book.file((number + SEED).is_multiple_of(2));
     controller.write(name, &text)?;
     let play = controller.play("site.yml", "site", name).args(book.args.clone());
     let run = play.env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;

@@ -190,7 +190,7 @@ fn services(wanted: &Wanted, status: &Status) -> BTreeMap<String, Vec<Service>> 
     let stays = |name: &&String| !wanted.drain.contains(name);
     let names: Vec<&String> = wanted.hosts.iter().map(|host| &host.name).filter(stays).collect();
     let count = names.len().min(MOST_MONITORS);
-    let count = if count % 2 == 0 { count.saturating_sub(1) } else { count };
+    let count = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
     let filled = |there: &[String], count: usize, first: &[String]| -> Vec<String> {
         let mut chosen: Vec<String> = there.iter().filter(stays).cloned().collect();
         for name in first.iter().chain(names.iter().copied()) {

@@ -167,12 +167,12 @@ fn sizes(lvm: &Lvm, faults: &mut Vec<String>) {
     for (name, size, least) in all {
         at_least(name, size, least, faults);
     }
-    if let (Some(swap), Some(disk)) = (lvm.swapsize, lvm.hdsize) {
-        if swap > disk / 2.0 {
-            faults.push(format!(
-                "lvm.swapsize is {swap} GiB: no more than half of lvm.hdsize, which is {disk} GiB"
-            ));
-        }
+    if let (Some(swap), Some(disk)) = (lvm.swapsize, lvm.hdsize)
+        && swap > disk / 2.0
+    {
+        faults.push(format!(
+            "lvm.swapsize is {swap} GiB: no more than half of lvm.hdsize, which is {disk} GiB"
+        ));
     }
 }
 
