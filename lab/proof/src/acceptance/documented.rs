@@ -26,10 +26,16 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         run: begins,
     },
     Scenario {
-        name: "docs-all",
-        what: "every documented command of ansible-playbook does what its page says",
+        name: "docs-daily",
+        what: "the documented commands for a running cluster work as they stand",
         is_long: true,
-        run: goes_on,
+        run: |scene| formed(scene)?.types(DAILY),
+    },
+    Scenario {
+        name: "docs-changes",
+        what: "the documented commands for Ceph, high availability and leaving work as they stand",
+        is_long: true,
+        run: changes,
     },
 ];
 
@@ -56,7 +62,7 @@ const FORMING: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.check"),
 ];
 
-/// On that cluster, whose nodes have disks, in an order in which each finds what it needs.
+/// On that cluster, in an order in which each finds what it needs.
 const DAILY: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.check -e pve_check_stable_for=30"),
     line(
@@ -101,6 +107,10 @@ const DAILY: &[Line] = &[
             reader.scene.sh(reader.host, start).map(drop)
         },
     },
+];
+
+/// The same on a cluster whose nodes have disks, until it is taken apart.
+const CHANGES: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.ceph --check"),
     Line {
         typed: "ansible-playbook -i hosts.ini sddc.pve.ceph",
@@ -138,8 +148,8 @@ const DAILY: &[Line] = &[
     Line {
         typed: "ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=sddc-cluster",
         given: |reader| {
-            let gone = "ha-manager remove vm:100; ha-manager remove ct:101; rm /etc/pve/nodes/*/*/10?.conf";
-            reader.scene.sh(reader.nodes[0], gone).map(drop)
+            reader
+                .writes("group_vars/proxmox_nodes.yml", "pve_ha_disarm: true\npve_reset_guests: [100, 101]\n")
         },
     },
 ];
@@ -352,13 +362,18 @@ fn begins(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// All that comes after it.
-fn goes_on(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_disks(2)?;
+/// A reader who has formed a cluster of four.
+fn formed<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
     let reader = Reader::new(scene, 4)?;
     reader.has_inventory()?;
     reader.types(&FORMING[1..])?;
-    reader.types(DAILY)?;
+    Ok(reader)
+}
+
+fn changes(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_disks(2)?;
+    let reader = formed(scene)?;
+    reader.types(CHANGES)?;
     let left = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
     same("corosync.conf after the cluster was taken apart", &String::new(), &left)
 }
@@ -396,7 +411,7 @@ mod tests {
         let in_trouble = TROUBLE.iter().map(|(_, typed, _)| (*typed).to_owned());
         let in_trouble = in_trouble.filter(|typed| typed.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
-        let played = [BARE, FORMING, DAILY].into_iter().flatten().map(|line| line.typed.to_owned());
+        let played = [BARE, FORMING, DAILY, CHANGES].into_iter().flatten().map(|line| line.typed.to_owned());
         let played = played.chain(ELSEWHERE.iter().map(|(line, _)| (*line).to_owned()));
         let played: BTreeSet<String> = played.collect();
         let missing: Vec<_> = documented.difference(&played).collect();
