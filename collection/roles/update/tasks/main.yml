@@ -64,7 +64,7 @@
     name: sddc.pve.maintenance
     tasks_from: look
   vars:
-    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name]['update'] }}"
+    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].packages }}"
   when: __pve_due_nodes | length > 0
 
 - name: Update one node after the other

@@ -10,7 +10,7 @@
     tasks_from: leave
   vars: &serviced
     __pve_serviced: "{{ __pve_updating }}"
-    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name]['update'] }}"
+    __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].packages }}"
     __pve_stays_on: true
 
 - name: Update the packages

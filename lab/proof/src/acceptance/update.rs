@@ -70,7 +70,7 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let before = scene.untouched(nodes)?;
     let foretold = scene.play("update.yml", "check").args(["--check"]).succeed()?;
     ensure!(
-        foretold.output.contains("1 packages (sddc-lab)"),
+        foretold.output.contains("1 package (sddc-lab)"),
         "the packages are not told:\n{}",
         foretold.output
     );

@@ -78,6 +78,7 @@ fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
         "{msg}"
     );
 
+    assert!(msg.ends_with("To shut it down: pve_maintenance_shutdown=103"), "{msg}");
     let mut arguments = args("present");
     arguments["shutdown"] = json!([103]);
     assert_eq!(call(&fake, arguments)["stopped"], json!([{"vmid": 103, "kind": "qemu"}]));

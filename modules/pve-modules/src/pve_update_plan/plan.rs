@@ -20,7 +20,7 @@ pub(super) struct Plan {
 /// Refusals of a maintenance that do not apply before each step.
 #[derive(Debug, Serialize)]
 pub(super) struct Ignored {
-    update: Vec<String>,
+    packages: Vec<String>,
     reboot: Vec<String>,
 }
 
@@ -73,7 +73,7 @@ fn ignored(accepted: &[String], reboots: bool) -> Ignored {
     // Quorum and Ceph may depend on a node that stays on. An update can still ask for a reboot that was not foreseen.
     let stays_on = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !reboots);
     Ignored {
-        update: always.clone().chain(stays_on).map(str::to_owned).collect(),
+        packages: always.clone().chain(stays_on).map(str::to_owned).collect(),
         reboot: always.map(str::to_owned).collect(),
     }
 }
@@ -89,6 +89,7 @@ impl Updates {
         let mut parts = vec![match self.packages.len() {
             0 if self.unfinished.is_empty() => "up to date".to_owned(),
             0 => format!("{} half configured", self.unfinished.join(", ")),
+            1 => format!("1 package ({})", names[0]),
             count => {
                 format!("{count} packages ({}{})", names.join(", "), if count > NAMED { ", …" } else { "" })
             }
@@ -154,9 +155,9 @@ mod tests {
     fn quorum_and_ceph_are_checked_before_every_reboot() {
         let ignore = plan(&args()).unwrap().ignore;
         let always = ["memory-forecast", "maintenance-forecast"];
-        assert_eq!(ignore["d"].update, always);
+        assert_eq!(ignore["d"].packages, always);
         assert_eq!(ignore["e"].reboot, always);
-        assert_eq!(ignore["e"].update, [always, ["quorum-forecast", "ceph-forecast"]].concat());
+        assert_eq!(ignore["e"].packages, [always, ["quorum-forecast", "ceph-forecast"]].concat());
     }
 
     #[test]

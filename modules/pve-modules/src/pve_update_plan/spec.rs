@@ -47,7 +47,7 @@ const TABLE: Spec = Spec {
             "ignore",
             Kind::Dict,
             &[
-                "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before its C(update) and its C(reboot).",
+                "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before its C(packages) and its C(reboot).",
             ],
         ),
         Ret::new("report", Kind::List, &["What will be done, a line for each node."]).elements(Kind::Str),

@@ -95,7 +95,11 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
                 plan.stops.push(Stopped { vmid: guest.vmid, kind: guest.kind });
             }
             Err(why) => {
-                faults.push(fault("guest-stays", format!("{} can't move: {}", guest.title(), why.join("; "))))
+                let (title, why, vmid) = (guest.title(), why.join("; "), guest.vmid);
+                faults.push(fault(
+                    "guest-stays",
+                    format!("{title} can't move: {why}. To shut it down: pve_maintenance_shutdown={vmid}"),
+                ));
             }
         }
     }
