@@ -126,10 +126,10 @@ const CHANGES: &[Line] = &[
         },
     },
     Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4",
+        typed: "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=osd.3",
         given: |reader| reader.has_disks(&[reader.nodes[3]], 0),
     },
-    line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=osd.3"),
+    line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4"),
     line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_destroy=ID"),
     line("ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4"),
     line("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4"),
@@ -324,6 +324,10 @@ impl<'s, 'a> Reader<'s, 'a> {
             if typed.contains("k3x9mqp2ab") {
                 let ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
                 typed = typed.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], ids)?.trim());
+            }
+            if typed.ends_with("=osd.3") {
+                let id = self.scene.sh(self.nodes[0], &format!("ceph osd ls-tree {}", self.nodes[3]))?;
+                typed = typed.replace("=osd.3", &format!("=osd.{}", id.trim()));
             }
             if typed.ends_with("=ID") {
                 let id = self.scene.sh(self.nodes[0], "ceph fsid")?;
