@@ -7,16 +7,13 @@
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Check that the inventory has nodes
-      ansible.builtin.assert:
-        that:
-          - __pve_groups | length < 2
-          - groups[__pve_group] | default([]) | intersect(ansible_play_hosts_all) | length > 0
-        fail_msg: >-
+    - name: Stop if the inventory has no nodes
+      ansible.builtin.fail:
+        msg: >-
           {{ 'the inventory names several groups of nodes (' ~ __pve_groups | join(', ') ~ '): choose one with -e pve_group=NAME'
           if __pve_groups | length > 1 else
           'no node to work on: the inventory, or what --limit leaves of it, has no host in the group ' ~ __pve_group ~
           ' (it has the groups ' ~ (groups.keys() | difference(['all', 'ungrouped']) | join(', ') | default('none', true)) ~
           '): name the group of your nodes with -e pve_group=NAME, or as the variable pve_group in the inventory' }}
-        quiet: true
+      when: __pve_groups | length > 1 or groups[__pve_group] | default([]) | intersect(ansible_play_hosts_all) | length == 0
       run_once: true

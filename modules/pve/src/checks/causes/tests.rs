@@ -86,8 +86,7 @@ fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
         [
             "ERROR pve3 is off, or cut off from the network: No route to host [node-off]",
             "  To do: switch on what is off; where it is on, \"journalctl -b -p err\" at its console says more",
-            "  Follows from it: ceph-copies, ceph-monitors, ceph-osds, ha-links, ha-manager, links-connected,",
-            "    members-complete, views-complete",
+            "  Follows from it: ceph-copies, ceph-monitors, ceph-osds, ha-links, ha-manager and 3 more",
         ]
     );
 }

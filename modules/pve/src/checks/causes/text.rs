@@ -31,8 +31,7 @@ pub fn lines(problems: &[Problem], answered: usize) -> Vec<String> {
         }
         let follows: BTreeSet<&str> = problem.follows.iter().map(|effect| effect.id.as_str()).collect();
         if !follows.is_empty() {
-            let follows: Vec<&str> = follows.into_iter().collect();
-            wrap(&mut lines, INDENT, &format!("Follows from it: {}", follows.join(", ")));
+            lines.push(folded(&Vec::from_iter(follows)));
         }
     }
     if !named.is_empty() {
@@ -57,4 +56,16 @@ fn wrap(lines: &mut Vec<String>, indent: &str, text: &str) {
         }
     }
     lines.push(line);
+}
+
+/// The ids that fit into one line, and how many more there are: the report has them all.
+fn folded(follows: &[&str]) -> String {
+    let line = |count: usize| {
+        let more = match follows.len() - count {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        format!("{INDENT}Follows from it: {}{more}", follows[..count].join(", "))
+    };
+    (2..=follows.len()).rev().map(line).find(|line| line.len() <= WIDTH).unwrap_or_else(|| line(1))
 }
