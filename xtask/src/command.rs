@@ -33,6 +33,10 @@ impl Cmd {
         cmd.shown[0] = "cargo".into();
         // Cargo sets these for us, the child's own package must not see them.
         cmd.command.env_remove("CARGO_MANIFEST_DIR").env_remove("CARGO_PKG_NAME");
+        // ring's build script watches them: all that uses it would be compiled again after a plain `cargo`.
+        for part in ["MAJOR", "MINOR", "PATCH", "PRE"] {
+            cmd.command.env_remove(format!("CARGO_PKG_VERSION_{part}"));
+        }
         // No date is compiled in, and all C code would be compiled again for each.
         cmd.command.env_remove("SOURCE_DATE_EPOCH");
         cmd
