@@ -71,6 +71,7 @@ pub const LAYERS: &[Layer] = &[
     },
     Layer {
         needs: &["build", "venv"],
+        deadline: minutes(10),
         ..quick("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint)
     },
     Layer { needs: &["build", "venv"], ..quick("action", "the action plugin", collection::action) },
