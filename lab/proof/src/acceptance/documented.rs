@@ -32,8 +32,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         run: |scene| formed(scene)?.types(DAILY),
     },
     Scenario {
+        name: "docs-ceph",
+        what: "the documented commands for Ceph work as they stand",
+        is_long: true,
+        run: |scene| formed(&scene.with_disks(2)?)?.types(CEPH),
+    },
+    Scenario {
         name: "docs-changes",
-        what: "the documented commands for Ceph, high availability and leaving work as they stand",
+        what: "the documented commands for high availability and leaving work as they stand",
         is_long: true,
         run: changes,
     },
@@ -109,8 +115,8 @@ const DAILY: &[Line] = &[
     },
 ];
 
-/// The same on a cluster whose nodes have disks, until it is taken apart.
-const CHANGES: &[Line] = &[
+/// The same on a cluster whose nodes have disks.
+const CEPH: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.ceph --check"),
     Line {
         typed: "ansible-playbook -i hosts.ini sddc.pve.ceph",
@@ -131,11 +137,17 @@ const CHANGES: &[Line] = &[
     },
     line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4"),
     line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_destroy=ID"),
+];
+
+/// The same until the cluster is taken apart.
+const CHANGES: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4"),
     line("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4"),
     Line {
         typed: "ansible-playbook -i hosts.ini sddc.pve.ha --check --diff",
         given: |reader| {
+            // The page on leaving says so.
+            reader.user.types(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
             reader.scene.sh(reader.nodes[0], STORAGE)?;
             reader.scene.sh(reader.nodes[0], CT)?;
             let machine = "printf 'memory: 64\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
@@ -375,7 +387,6 @@ fn formed<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
 }
 
 fn changes(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_disks(2)?;
     let reader = formed(scene)?;
     reader.types(CHANGES)?;
     let left = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
@@ -415,7 +426,8 @@ mod tests {
         let in_trouble = TROUBLE.iter().map(|(_, typed, _)| (*typed).to_owned());
         let in_trouble = in_trouble.filter(|typed| typed.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
-        let played = [BARE, FORMING, DAILY, CHANGES].into_iter().flatten().map(|line| line.typed.to_owned());
+        let played =
+            [BARE, FORMING, DAILY, CEPH, CHANGES].into_iter().flatten().map(|line| line.typed.to_owned());
         let played = played.chain(ELSEWHERE.iter().map(|(line, _)| (*line).to_owned()));
         let played: BTreeSet<String> = played.collect();
         let missing: Vec<_> = documented.difference(&played).collect();
