@@ -33,6 +33,9 @@ use crate::second_opinion;
 const CLUSTER: &str = "sddc-cluster";
 const MEMBER: &str = "timeout 60 sh -c 'until corosync-quorumtool -s | grep -q \"Quorate:.*Yes\" && echo >/etc/pve/ready; do sleep 0.3; done'; \
      rm /etc/pve/ready";
+/// pmxcfs shows modes without the right to write a moment after corosync has lost quorum.
+const READ_ONLY: &str = "timeout 30 sh -c 'while corosync-quorumtool -s | grep -q \"Quorate:.*Yes\" || \
+     test $(stat -c %a /etc/pve/corosync.conf) != 440; do sleep 0.3; done'";
 
 /// Clusters of one that went wrong when they were made, or when their second node came.
 pub fn creations(scene: &Scene<'_>) -> Result<()> {
@@ -140,10 +143,7 @@ fn waits(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     create(scene, first)?;
     let admit = format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", options(second));
     scene.sh(first, &admit)?;
-    // pmxcfs shows modes without the right to write a moment after corosync has lost quorum.
-    let is_waiting = "timeout 30 sh -c 'while corosync-quorumtool -s | grep -q \"Quorate:.*Yes\" || \
-                      test $(stat -c %a /etc/pve/corosync.conf) != 440; do sleep 0.3; done'";
-    scene.sh(first, is_waiting)?;
+    scene.sh(first, READ_ONLY)?;
     named(&tell(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
     let run = scene.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a node was taken off a list that somebody else had put it on");
@@ -167,7 +167,7 @@ fn waits(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ]);
     let run = scene.tasks("admit-and-forget", plays, &[])?;
     ensure!(run.is_success, "not admitted: {}", run.messages());
-    scene.sh(first, is_waiting)?;
+    scene.sh(first, READ_ONLY)?;
     named(&tell(scene, "waits-for-us", nodes)?, &["[no-quorum]", "pve2 [half-member]", "safe to apply"])?;
     apply(scene, "waits-for-us", &nodes[..1])
 }
@@ -177,6 +177,7 @@ fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     add(scene, second, first, "--nodeid 1")?;
     scene.sh(first, "systemctl restart corosync; test $(systemctl is-active corosync) = failed")?;
+    scene.sh(first, READ_ONLY)?;
     by_console(scene, "both-broken-unreachable", second, nodes)?;
     let told = tell(scene, "both-broken", nodes)?;
     named(&told, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
