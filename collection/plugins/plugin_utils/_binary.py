@@ -183,18 +183,6 @@ def show(result: dict[str, Any], task: Any) -> dict[str, Any]:
     return result
 
 
-def drop_repeats(result: dict[str, Any]) -> None:
-    """Take the lists out of a failure that only repeat its message, since Ansible prints all of a failure."""
-    message = str(result.get("msg"))
-    for key in ("faults", "refusals"):
-        reasons = result.get(key)
-        # An id has no blank: roles decide by those.
-        if reasons and all(isinstance(one, str) and " " in one and one in message for one in reasons):
-            del result[key]
-            # Where there are checks, the reasons are those that failed.
-            result.pop("checks", None)
-
-
 class BinaryLoader:
     """Leads core to the binary where it looks for the file of a module.
 
@@ -238,9 +226,6 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
             if not task_vars.get("__pve_skips_unreachable"):
                 raise
             raise AnsibleActionSkip(str(error)) from None
-        # Only in the collection's own roles: anybody else's task gets every field.
-        if result.get("failed") and task_vars.get("ansible_collection_name") == "sddc.pve":
-            drop_repeats(result)
         return show(result, self._task)
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:

@@ -417,14 +417,3 @@ def test_a_host_that_cannot_be_reached_is_skipped_where_the_playbook_tells_of_it
         action.run(task_vars={})
     with pytest.raises(AnsibleActionSkip, match="no route"):
         action.run(task_vars={"__pve_skips_unreachable": True})
-
-
-def test_a_refusal_in_a_role_has_its_reasons_once_and_any_other_task_gets_all_fields(shipped, action):
-    in_role = {"ansible_collection_name": "sddc.pve"}
-    reasons = ["[guests] it has guests"]
-    refusal = {"failed": True, "msg": f"refused: {reasons[0]}", "faults": reasons, "refusals": reasons}
-    says(shipped, refusal)
-    assert action.run(task_vars=in_role).keys() & refusal.keys() == {"failed", "msg"}
-    assert refusal.items() <= action.run(task_vars={}).items()
-    says(shipped, {**refusal, "refusals": ["guests"]})
-    assert action.run(task_vars=in_role)["refusals"] == ["guests"]
