@@ -16,6 +16,8 @@ use crate::{build, docs, pages};
 const BINARIES: &str = "plugins/plugin_utils/_bin";
 /// The program that travels to the nodes.
 pub const NODES: &str = "pve";
+/// The variable that gives `--quick` to every command that stages the collection on its way.
+const QUICK: &str = "SDDC_PVE_QUICK";
 /// The machine whose binary the links in `plugins/modules` point to.
 const LINKED_MACHINE: &str = "x86_64";
 /// Pages and files from outside of `collection` that an installed collection carries: the README and what it links to.
@@ -24,7 +26,7 @@ const FILES: [&str; 2] = ["LICENSE", "inventory.example"];
 
 /// The command: `stage [--quick | --target TRIPLE…]`, one binary a target.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    if matches!(args, [flag] if flag == "--quick") {
+    if matches!(args, [flag] if flag == "--quick") || args.is_empty() && std::env::var_os(QUICK).is_some() {
         let programs = build::PROGRAMS.iter();
         return assemble(
             project,
