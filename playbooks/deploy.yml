@@ -11,15 +11,15 @@
 
 - name: Set up Ceph
   ansible.builtin.import_playbook: ceph.yml
-  when: "'pve_ceph_osds' in __pve_wanted_parts and __pve_has_cluster"
+  when: __pve_ceph_wanted and __pve_has_cluster
 
 - name: Set up high availability
   ansible.builtin.import_playbook: ha.yml
-  when: "'pve_ha_resources' in __pve_wanted_parts and __pve_has_cluster"
+  when: __pve_ha_wanted and __pve_has_cluster
 
 - name: Set up monitoring
   ansible.builtin.import_playbook: monitoring.yml
-  when: "(groups.monitoring | default([]) or 'pve_monitoring_from' in __pve_wanted_parts) and __pve_has_cluster"
+  when: "(groups.monitoring | default([]) or __pve_metrics_wanted) and __pve_has_cluster"
 
 - name: Show the state of the cluster
   ansible.builtin.import_playbook: check.yml
@@ -35,11 +35,11 @@
   vars:
     __pve_parts:
       - "cluster: {{ cluster_name if __pve_has_cluster else 'none yet' }}"
-      - "Ceph: {{ 'as pve_ceph_osds says' if 'pve_ceph_osds' in __pve_wanted_parts else 'not asked for (pve_ceph_osds)' }}"
-      - "high availability: {{ 'as pve_ha_resources says' if 'pve_ha_resources' in __pve_wanted_parts else 'not asked for (pve_ha_resources)' }}"
+      - "Ceph: {{ 'as pve_ceph_osds says' if __pve_ceph_wanted else 'not asked for (pve_ceph_osds)' }}"
+      - "high availability: {{ 'as pve_ha_resources says' if __pve_ha_wanted else 'not asked for (pve_ha_resources)' }}"
       - >-
-        monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'by your own Prometheus' if 'pve_monitoring_from' in
-        __pve_wanted_parts else 'not asked for (a host in the group monitoring)' }}
+        monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'by your own Prometheus' if
+        __pve_metrics_wanted else 'not asked for (a host in the group monitoring)' }}
   tasks:
     - name: Show the summary
       ansible.builtin.debug:

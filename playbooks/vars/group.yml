@@ -15,14 +15,10 @@ __pve_groups: >-
   {{ found }}
 __pve_group: "{{ __pve_groups | first | default('proxmox_nodes') }}"
 
-# For deploy.yml: variables of its parts that any host has, and whether a cluster is there for them, which a check run does not form.
-__pve_wanted_parts: >-
-  {%- set asked = [] -%}
-  {%- for name in ['pve_ceph_osds', 'pve_ha_resources', 'pve_monitoring_from']
-          if groups.all | map('extract', hostvars) | selectattr(name, 'defined') | list | length > 0 -%}
-  {%-   set _ = asked.append(name) -%}
-  {%- endfor -%}
-  {{ asked }}
+# For deploy.yml: whether any host asks for each of its parts, and whether a cluster is there for them, which a check run does not form.
+__pve_ceph_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ceph_osds') | length > 0 }}"
+__pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ha_resources') | length > 0 }}"
+__pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"
 __pve_has_cluster: >-
   {{ not ansible_check_mode or
   (hostvars[groups[__pve_group] | first].__pve_info | default({}, true)).info.state | default('') == 'member' }}

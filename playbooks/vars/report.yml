@@ -7,14 +7,17 @@ __pve_report:
   findings: "{{ __pve_inventory.findings | default([]) }}"
   is_probed: "{{ __pve_report_nodes | map(attribute='paths') | flatten | selectattr('detail', 'defined') | length > 0 }}"
 
-# What __pve_rows has of each node, and besides: `preflight` (checks), `audit` (what pve_audit_info returned), and `paths`, one
-# to each other node on each link: what pve_link_probe measured where it was asked to, else what corosync says.
-# The template asks nobody else.
+# A row for each node of the inventory, those that did not answer among them: its checks, `preflight` (more checks), `audit` (what
+# pve_audit_info returned), and `paths`, one to each other node on each link: what pve_link_probe measured where it was asked to, else
+# what corosync says. The template asks nobody else.
 __pve_report_nodes: >-
   {%- set nodes = [] -%}
-  {%- for row in __pve_rows -%}
-  {%-   set of = hostvars[__pve_host_of[row.name]] -%}
-  {%-   set listed = (row.info.cluster | default({}, true)).nodes | default([]) -%}
+  {%- for host in __pve_hosts -%}
+  {%-   set of = hostvars[host.host] -%}
+  {%-   set info = host.info or {} -%}
+  {%-   set written = {'name': host.name or host.host, 'address': host.address or host.reached_at} -%}
+  {%-   set node = __pve_inventory.node_of[host.host] | default(written) -%}
+  {%-   set listed = (info.cluster | default({}, true)).nodes | default([]) -%}
   {%-   set name_of = dict(listed | map(attribute='nodeid') | zip(listed | map(attribute='name'))) -%}
   {%-   set paths, measured = [], [] -%}
   {%-   set probed = ((of.__pve_probed | default({}, true)).row | default({}, true)).paths | default([], true) -%}
@@ -30,7 +33,7 @@ __pve_report_nodes: >-
             'detail': 'p99 %.1f ms, %.0f %% lost, MTU %s' | format(took.p99, path.loss, path.path_mtu | default('?', true)) if took else '',
           }) -%}
   {%-   endfor -%}
-  {%-   for link in row.info.links | default([]) -%}
+  {%-   for link in info.links | default([]) -%}
   {%-     for peer in link.peers -%}
   {%-       set to = name_of[peer.nodeid] | default('node id %s' | format(peer.nodeid)) -%}
   {%-       if [to, link.number] not in measured -%}
@@ -44,23 +47,25 @@ __pve_report_nodes: >-
   {%-       endif -%}
   {%-     endfor -%}
   {%-   endfor -%}
-  {%-   set _ = nodes.append(row | combine({
+  {%-   set _ = nodes.append({
+          'name': node.name,
+          'address': node.address,
+          'is_reached': info | length > 0,
+          'is_good': node.name in __pve_inventory.passed | default([]),
+          'reason': '' if info else of.__pve_info.msg | default('it was not asked: see --limit'),
+          'info': info,
+          'checks': __pve_inventory.checks[node.name] | default([]),
           'preflight': of.__pve_preflight.checks | default([]),
           'audit': of.__pve_audit | default({}),
           'paths': paths,
-        })) -%}
+        }) -%}
   {%- endfor -%}
   {{ nodes }}
 
 # The nodes with what pve_preflight compares of them: all facts of all nodes for every node would be much.
 __pve_report_peers: >-
-  {%- set peers = [] -%}
-  {%- for row in __pve_rows -%}
-  {%-   set compared = ['node', 'machine_id', 'version', 'addresses', 'host_keys'] -%}
-  {%-   set info = row.info | dict2items | selectattr('key', 'in', compared) | items2dict -%}
-  {%-   set _ = peers.append(__pve_nodes[loop.index0] | combine({'info': info} if info else {})) -%}
-  {%- endfor -%}
-  {{ peers }}
+  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
+  only=['node', 'machine_id', 'version', 'addresses', 'host_keys'])).values() | list }}
 
 # Below the directory that ansible-playbook was started in, unless it is an absolute path.
 __pve_report_file: >-

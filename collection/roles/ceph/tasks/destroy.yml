@@ -1,13 +1,10 @@
 ---
-- name: Check that every node can be reached
-  ansible.builtin.assert:
-    that: groups[pve_group] | difference(ansible_play_hosts) | length == 0
-    fail_msg: >-
-      {{ groups[pve_group] | difference(ansible_play_hosts) | join(', ') }} can't be reached or is outside of --limit, and nothing has
-      changed: disks there would keep a part of the old Ceph
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
+- name: Check that every node takes part
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: everyone
+  vars:
+    __pve_why: disks there would keep a part of the old Ceph
 
 - name: Check whether Ceph can be removed
   sddc.pve.pve_ceph_leave:

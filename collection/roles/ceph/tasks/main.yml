@@ -1,12 +1,8 @@
 ---
 - name: Gather the facts of the nodes
-  sddc.pve.pve_cluster_info:
-  register: __pve_info
-
-- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: read
+    tasks_from: gather
   vars:
     __pve_asked: "{{ __pve_ceph_leavers | difference(__pve_ceph_leaving_osds) + __pve_ceph_named.values() | flatten }}"
     # Ceph may still know a node that is gone.

@@ -1,14 +1,17 @@
 ---
-- name: Check that the whole group is reachable
+- name: Check that every node takes part
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: everyone
+  vars:
+    __pve_why: each node holds the keys of all
+
+- name: Check the name of the user
   ansible.builtin.assert:
     that:
-      - groups[pve_group] | difference(ansible_play_hosts) | length == 0
       - pve_admin_user is match('^[a-z_][a-z0-9_-]{0,30}$')
       - pve_admin_user != 'root'
-    fail_msg: >-
-      Every host of the group must be reached, since each holds the keys of all (missing:
-      {{ groups[pve_group] | difference(ansible_play_hosts) | join(', ') or 'none' }}), and pve_admin_user must be a plain name
-      other than root ({{ pve_admin_user }})
+    fail_msg: pve_admin_user must be a plain name other than root ({{ pve_admin_user }})
     quiet: true
   run_once: true
   any_errors_fatal: true

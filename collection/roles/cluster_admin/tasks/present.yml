@@ -10,14 +10,10 @@
   vars:
     __pve_admin_strange: "{{ __pve_admin_further_keys | reject('match', __pve_admin_key_form) }}"
 
-- name: Gather the host keys of the nodes
-  sddc.pve.pve_cluster_info:
-  register: __pve_info
-
-- name: Complete the inventory with the facts of the nodes
+- name: Gather the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: read
+    tasks_from: gather
 
 - name: Read the machine architecture
   ansible.builtin.setup:

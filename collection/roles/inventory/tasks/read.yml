@@ -7,7 +7,8 @@
     hosts: "{{ __pve_hosts }}"
     find: "{{ __pve_asked }}"
     may_be_gone: "{{ __pve_asked_may_be_gone }}"
-  delegate_to: "{{ __pve_answering | first | default(inventory_hostname) }}"
+    must_be_members: "{{ __pve_asked_are_members }}"
+  delegate_to: "{{ __pve_answering | first | default(__pve_stand_in or inventory_hostname) }}"
   run_once: true
   register: __pve_inventory
-  when: __pve_answering | length > 0
+  when: __pve_stand_in | length > 0 or __pve_answering | length > 0

@@ -26,35 +26,11 @@ __pve_hosts: >-
 
 # Hosts that have answered in this play, those first that it speaks with.
 __pve_answering: >-
-  {%- set answering = [] -%}
-  {%- for host in ansible_play_hosts + groups[pve_group] | difference(ansible_play_hosts_all)
-          if (hostvars[host].__pve_info | default({}, true)).info is defined -%}
-  {%-   set _ = answering.append(host) -%}
-  {%- endfor -%}
-  {{ answering }}
+  {{ (ansible_play_hosts + groups[pve_group] | difference(ansible_play_hosts_all)) | sddc.pve.collect(hostvars, '__pve_info.info.node') | list }}
 
-# Every node as the modules take it. Where nobody answers, the inventory's word is all there is. That goes by a lookup: a variable that
-# a template names is computed whether or not it is used, on every host for every task.
-__pve_nodes: >-
-  {{ __pve_inventory.nodes if (__pve_inventory | default({})).nodes is defined
-  else lookup('ansible.builtin.vars', '__pve_nodes_as_written') }}
-__pve_nodes_as_written: >-
-  {%- set nodes = [] -%}
-  {%- for host in __pve_hosts -%}
-  {%-   set first = host.links | selectattr('number', 'equalto', 0) | map(attribute='address') | first | default(host.reached_at) -%}
-  {%-   set address = host.address or (host.reached_at if host.reached_at is match('([0-9.]+|.*:.*)$') else first) -%}
-  {%-   set _ = nodes.append({
-          'name': host.name or host.host.split('.') | first,
-          'address': address,
-          'links': host.links or [{'number': 0, 'address': address}],
-        }) -%}
-  {%- endfor -%}
-  {{ nodes }}
-
-# The inventory host of each node name, the node name of each host, and this node's name.
-__pve_host_of: >-
-  {{ __pve_inventory.host_of if (__pve_inventory | default({})).host_of is defined
-  else dict(lookup('ansible.builtin.vars', '__pve_nodes_as_written') | map(attribute='name') | zip(groups[pve_group])) }}
+# After read.yml: every node as the modules take it, the inventory host of each node name, the node name of each host, and this node's name.
+__pve_nodes: "{{ __pve_inventory.nodes }}"
+__pve_host_of: "{{ __pve_inventory.host_of }}"
 __pve_name_of: "{{ (__pve_inventory | default({})).name_of | default({}) }}"
 __pve_name: "{{ __pve_name_of[inventory_hostname] | default(pve_node_name | default(inventory_hostname.split('.') | first)) }}"
 __pve_found: "{{ (__pve_inventory | default({})).found | default({}) }}"
@@ -62,31 +38,17 @@ __pve_found: "{{ (__pve_inventory | default({})).found | default({}) }}"
 # This node as the modules take it.
 __pve_self: "{{ __pve_nodes | selectattr('name', 'equalto', __pve_name) | first }}"
 
+# The node of each host, for the filter collect to add to: whole, and without its links.
+__pve_node_of: "{{ __pve_inventory.node_of }}"
+__pve_short_node_of: "{{ groups[pve_group] | sddc.pve.collect(__pve_node_of, only=['name', 'address', 'host']) }}"
+
 # The nodes with what pve_cluster_info found in this play: nothing for a host that is no longer in it.
-__pve_nodes_with_info: >-
-  {%- set nodes = [] -%}
-  {%- for node in __pve_nodes -%}
-  {%-   set host = groups[pve_group][loop.index0] -%}
-  {%-   set found = hostvars[host].__pve_info.info | default({}) if host in ansible_play_hosts else {} -%}
-  {%-   set _ = nodes.append(node | combine({'host': host}, {'info': found} if found else {})) -%}
-  {%- endfor -%}
-  {{ nodes }}
+__pve_nodes_with_info: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of)).values() | list }}"
 
 # The same with no more of the facts than names, addresses and public host keys: what every node is told of every other.
 __pve_nodes_with_keys: >-
-  {%- set nodes = [] -%}
-  {%- for node in __pve_nodes_with_info -%}
-  {%-   set info = node.info | default({}) -%}
-  {%-   set keys = {'info': {
-          'node': info.node,
-          'hostname': info.hostname,
-          'addresses': info.addresses,
-          'name_addresses': info.name_addresses,
-          'host_keys': info.host_keys,
-        }} if info else {} -%}
-  {%-   set _ = nodes.append(node | combine(keys)) -%}
-  {%- endfor -%}
-  {{ nodes }}
+  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
+  only=['node', 'hostname', 'addresses', 'name_addresses', 'host_keys'])).values() | list }}
 
 # Lines are shown as they stand in a text where the output is YAML, and in a list where it is JSON.
 __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') == 'yaml' }}"

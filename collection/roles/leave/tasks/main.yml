@@ -8,15 +8,11 @@
   any_errors_fatal: true
 
 - name: Gather the facts of the nodes
-  sddc.pve.pve_cluster_info:
-  register: __pve_info
-  ignore_unreachable: true
-
-- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: read
+    tasks_from: gather
   vars:
+    __pve_may_be_off: true
     __pve_asked: "{{ pve_leave_nodes }}"
     # Of a node that is neither in the inventory nor on the list, something may be left.
     __pve_asked_may_be_gone: "{{ not pve_leave_reachable | bool }}"

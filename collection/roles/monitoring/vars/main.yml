@@ -21,14 +21,10 @@ __pve_has_limit: "{{ __pve_limit.rc == 0 }}"
 __pve_exporter_is_foreign: "{{ 'was there before' in __pve_limit.stdout if __pve_has_limit else __pve_exporter.stat.exists }}"
 # Hosts that ask the nodes, by their addresses.
 __pve_monitors: "{{ groups.monitoring | default([]) }}"
+__pve_monitor_addresses: "{{ __pve_monitors | sddc.pve.collect(hostvars, ['pve_address', 'ansible_host', 'inventory_hostname']) }}"
+# As text it may be several, too: one wrong address would lock out who may ask today.
 __pve_scrapers: >-
-  {#- As text it may be several, too: one wrong address would lock out who may ask today. -#}
-  {%- set found = [pve_monitoring_from | default([])] | flatten | join(',') | split(',') | map('trim') | select | list -%}
-  {%- for host in __pve_monitors -%}
-  {%-   set of = hostvars[host] -%}
-  {%-   set _ = found.append(of.pve_address | default(of.ansible_host | default(host))) -%}
-  {%- endfor -%}
-  {{ found }}
+  {{ [pve_monitoring_from | default([])] | flatten | join(',') | split(',') | map('trim') | select | list + __pve_monitor_addresses.values() | list }}
 
 # What the nodes said of the inventory, whichever of them answered, and the nodes as a Prometheus outside of the cluster asks them.
 __pve_read: >-
@@ -61,13 +57,5 @@ __pve_api: "{{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(__pve_listen, __pve
 # What came of the test alert.
 __pve_delivery: "{{ __pve_alerting.ways | sddc.pve.delivery(__pve_sent_before.content, __pve_sent.content | default('')) }}"
 
-# Ceph's managers, each with an exporter of its own.
-__pve_ceph_managers: >-
-  {%- set found = [] -%}
-  {%- for node in __pve_targets -%}
-  {%-   set metrics = hostvars[__pve_read.host_of[node.name]].__pve_metrics | default({}, true) -%}
-  {%-   if metrics.ceph_port | default(none) -%}
-  {%-     set _ = found.append((('[' ~ node.address ~ ']') if ':' in node.address else node.address) ~ ':' ~ metrics.ceph_port) -%}
-  {%-   endif -%}
-  {%- endfor -%}
-  {{ found }}
+# Nodes with a manager of Ceph, and the port of its exporter.
+__pve_ceph_managers: "{{ __pve_read.host_of | sddc.pve.collect(hostvars, '__pve_metrics.ceph_port') }}"

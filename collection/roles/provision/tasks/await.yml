@@ -46,14 +46,16 @@
 - name: Record the host keys that the machines reported
   ansible.builtin.known_hosts:
     path: "{{ pve_known_hosts }}"
-    name: "{{ item.name }}"
-    key: "{{ item.key }}"
-  loop: "{{ __pve_reported_keys }}"
+    name: "{{ __pve_known_as }}"
+    key: "{{ __pve_known_as }} {{ item.split()[:2] | join(' ') }}"
+  loop: "{{ __pve_provisioned.host_keys | default([]) }}"
   loop_control:
-    label: "{{ item.name }}"
+    label: "{{ item.split() | first }}"
+  when: __pve_provisioned.status == 'ready'
   delegate_to: localhost
   connection: local
-  run_once: true
+  # All write to one file.
+  throttle: 1
   vars:
     # What the inventory says of the nodes goes before a keyword.
     ansible_become: false

@@ -1,14 +1,12 @@
 ---
 # A machine without a system does not answer. One that does is looked at: it may be in use.
-- name: Check what is on the nodes
-  sddc.pve.pve_cluster_info:
-  register: __pve_info
-  ignore_unreachable: true
-
-- name: Complete the inventory with the facts of the nodes
+- name: Gather the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: read
+    tasks_from: gather
+  vars:
+    __pve_may_be_off: true
+    __pve_stand_in: "{{ __pve_provisioner }}"
 
 - name: Check whether the nodes to install have Ceph
   sddc.pve.pve_ceph_info:
@@ -17,16 +15,15 @@
     - __pve_is_reinstalled | bool
     - __pve_info.info.version | default(none) is not none
 
-- name: Check that --limit excludes no node
-  ansible.builtin.assert:
-    that: groups[pve_group] | difference(ansible_play_hosts_all) | length == 0
-    fail_msg: >-
-      {{ groups[pve_group] | difference(ansible_play_hosts_all) | join(', ') }} is outside of --limit, and nothing has changed:
+- name: Check that every node takes part
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: everyone
+  vars:
+    __pve_may_be_off: true
+    __pve_why: >-
       only the other members know whether an offline node is a member. Run this without --limit: pve_reinstall selects the nodes
-    quiet: true
-  run_once: true
   when: __pve_reinstall | length > 0
-  any_errors_fatal: true
 
 - name: Check that Ansible can log in after the installation
   ansible.builtin.assert:

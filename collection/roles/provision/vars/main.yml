@@ -42,24 +42,13 @@ __pve_answer_path: >-
   paths=[lookup('ansible.builtin.env', 'PWD'), inventory_dir] | select | list) | default(pve_install_answer, true) }}
 
 # Public keys that belong to who plays this.
-__pve_own_keys: >-
-  {%- set keys = [] -%}
-  {%- set file = ansible_ssh_private_key_file | default(ansible_private_key_file | default('~/.ssh/id_*')) -%}
-  {%- for path in lookup('ansible.builtin.fileglob', file ~ '.pub', wantlist=true) -%}
-  {%-   set _ = keys.append(lookup('ansible.builtin.file', path)) -%}
-  {%- endfor -%}
-  {{ keys }}
+__pve_own_key_files: "{{ ansible_ssh_private_key_file | default(ansible_private_key_file | default('~/.ssh/id_*')) }}.pub"
+__pve_own_keys: "{{ query('ansible.builtin.file', *query('ansible.builtin.fileglob', __pve_own_key_files)) }}"
 
 # All nodes with what was found on them, and how they are to be installed.
-__pve_machines: >-
-  {%- set machines = [] -%}
-  {%- for node in __pve_nodes_with_info -%}
-  {%-   set of = hostvars[node.host] -%}
-  {%-   set known = node | dict2items | selectattr('key', 'in', ['name', 'address', 'host', 'info']) | items2dict -%}
-  {%-   set ceph = of.__pve_ceph.ceph | default({}) -%}
-  {%-   set _ = machines.append(of.__pve_install_of | default({}) | combine(known, {'ceph': ceph} if ceph else {})) -%}
-  {%- endfor -%}
-  {{ machines }}
+__pve_ordered: "{{ __pve_short_node_of | combine(groups[pve_group] | sddc.pve.collect(hostvars, '__pve_install_of'), recursive=true) }}"
+__pve_inspected: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_ordered) }}"
+__pve_machines: "{{ (groups[pve_group] | sddc.pve.collect(hostvars, '__pve_ceph.ceph', into=__pve_inspected)).values() | list }}"
 
 __pve_medium_lines:
   - "prepare the installation medium on {{ __pve_provisioner }}, from the ISO of Proxmox VE:"
@@ -76,31 +65,16 @@ __pve_next_step: >-
 
 # Nodes that are waited for: not those whose machines could not be started.
 __pve_awaited: >-
-  {%- set names = [] -%}
-  {%- for name in __pve_provision.armed + __pve_provision.running + __pve_provision.installed
-          if __pve_host_of[name] in ansible_play_hosts -%}
-  {%-   set _ = names.append(name) -%}
-  {%- endfor -%}
-  {{ names }}
+  {{ (__pve_provision.armed + __pve_provision.running + __pve_provision.installed)
+  | select('in', ansible_play_hosts | map('extract', __pve_name_of) | list) | list }}
 
 # What became of this node.
-__pve_provisioned: "{{ __pve_progress.nodes | selectattr('name', 'equalto', __pve_name) | first | default({}) }}"
+__pve_provisioned: "{{ __pve_progress.nodes | default([]) | selectattr('name', 'equalto', __pve_name) | first | default({}) }}"
 
-# Host keys of the nodes by the names under which ssh looks for them.
-__pve_reported_keys: >-
-  {%- set keys = [] -%}
-  {%- for host in ansible_play_hosts -%}
-  {%-   set of = hostvars[host] -%}
-  {%-   set address = of.ansible_host | default(host) -%}
-  {%-   set port = of.ansible_port | default(22) | int -%}
-  {%-   set name = address if port == 22 else '[' ~ address ~ ']:' ~ port -%}
-  {%-   for node in (__pve_progress | default({})).nodes | default([]) if node.status == 'ready' and __pve_host_of[node.name] == host -%}
-  {%-     for key in node.host_keys -%}
-  {%-       set _ = keys.append({'name': name, 'key': name ~ ' ' ~ key.split()[:2] | join(' ')}) -%}
-  {%-     endfor -%}
-  {%-   endfor -%}
-  {%- endfor -%}
-  {{ keys }}
+# The name under which ssh looks for this node's host keys. In a delegated task, the plain variables are the other host's.
+__pve_ssh_host: "{{ hostvars[inventory_hostname].ansible_host | default(inventory_hostname) }}"
+__pve_ssh_port: "{{ hostvars[inventory_hostname].ansible_port | default(22) | int }}"
+__pve_known_as: "{{ __pve_ssh_host if __pve_ssh_port == 22 else '[%s]:%s' | format(__pve_ssh_host, __pve_ssh_port) }}"
 
 # ssh takes the first word of each kind, so these go before yours.
 __pve_strict_ssh: >-

@@ -8,7 +8,7 @@
       timeout: "{{ pve_recover_timeout }}"
     apply: true
   register: __pve_remedy
-  when: inventory_hostname in __pve_recover_reached
+  when: __pve_info.info.node | default(none) in __pve_diagnosis.apply_on
   # What a remedy did not mend is told in the end.
   ignore_errors: true
 
@@ -24,7 +24,7 @@
 
 - name: Diagnose the cluster again
   sddc.pve.pve_cluster_recover: *diagnose
-  delegate_to: "{{ __pve_recover_reached | first }}"
+  delegate_to: "{{ __pve_answering | first }}"
   run_once: true
   register: __pve_diagnosis
 
@@ -58,7 +58,7 @@
       register: __pve_repair
       when:
         - __pve_name in __pve_diagnosis.mend
-        - inventory_hostname in __pve_recover_reached
+        - __pve_info.info is defined
   rescue:
     - name: Continue, since what is left is reported at the end
       ansible.builtin.debug:
@@ -71,7 +71,7 @@
 
 - name: Diagnose the cluster after the repairs
   sddc.pve.pve_cluster_recover: *diagnose
-  delegate_to: "{{ __pve_recover_reached | first }}"
+  delegate_to: "{{ __pve_answering | first }}"
   run_once: true
   register: __pve_diagnosis
 

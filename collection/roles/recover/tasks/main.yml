@@ -1,21 +1,10 @@
 ---
 - name: Gather the facts of the nodes
-  sddc.pve.pve_cluster_info:
-  register: __pve_info
-  ignore_unreachable: true
-
-- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: read
-
-- name: Check that a node answers
-  ansible.builtin.assert:
-    that: __pve_recover_reached | length > 0
-    fail_msg: "no node of the group {{ pve_group }} can be reached"
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
+    tasks_from: gather
+  vars:
+    __pve_may_be_off: true
 
 - name: Diagnose the cluster
   sddc.pve.pve_cluster_recover:
@@ -23,7 +12,7 @@
     audit: "{{ pve_audit }}"
     nodes: "{{ __pve_nodes_with_info }}"
     timeout: "{{ pve_recover_timeout }}"
-  delegate_to: "{{ __pve_recover_reached | first }}"
+  delegate_to: "{{ __pve_answering | first }}"
   run_once: true
   register: __pve_diagnosis
 

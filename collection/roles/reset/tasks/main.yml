@@ -1,13 +1,13 @@
 ---
-- name: Check that every node can be reached
-  ansible.builtin.assert:
-    that: ansible_play_hosts_all | difference(ansible_play_hosts) | length == 0
-    fail_msg: >-
-      {{ ansible_play_hosts_all | difference(ansible_play_hosts) | join(', ') }} cannot be reached, and would be left with a
-      cluster that has lost its members. To take the others out, run this with --limit on them, while most members stay.
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
+- name: Check that every node takes part
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: everyone
+  vars:
+    __pve_needed: "{{ ansible_play_hosts_all }}"
+    __pve_why: >-
+      it would be left with a cluster that has lost its members. To take the others out, run this with --limit on them, while most
+      members stay
 
 # In batches the first nodes would be gone before the last ones are looked at.
 - name: Check that all nodes are reset at once

@@ -1,23 +1,15 @@
 ---
 - name: Gather the facts of the nodes
-  sddc.pve.pve_cluster_info:
-  register: __pve_info
-  any_errors_fatal: true
-
-- name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: read
+    tasks_from: gather
 
-- name: Check that every node can be reached
-  ansible.builtin.assert:
-    that: groups[pve_group] | difference(ansible_play_hosts) | length == 0
-    fail_msg: >-
-      {{ groups[pve_group] | difference(ansible_play_hosts) | join(', ') }} can't be reached or is outside of --limit, and nothing has
-      changed: no node is updated while another is missing
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
+- name: Check that every node takes part
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: everyone
+  vars:
+    __pve_why: no node is updated while another is missing
 
 - name: Finish what an earlier run began
   sddc.pve.pve_update:

@@ -65,7 +65,8 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     };
     shown.push(msg.clone());
     let outcome = Outcome::unchanged(msg).with("ok", errors == 0).with("findings", &problems);
-    let outcome = outcome.with("checks", checks(&seen)).with_fields(as_nodes(&hosts, &nodes));
+    let outcome = outcome.with("checks", checks(&seen)).with("passed", passed(&seen));
+    let outcome = outcome.with_fields(pve_inventory::fields_of(&hosts, &nodes));
     Ok(if args.report_only { outcome } else { outcome.with("shown", shown.join("\n")) })
 }
 
@@ -73,7 +74,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
 fn seen_on(host: &Host, node: &WantedNode, report: Option<&Reported>) -> Observed {
     let facts: Option<NodeFacts> = host.info.as_deref().cloned();
     let (mut checks, msg) =
-        report.map(|report| (report.checks.clone(), report.msg.clone())).unwrap_or_default();
+        report.map(|report| (report.checks.clone(), report.msg.clone())).unwrap_or_else(|| (Vec::new(), "outside of --limit".to_owned()));
     let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(CheckReport::is_fatal);
     if facts.is_some() && is_unproven {
         let finding = Finding::failed(msg.clone(), "see \"journalctl -u corosync\" on the node");
@@ -118,15 +119,10 @@ fn checks(seen: &[Observed]) -> Map<String, Value> {
     seen.iter().map(|node| (node.node.clone(), json!(node.checks))).collect()
 }
 
-/// The same that `pve_inventory` returns.
-fn as_nodes(hosts: &[Host], nodes: &[WantedNode]) -> Value {
-    let plain: Vec<WantedNode> = nodes.iter().map(|node| WantedNode { host: None, ..node.clone() }).collect();
-    let pairs = || hosts.iter().zip(nodes);
-    let name_of: Map<String, Value> =
-        pairs().map(|(host, node)| (host.host.clone(), node.name.clone().into())).collect();
-    let host_of: Map<String, Value> =
-        pairs().rev().map(|(host, node)| (node.name.clone(), host.host.clone().into())).collect();
-    json!({ "nodes": plain, "name_of": name_of, "host_of": host_of })
+/// Nodes that answered, and failed no check but for warnings.
+fn passed(seen: &[Observed]) -> Vec<&str> {
+    let is_good = |node: &&Observed| node.facts.is_some() && !node.checks.iter().any(CheckReport::is_fatal);
+    seen.iter().filter(is_good).map(|node| node.node.as_str()).collect()
 }
 
 #[cfg(test)]
@@ -162,6 +158,7 @@ mod tests {
         assert_eq!(result["shown"], "oracle is healthy: 1 node, 1 of 1 votes");
         assert_eq!((&result["ok"], &result["findings"]), (&json!(true), &json!([])));
         assert_eq!(result["host_of"], json!({"pve1": "pve1"}));
+        assert_eq!(result["passed"], json!(["pve1"]));
     }
 
     #[test]
@@ -176,6 +173,7 @@ mod tests {
         assert_eq!(result.len(), 3, "{result:?}");
         let report = play(off.clone(), json!({"report_only": true}));
         assert_eq!(report["findings"][0]["follows"][0]["id"], "members-complete");
+        assert_eq!(report["passed"], json!([]));
         assert_eq!(play(off, json!({"ignore": ["node-off"]}))["ok"], true);
     }
 }

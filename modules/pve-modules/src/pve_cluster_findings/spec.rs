@@ -48,7 +48,8 @@ const TABLE: Spec = Spec {
             "seen",
             Kind::Dict,
             &["What M(sddc.pve.pve_cluster_validate) returned with O(sddc.pve.pve_cluster_validate#module:report_only) on each host, \
-               by its name in the inventory: C(checks), C(view), C(ok) and C(msg). Of a host that did not answer, C(msg) says why."],
+               by its name in the inventory: C(checks), C(view), C(ok) and C(msg). Of a host that did not answer, C(msg) says why. \
+               A host that is missing here was outside of C(--limit)."],
         )
         .required(),
         Opt::new(
@@ -87,8 +88,10 @@ const TABLE: Spec = Spec {
                 .elements(Kind::Dict),
         ]),
         Ret::new("checks", Kind::Dict, &["All checks of each node, by its name."]),
+        Ret::new("passed", Kind::List, &["Nodes that answered, and failed no check but for warnings."]).elements(Kind::Str),
         Ret::new("shown", Kind::Str, &["The lines that are shown on the screen."]),
         Ret::new("nodes", Kind::List, &["As M(sddc.pve.pve_inventory) returns it."]).elements(Kind::Dict),
+        Ret::new("node_of", Kind::Dict, &["As M(sddc.pve.pve_inventory) returns it."]),
         Ret::new("name_of", Kind::Dict, &["As M(sddc.pve.pve_inventory) returns it."]),
         Ret::new("host_of", Kind::Dict, &["As M(sddc.pve.pve_inventory) returns it."]),
         MSG,

@@ -2,6 +2,7 @@
 
 mod spec;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
@@ -70,6 +71,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let fields = serde_json::json!({
         "diagnoses": diagnosis.diagnoses,
         "report": report(&args.nodes, &diagnosis),
+        "apply_on": OWN.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
         "withdraw": diagnosis.nodes(Action::Withdraw),
         "mend": diagnosis.nodes(Action::Repair),
         "member": diagnosis.member,

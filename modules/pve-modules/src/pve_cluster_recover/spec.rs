@@ -66,6 +66,7 @@ const TABLE: Spec = Spec {
             ]),
         Ret::new("report", Kind::List, &["The same as a table: who sees whom, what is wrong, what to do."])
             .elements(Kind::Str),
+        Ret::new("apply_on", Kind::List, &["Nodes on which O(apply) has anything to do."]).elements(Kind::Str),
         Ret::new("withdraw", Kind::List, &["Nodes that never came up and are to be removed."]).elements(Kind::Str),
         Ret::new("mend", Kind::List, &["Members without a certificate."]).elements(Kind::Str),
         Ret::new("member", Kind::Str, &["The member whose configuration counts; C(null) without one."]),

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::formats::corosync_conf::ConfNode;
+use pve::formats::facts::ClusterState;
 use pve::formats::inventory::hosts::{self, Host};
 use pve::formats::inventory::{WantedNode, is_node_name, node_name};
 use serde_json::{Map, Value, json};
@@ -30,7 +31,10 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let (mut found, mut unknown, mut refused) = (Map::new(), Map::new(), Vec::new());
     for asked in args.find.unwrap_or_default() {
         match hosts::find(&asked, &nodes, &listed) {
-            Ok(name) => drop(found.insert(asked, name.into())),
+            Ok(name) => {
+                refused.extend(no_member(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
+                found.insert(asked, name.into());
+            }
             Err(reason) if args.may_be_gone && is_name(&asked) => {
                 unknown.insert(node_name(&asked).to_owned(), reason.into());
                 found.insert(asked.clone(), node_name(&asked).into());
@@ -41,20 +45,34 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     if !refused.is_empty() {
         return Err(Failure::new(refused.join("; ")));
     }
+    Ok(Outcome::unchanged(format!("{} nodes", nodes.len()))
+        .with_fields(fields_of(&hosts, &nodes))
+        .with("found", found)
+        .with("unknown", unknown)
+        .with("elapsed", steps.elapsed(node)))
+}
+
+/// The nodes, and how hosts and nodes find each other, as fields of a result.
+pub(crate) fn fields_of(hosts: &[Host], nodes: &[WantedNode]) -> Value {
     // The hosts' names are told apart from the nodes, which not every module takes them with.
     let plain: Vec<WantedNode> = nodes.iter().map(|node| WantedNode { host: None, ..node.clone() }).collect();
-    let pairs = || hosts.iter().zip(&nodes);
+    let pairs = || hosts.iter().zip(nodes);
+    let node_of: Map<String, Value> = pairs().map(|(host, node)| (host.host.clone(), json!(node))).collect();
     let name_of: Map<String, Value> =
         pairs().map(|(host, node)| (host.host.clone(), node.name.clone().into())).collect();
     let host_of: Map<String, Value> =
         pairs().rev().map(|(host, node)| (node.name.clone(), host.host.clone().into())).collect();
-    Ok(Outcome::unchanged(format!("{} nodes", nodes.len()))
-        .with("nodes", json!(plain))
-        .with("name_of", name_of)
-        .with("host_of", host_of)
-        .with("found", found)
-        .with("unknown", unknown)
-        .with("elapsed", steps.elapsed(node)))
+    json!({ "nodes": plain, "node_of": node_of, "name_of": name_of, "host_of": host_of })
+}
+
+/// Why a node can't act as a member now.
+fn no_member(name: &str, nodes: &[WantedNode], cluster_name: &str) -> Option<String> {
+    let why = match nodes.iter().find(|node| node.name == name).and_then(WantedNode::facts) {
+        Some(facts) if facts.state == ClusterState::Member => return None,
+        Some(_) => format!("is not a quorate member of {cluster_name}"),
+        None => "can't be reached".to_owned(),
+    };
+    Some(format!("{name} {why}, and nothing has changed: playbooks/recover.yml says what is wrong"))
 }
 
 /// Of a node, and no address.
@@ -109,6 +127,23 @@ mod tests {
         assert_eq!(result["name_of"], json!({"10.88.0.11": "pve1", "pve2.home.example": "pve2"}));
         assert_eq!(result["host_of"], json!({"pve1": "10.88.0.11", "pve2": "pve2.home.example"}));
         assert_eq!(result["found"], json!({"PVE2": "pve2"}));
+        assert_eq!(
+            result["node_of"]["10.88.0.11"],
+            json!({"name": "pve1", "address": "10.88.0.11", "links": link(1), "host": "10.88.0.11"})
+        );
+    }
+
+    #[test]
+    fn who_must_be_a_member_has_answered_and_has_quorum() {
+        let mut hosts = hosts();
+        let find = |hosts: &Value, name: &str| {
+            let args = json!({"cluster_name": "prod", "hosts": hosts, "find": [name], "must_be_members": true});
+            call(args)["msg"].as_str().unwrap().to_owned()
+        };
+        assert!(find(&hosts, "pve1").starts_with("pve1 is not a quorate member of prod,"));
+        assert!(find(&hosts, "PVE2").starts_with("pve2 can't be reached,"));
+        hosts[0]["info"]["state"] = "member".into();
+        assert_eq!(find(&hosts, "pve1"), "2 nodes");
     }
 
     #[test]

@@ -15,6 +15,7 @@ pub(super) struct Args {
     pub(super) hosts: Vec<Written>,
     pub(super) find: Option<Vec<String>>,
     pub(super) may_be_gone: bool,
+    pub(super) must_be_members: bool,
 }
 
 /// A host as somebody has written it down: a number may be anything yet.
@@ -78,6 +79,8 @@ const TABLE: Spec = Spec {
                RV(found), and in RV(unknown)."],
         )
         .default("false"),
+        Opt::new("must_be_members", Kind::Bool, &["Fail unless each node of O(find) has answered, and is a quorate member."])
+            .default("false"),
     ],
     supports_check_mode: true,
     check_mode_details: &["Reads only, so check mode makes no difference."],
@@ -86,6 +89,7 @@ const TABLE: Spec = Spec {
         Ret::new("nodes", Kind::List, &["The nodes, in the form that O(sddc.pve.pve_cluster_plan#module:nodes) has."])
             .elements(Kind::Dict)
             .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
+        Ret::new("node_of", Kind::Dict, &["The node of each host, as in RV(nodes) and with C(host)."]),
         Ret::new("name_of", Kind::Dict, &["The node name of each host."]).sample(r#"{"node1.example.com": "node1"}"#),
         Ret::new("host_of", Kind::Dict, &["The host of each node name."]).sample(r#"{"node1": "node1.example.com"}"#),
         Ret::new("found", Kind::Dict, &["The node name of each text in O(find)."]).sample(r#"{"NODE1": "node1"}"#),
