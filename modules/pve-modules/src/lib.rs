@@ -5,6 +5,7 @@ use ansible_module::Module;
 pub mod audit;
 #[cfg(test)]
 mod calling;
+mod commas;
 #[cfg(test)]
 mod forming;
 pub mod operating;
@@ -28,6 +29,7 @@ pub mod pve_ha_disarm;
 pub mod pve_inventory;
 pub mod pve_join_credential;
 pub mod pve_join_credential_info;
+pub mod pve_leave_plan;
 pub mod pve_link_probe;
 pub mod pve_maintenance;
 pub mod pve_metrics;
@@ -37,6 +39,7 @@ pub mod pve_preflight;
 pub mod pve_provision;
 pub mod pve_provision_info;
 pub mod pve_qdevice;
+pub mod pve_reset_plan;
 pub mod pve_update;
 pub mod pve_update_plan;
 pub mod ranges;
@@ -61,6 +64,8 @@ pub static MODULES: &[&Module] = &[
     &pve_join_credential_info::MODULE,
     &pve_qdevice::MODULE,
     &pve_cluster_recover::MODULE,
+    &pve_leave_plan::MODULE,
+    &pve_reset_plan::MODULE,
     &pve_cluster_reset::MODULE,
     &pve_maintenance::MODULE,
     &pve_update::MODULE,

@@ -15,6 +15,14 @@
   register: __pve_ceph_end
   any_errors_fatal: true
 
+- name: Plan the order of the nodes
+  sddc.pve.pve_ceph_plan:
+    nodes: "{{ __pve_ceph_nodes }}"
+    state: absent
+  run_once: true
+  register: __pve_ceph_plan
+  any_errors_fatal: true
+
 - name: Stop using the Ceph storages
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"
@@ -26,7 +34,7 @@
 
 - name: Remove Ceph from one node after the other
   ansible.builtin.include_tasks: destroy_node.yml
-  loop: "{{ __pve_ceph_without_monitor + (__pve_nodes | map(attribute='name') | difference(__pve_ceph_without_monitor)) }}"
+  loop: "{{ __pve_ceph_plan.removal }}"
   loop_control:
     loop_var: __pve_ceph_leaver
   when: not ansible_check_mode

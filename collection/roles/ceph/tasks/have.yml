@@ -19,13 +19,13 @@
     lost: "{{ item }}"
     audit: "{{ pve_audit }}"
   loop: "{{ __pve_ceph_plan.lost }}"
-  delegate_to: "{{ __pve_host_of[__pve_ceph_with_monitor | first] }}"
+  delegate_to: "{{ __pve_host_of[__pve_ceph_plan.with_monitor | first] }}"
   run_once: true
   any_errors_fatal: true
 
 - name: Take out the OSDs whose disks are replaced
   ansible.builtin.include_tasks: leave.yml
-  loop: "{{ __pve_ceph_replaced }}"
+  loop: "{{ __pve_ceph_plan.replaced }}"
   loop_control:
     loop_var: __pve_ceph_leaver
   when: not ansible_check_mode
@@ -37,7 +37,7 @@
 - name: Create the pools and the file system
   sddc.pve.pve_ceph:
     cluster_name: "{{ cluster_name }}"
-    pools: "{{ __pve_ceph_pools }}"
+    pools: "{{ __pve_ceph_plan.pools }}"
     filesystem: "{{ pve_ceph_filesystem | default(omit) }}"
     audit: "{{ pve_audit }}"
   run_once: true
@@ -47,7 +47,7 @@
 # The others have their monitors and managers by now.
 - name: Drain nodes and OSDs
   ansible.builtin.include_tasks: leave.yml
-  loop: "{{ __pve_ceph_drained }}"
+  loop: "{{ __pve_ceph_plan.drained }}"
   loop_control:
     loop_var: __pve_ceph_leaver
   when: not ansible_check_mode
@@ -55,7 +55,7 @@
 - name: Wait until Ceph is healthy, as each node sees it
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks if __pve_ceph_waiting else __pve_ha_checks }}"
+    skip: "{{ __pve_upper_checks if __pve_ceph_plan.waiting else __pve_ha_checks }}"
     timeout: 300
   register: __pve_ceph_seen
   failed_when: __pve_ceph_seen.failed | default(false) and not __pve_ceph_only_fills
@@ -75,7 +75,8 @@
 - name: Show the next step
   ansible.builtin.debug:
     msg: >-
-      The CRUSH position of {{ __pve_ceph_waiting | join(', ') }} is kept. Put the new disk in, name it in pve_ceph_osds instead of the old one,
-      and run this again without pve_ceph_replace. Without a new disk, -e pve_ceph_drain={{ __pve_ceph_waiting | first }} removes it
+      The CRUSH position of {{ __pve_ceph_plan.waiting | join(', ') }} is kept. Put the new disk in, name it in pve_ceph_osds instead of the
+      old one, and run this again without pve_ceph_replace. Without a new disk,
+      -e pve_ceph_drain={{ __pve_ceph_plan.waiting | first }} removes it
   run_once: true
-  when: __pve_ceph_waiting | length > 0 and not ansible_check_mode
+  when: __pve_ceph_plan.waiting | length > 0 and not ansible_check_mode

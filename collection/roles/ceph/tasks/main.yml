@@ -4,7 +4,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_asked: "{{ __pve_ceph_leavers | difference(__pve_ceph_leaving_osds) + __pve_ceph_named.values() | flatten }}"
+    __pve_asked: "{{ __pve_ceph_named }}"
     # Ceph may still know a node that is gone.
     __pve_asked_may_be_gone: true
 

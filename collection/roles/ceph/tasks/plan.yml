@@ -1,35 +1,26 @@
 ---
-- name: Check that disks are named for nodes
-  ansible.builtin.assert:
-    that: __pve_ceph_strangers | length == 0
-    fail_msg: >-
-      pve_ceph_osds names {{ __pve_ceph_strangers | join(', ') }}, but there is no such node: the nodes are
-      {{ __pve_host_of.keys() | join(', ') }}
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
-
 - name: Plan what each node gets
   sddc.pve.pve_ceph_plan:
     nodes: "{{ __pve_ceph_nodes }}"
+    disks: "{{ groups[pve_group] | sddc.pve.collect(hostvars, 'pve_ceph_osds') }}"
     network: "{{ pve_ceph_network | default(omit) }}"
     cluster_network: "{{ pve_ceph_cluster_network | default(omit) }}"
-    # By the nodes' own names, whatever they were called, as all below.
-    monitors: "{{ __pve_ceph_named.monitors | map('extract', __pve_found) | list if 'monitors' in __pve_ceph_named else omit }}"
-    managers: "{{ __pve_ceph_named.managers | map('extract', __pve_found) | list if 'managers' in __pve_ceph_named else omit }}"
-    metadata_servers: >-
-      {{ __pve_ceph_named.metadata_servers | map('extract', __pve_found) | list if 'metadata_servers' in __pve_ceph_named else omit }}
+    aliases: "{{ __pve_found }}"
+    monitors: "{{ pve_ceph_monitors | default(omit) }}"
+    managers: "{{ pve_ceph_managers | default(omit) }}"
+    metadata_servers: "{{ pve_ceph_metadata_servers | default(omit) }}"
+    default_pool: "{{ omit if pve_ceph_pools is defined else 'ceph-vm' }}"
     pools: "{{ __pve_ceph_pools }}"
     filesystem: "{{ pve_ceph_filesystem | default(omit) }}"
     version: "{{ pve_ceph_version | default(omit) }}"
-    drain: >-
-      {{ __pve_ceph_leavers | difference(__pve_ceph_leaving_osds) | map('extract', __pve_found) | unique | list + __pve_ceph_leaving_osds }}
-    replace: "{{ (pve_ceph_replace | string).split(',') if pve_ceph_replace is not sequence or pve_ceph_replace is string else pve_ceph_replace }}"
+    drain: "{{ [pve_ceph_drain] | flatten }}"
+    replace: "{{ [pve_ceph_replace] | flatten }}"
     ignore: "{{ pve_ceph_ignore }}"
     # Refused below, with the disks that could be used.
     fail_on_refuse: false
   run_once: true
   register: __pve_ceph_plan
+  any_errors_fatal: true
 
 - name: Show the plan and the disks that could be used
   ansible.builtin.debug:

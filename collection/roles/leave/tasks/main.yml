@@ -17,23 +17,22 @@
     # Of a node that is neither in the inventory nor on the list, something may be left.
     __pve_asked_may_be_gone: "{{ not pve_leave_reachable | bool }}"
 
-- name: Check that a member can remove the nodes from the cluster
-  ansible.builtin.assert:
-    that: __pve_leave_members | length > 0
-    fail_msg: >-
-      no quorate member of {{ cluster_name }} other than {{ __pve_leavers | join(', ') }} can be reached: playbooks/recover.yml says what is
-      wrong
-    quiet: true
+- name: Plan who does what
+  sddc.pve.pve_leave_plan:
+    cluster_name: "{{ cluster_name }}"
+    nodes: >-
+      {{ (__pve_answering | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of, only=['node', 'state', 'cluster', 'ha'])).values() | list }}
+    # By their own names, whatever they were called.
+    leave: "{{ pve_leave_nodes | map('extract', __pve_found) }}"
+    unknown: "{{ __pve_inventory.unknown | list }}"
+    reachable: "{{ pve_leave_reachable }}"
+    returns: "{{ __pve_leave_returns | default(false) }}"
+    ignore: "{{ [pve_leave_ignore] | flatten }}"
+    disarm: "{{ pve_ha_disarm }}"
+    timeout: "{{ pve_leave_timeout }}"
+  delegate_to: "{{ __pve_answering | first }}"
   run_once: true
-  any_errors_fatal: true
-
-- name: Check that the nodes can be reached
-  ansible.builtin.assert:
-    that: __pve_leave_silent | length == 0
-    fail_msg: "{{ __pve_leave_silent | join(', ') }} can't be reached, and nothing has changed"
-    quiet: true
-  when: pve_leave_reachable | bool
-  run_once: true
+  register: __pve_leave_plan
   any_errors_fatal: true
 
 - name: Check whether Ceph can do without the nodes that are gone
@@ -43,7 +42,7 @@
     audit: "{{ pve_audit }}"
   check_mode: true
   changed_when: false
-  loop: "{{ __pve_leave_forgotten }}"
+  loop: "{{ __pve_leave_plan.lost }}"
   delegate_to: "{{ __pve_leave_member_host }}"
   run_once: true
   any_errors_fatal: true
@@ -52,9 +51,9 @@
   sddc.pve.pve_cluster_member:
     cluster_name: "{{ cluster_name }}"
     state: absent
-    nodes: "{{ __pve_leave_asked }}"
+    nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
     guests: "{{ pve_leave_guests }}"
-    ignore: "{{ __pve_leave_accepted }}"
+    ignore: "{{ __pve_leave_plan.removal_ignores }}"
     # What the cluster has not noticed yet of a node that was just switched off is waited for.
     timeout: "{{ pve_leave_timeout }}"
   check_mode: true
@@ -64,7 +63,7 @@
   changed_when: false
   failed_when:
     - __pve_leave_look.failed | default(false)
-    - __pve_leave_look.refusals | default(['error']) | difference(__pve_leave_foreseen) | length > 0
+    - __pve_leave_look.refusals | default(['error']) | difference(__pve_leave_plan.foreseen) | length > 0
   # All or none: nothing has changed yet.
   any_errors_fatal: true
 
@@ -79,12 +78,10 @@
     confirm: "{{ cluster_name }}"
     scope: leaving
     guests: "{{ pve_leave_guests }}"
-    ignore: "{{ __pve_leave_dependents }}"
+    ignore: "{{ __pve_leave_plan.separation_ignores }}"
   check_mode: true
   changed_when: false
-  when:
-    - __pve_name in __pve_leavers
-    - __pve_info.info is defined
+  when: inventory_hostname in __pve_leave_plan.separated
   any_errors_fatal: true
 
 - name: Let the nodes leave, while high availability is disarmed
@@ -92,18 +89,19 @@
     - name: Disarm high availability
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ cluster_name }}"
-        lifetime: "{{ [120 + 2 * pve_leave_timeout | int * __pve_leavers | length, 3600] | min }}"
+        lifetime: "{{ __pve_leave_plan.lifetime }}"
         audit: "{{ pve_audit }}"
       delegate_to: "{{ __pve_leave_member_host }}"
       run_once: true
-      when: __pve_leave_disarms
+      when: __pve_leave_plan.disarm
       any_errors_fatal: true
 
     - name: Let one node after the other leave
       ansible.builtin.include_tasks: node.yml
-      loop: "{{ __pve_leavers }}"
+      loop: "{{ __pve_leave_plan.turns }}"
       loop_control:
-        loop_var: __pve_leaver
+        loop_var: __pve_turn
+        label: "{{ __pve_turn.name }}"
   always:
     # Also what an earlier run has left that was cut off.
     - name: Arm high availability again
@@ -116,7 +114,7 @@
 
 - name: Remove lost nodes from Ceph
   sddc.pve.pve_ceph_leave: *forget
-  loop: "{{ __pve_leave_forgotten }}"
+  loop: "{{ __pve_leave_plan.lost }}"
   delegate_to: "{{ __pve_leave_member_host }}"
   run_once: true
   any_errors_fatal: true
@@ -125,17 +123,17 @@
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: "{{ __pve_upper_checks }}"
-    nodes: "{{ __pve_leave_staying }}"
+    nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
   when:
-    - __pve_name in __pve_leave_members
+    - inventory_hostname in __pve_leave_plan.members
     - not ansible_check_mode
 
 - name: Validate the remaining cluster from members outside of --limit
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: "{{ __pve_upper_checks }}"
-    nodes: "{{ __pve_leave_staying }}"
+    nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
   delegate_to: "{{ item }}"
   loop: "{{ __pve_leave_outside }}"

@@ -4,12 +4,10 @@
     confirm: "{{ cluster_name }}"
     scope: leaving
     guests: "{{ pve_leave_guests }}"
-    ignore: "{{ __pve_leave_dependents }}"
+    ignore: "{{ __pve_leave_plan.separation_ignores }}"
     timeout: "{{ pve_leave_timeout }}"
   register: __pve_left
-  when:
-    - __pve_name == __pve_leaver
-    - __pve_info.info is defined
+  when: inventory_hostname == __pve_turn.host
   any_errors_fatal: true
 
 - name: Remove the node and its leftovers from the cluster
@@ -17,9 +15,9 @@
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
     state: absent
-    nodes: "{{ __pve_leave_asked | selectattr('name', 'equalto', __pve_leaver) }}"
+    nodes: ["{{ __pve_turn.node | combine({'proven_stopped': __pve_separation.node is defined}) }}"]
     guests: "{{ pve_leave_guests }}"
-    ignore: "{{ __pve_leave_accepted }}"
+    ignore: "{{ __pve_leave_plan.removal_ignores }}"
     timeout: "{{ pve_leave_timeout }}"
   when: not __pve_leave_is_pretended
   delegate_to: "{{ __pve_leave_member_host }}"
@@ -29,7 +27,7 @@
 - name: Remove the node's leftovers on the other members
   sddc.pve.pve_cluster_member: *absent
   when:
-    - __pve_name in __pve_leave_members[1:]
+    - inventory_hostname in __pve_leave_plan.members[1:]
     - not __pve_leave_is_pretended
 
 - name: Remove the node's leftovers on members outside of --limit

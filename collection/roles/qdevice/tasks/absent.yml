@@ -34,7 +34,7 @@
     that: not __pve_qdevice_left.info.cluster.qdevice
     fail_msg: >-
       corosync-qdevice still runs on a member that was not reached, so the device is left in corosync.conf: run again when
-      {{ __pve_qdevice_missing | join(', ') }} can be reached
+      {{ __pve_qdevice_listed | difference(__pve_qdevice_host_of) | join(', ') }} can be reached
     quiet: true
   when: (__pve_qdevice_left.info | default({})).cluster | default(none) is mapping
 

@@ -9,27 +9,17 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Check that every member takes part
-  ansible.builtin.assert:
-    that: __pve_qdevice_missing | length == 0
-    fail_msg: >-
-      {{ __pve_qdevice_missing | join(', ') }} of the cluster can't be reached, is outside of --limit or not in the inventory: each
-      member needs a certificate for the device
-    quiet: true
-  any_errors_fatal: true
-
 - name: Check whether the cluster can have a quorum device
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: present
     host: "{{ __pve_qnetd_address }}"
+    members: "{{ __pve_qdevice_host_of | list }}"
+    will_install: "{{ pve_qdevice_install }}"
   check_mode: true
   diff: "{{ ansible_check_mode }}"
   register: __pve_qdevice_look
   changed_when: ansible_check_mode and __pve_qdevice_look.changed | default(false)
-  failed_when:
-    - __pve_qdevice_look.failed | default(false)
-    - __pve_qdevice_look.refusals | default(['error'], true) | difference(__pve_qdevice_foreseen) | length > 0
   # All or none: nothing has changed yet.
   any_errors_fatal: true
 
@@ -37,21 +27,19 @@
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: serving
+    will_install: "{{ pve_qdevice_install }}"
   check_mode: true
   delegate_to: "{{ __pve_qnetd }}"
   run_once: true
   register: __pve_qnetd_look
   changed_when: ansible_check_mode and __pve_qnetd_look.changed | default(false)
-  failed_when:
-    - __pve_qnetd_look.failed | default(false)
-    - __pve_qnetd_look.refusals | default(['error'], true) | difference(__pve_qdevice_foreseen) | length > 0
   any_errors_fatal: true
 
 - name: Set it up where anything is missing
   ansible.builtin.include_tasks: set_up.yml
   when:
     - not ansible_check_mode
-    - __pve_qdevice_is_due | bool
+    - __pve_qdevice_due | length > 0
 
 - name: Validate the cluster and the vote of the device
   sddc.pve.pve_cluster_validate:

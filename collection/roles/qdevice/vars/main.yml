@@ -7,35 +7,16 @@ __pve_qnetd_address: >-
 
 # Nodes that the cluster lists, as this one knows, and those that this play reached.
 __pve_qdevice_listed: "{{ (__pve_info.info.cluster | default({}, true)).nodes | default([]) | map(attribute='name') }}"
-__pve_qdevice_reached: >-
-  {%- set reached = [] -%}
-  {%- for host in ansible_play_hosts if hostvars[host].__pve_info.info is defined -%}
-  {%-   set _ = reached.append(hostvars[host].__pve_info.info.node) -%}
-  {%- endfor -%}
-  {{ reached }}
-__pve_qdevice_missing: "{{ __pve_qdevice_listed | difference(__pve_qdevice_reached) }}"
+__pve_qdevice_name_of: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.node') }}"
+__pve_qdevice_host_of: "{{ __pve_qdevice_name_of | dict2items | items2dict(key_name='value', value_name='key') }}"
 
-# A package that is missing is installed once nothing else speaks against the device.
-__pve_qdevice_foreseen: "{{ ['not-installed'] if pve_qdevice_install | bool else [] }}"
-
-# Whether anything is to be done, on a member or on the QNetd host. A package that is missing is installed.
-__pve_qdevice_is_due: >-
-  {%- set looks = ansible_play_hosts | map('extract', hostvars, '__pve_qdevice_look') | list + [__pve_qnetd_look] -%}
-  {{ looks | rejectattr('done', 'defined') | list | length > 0
-  or looks | selectattr('done', 'defined') | selectattr('done') | list | length > 0 }}
+# What the members and the QNetd host would do.
+__pve_qdevice_due: "{{ ansible_play_hosts | map('extract', hostvars, ['__pve_qdevice_look', 'done']) | flatten + __pve_qnetd_look.done }}"
 
 # What the members ask the QNetd host to sign.
-__pve_qdevice_requests: >-
-  {%- set requests = {} -%}
-  {%- for host in ansible_play_hosts if hostvars[host].__pve_qdevice_requested.request is defined -%}
-  {%-   set _ = requests.update({hostvars[host].__pve_info.info.node: hostvars[host].__pve_qdevice_requested.request}) -%}
-  {%- endfor -%}
-  {{ requests }}
+__pve_qdevice_requests: "{{ __pve_qdevice_host_of | sddc.pve.collect(hostvars, '__pve_qdevice_requested.request') }}"
 
-# Why members did not come to their vote.
-__pve_qdevice_failures: >-
-  {%- set failures = [] -%}
-  {%- for host in ansible_play_hosts if hostvars[host].__pve_qdevice_set_up is failed -%}
-  {%-   set _ = failures.append(host ~ ': ' ~ hostvars[host].__pve_qdevice_set_up.msg) -%}
-  {%- endfor -%}
-  {{ failures }}
+# Members that did not come to their vote, and why.
+__pve_qdevice_failed: >-
+  {{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_qdevice_set_up') | dict2items | selectattr('value', 'failed') | map(attribute='key') }}
+__pve_qdevice_failures: "{{ (__pve_qdevice_failed | sddc.pve.collect(hostvars, '__pve_qdevice_set_up.msg')).items() | map('join', ': ') }}"

@@ -12,12 +12,12 @@
   any_errors_fatal: true
 
 - name: Check that no member is left behind
-  ansible.builtin.assert:
-    that: __pve_reset_forgotten | length == 0
-    fail_msg: >-
-      {{ __pve_reset_forgotten | join(', ') }} would be left in {{ pve_reset_confirm }} without the others, and without quorum: list every
-      member in the inventory's group {{ pve_group }}. To take only some nodes out, run this with --limit on them
-    quiet: true
+  sddc.pve.pve_reset_plan:
+    cluster_name: "{{ pve_reset_confirm }}"
+    looks: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_reset_look', only=['node', 'members'])).values() | list }}"
+    forks: "{{ ansible_forks }}"
+    timeout: "{{ pve_reset_timeout }}"
+  register: __pve_reset_plan
   run_once: true
   any_errors_fatal: true
 
@@ -27,7 +27,7 @@
     - name: Disarm high availability
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ pve_reset_confirm }}"
-        lifetime: "{{ [__pve_reset_time | int + 120, 3600] | min }}"
+        lifetime: "{{ __pve_reset_plan.lifetime }}"
         audit: "{{ pve_audit }}"
       when: pve_ha_disarm | bool
       any_errors_fatal: true

@@ -35,13 +35,20 @@
   changed_when: ansible_check_mode and __pve_updates.is_due | default(false)
   any_errors_fatal: true
 
+# Defaults and variables of the play are not among hostvars.
+- name: Read the update settings of each node
+  ansible.builtin.set_fact:
+    __pve_update_settings:
+      name: "{{ __pve_name }}"
+      reboot: "{{ pve_update_reboot == 'auto' }}"
+      is_controller: "{{ ansible_connection | default('ssh') == 'local' }}"
+      ignore: "{{ pve_maintenance_ignore }}"
+
 - name: Plan the order of the nodes
   sddc.pve.pve_update_plan:
-    updates: "{{ dict(__pve_members | zip(__pve_member_hosts | map('extract', hostvars, '__pve_updates'))) }}"
-    reboot: "{{ pve_update_reboot == 'auto' }}"
-    controller: "{{ __pve_name if ansible_connection | default('ssh') == 'local' else omit }}"
-    ignore: "{{ pve_maintenance_ignore }}"
-  # On each node, since these variables may be its own.
+    updates: "{{ dict(__pve_members | zip(groups[pve_group] | map('extract', hostvars, '__pve_updates'))) }}"
+    settings: "{{ ansible_play_hosts | map('extract', hostvars, '__pve_update_settings') }}"
+  run_once: true
   register: __pve_update_plan
   any_errors_fatal: true
 

@@ -27,7 +27,7 @@
   ansible.builtin.include_tasks: reboot.yml
   when:
     - __pve_reboot_reasons | length > 0
-    - pve_update_reboot == 'auto'
+    - __pve_updating in __pve_update_plan.may_reboot
 
 - name: Return the node to service
   ansible.builtin.include_role:

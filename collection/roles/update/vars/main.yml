@@ -1,5 +1,4 @@
 ---
-__pve_member_hosts: "{{ __pve_members | map('extract', __pve_host_of) }}"
 __pve_due_nodes: "{{ __pve_update_plan.order }}"
 # Whether the node that is being updated is to be rebooted.
 __pve_reboot_reasons: "{{ hostvars[__pve_host_of[__pve_updating]].__pve_updated.reboot | default([]) }}"

@@ -1,15 +1,17 @@
 //! `pve_ceph_plan`: what is to be done for the Ceph that is wanted, and what speaks against it. Pure.
 
 mod spec;
+mod turns;
+mod wanted;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
-use pve::ceph::plan::{Host, Wanted, plan};
-use pve::formats::network::Network;
+use pve::ceph::plan::{Wanted, plan};
 use pve::formats::verdict::{fatal_lines, warning_lines};
 use serde_json::{Map, Value, json};
 
 use crate::steps::Steps;
+use turns::Turns;
 
 /// The module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call) };
@@ -17,14 +19,19 @@ pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::r
 fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let args: spec::Args = call.args()?;
     let steps = Steps::start(node);
-    let fail_on_refuse = args.fail_on_refuse;
-    let plan = plan(&Wanted::try_from(args)?);
+    let (fail_on_refuse, state) = (args.fail_on_refuse, args.state);
+    let wanted = Wanted::try_from(args)?;
+    if state == spec::State::Absent {
+        return Ok(Outcome::unchanged("monitors go last").with("removal", turns::removal(&wanted.hosts)));
+    }
+    let plan = plan(&wanted);
     let refusals = fatal_lines(&plan.checks);
     let Value::Object(mut fields) = json!(plan) else {
         return Err(Failure::new("the plan is not a mapping"));
     };
     fields.extend(Map::from_iter([
         ("refusals".to_owned(), json!(refusals)),
+        ("pools".to_owned(), json!(wanted.pools)),
         ("elapsed".to_owned(), json!(steps.elapsed(node))),
     ]));
     let warn = |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
@@ -45,57 +52,8 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         .map(|name| format!("{name} has left Ceph already: leave it out of pve_ceph_drain"));
     Ok(warn(
         warning_lines(&plan.checks).into_iter().chain(unknown).collect(),
-        Outcome::new(is_changed, msg).with_fields(fields),
+        Outcome::new(is_changed, msg).with_fields(fields).with_fields(Turns::of(&wanted.hosts, &plan)),
     ))
-}
-
-impl TryFrom<spec::Args> for Wanted {
-    type Error = Failure;
-
-    fn try_from(args: spec::Args) -> Result<Self, Failure> {
-        let network = |name: &str, text: Option<String>| {
-            let parsed = Network::list(&text.unwrap_or_default());
-            parsed.map_err(|error: anyhow::Error| Failure::new(format!("option {name:?}: {error:#}")))
-        };
-        let mut hosts = Vec::new();
-        for node in args.nodes {
-            let facts = node.ceph.map(serde_json::from_value).transpose();
-            let facts =
-                facts.map_err(|error| Failure::new(format!("the facts of {}: {error}", node.name)))?;
-            let osds = spec::disks(&node.osds, &node.name)?;
-            hosts.push(Host { name: node.name, address: node.address, facts, osds });
-        }
-        for (option, names) in [
-            ("monitors", &args.monitors),
-            ("managers", &args.managers),
-            ("metadata_servers", &args.metadata_servers),
-        ] {
-            if let Some(unknown) =
-                names.iter().flatten().find(|name| !hosts.iter().any(|host| host.name == **name))
-            {
-                return Err(Failure::new(format!(
-                    "option {option:?} names {unknown:?}, which is not in the inventory"
-                )));
-            }
-        }
-        if let Some(fault) = args.pools.iter().find_map(pve::formats::ceph::WantedPool::fault) {
-            return Err(Failure::new(fault));
-        }
-        Ok(Self {
-            hosts,
-            network: network("network", args.network)?,
-            cluster_network: network("cluster_network", args.cluster_network)?,
-            monitors: args.monitors,
-            managers: args.managers,
-            metadata_servers: args.metadata_servers,
-            pools: args.pools,
-            filesystem: args.filesystem,
-            release: args.version,
-            drain: args.drain,
-            replace: args.replace,
-            ignore: args.ignore,
-        })
-    }
 }
 
 pub(crate) use spec::{OSDS, POOL, disks};
@@ -127,6 +85,44 @@ mod tests {
         let refused = call(json!({"nodes": [node("/dev/disk/by-id/b")]}));
         let msg = refused["msg"].as_str().unwrap();
         assert!(msg.contains("\n[ERROR ceph-disks] pve1: there is no disk /dev/disk/by-id/b in"), "{msg}");
+    }
+
+    #[test]
+    fn disks_of_the_inventory_are_a_list_or_go_by_node_or_host() {
+        let mut bare = node("");
+        (bare["osds"], bare["host"]) = (json!([]), json!("one.example"));
+        let with = |disks: Value| {
+            call(json!({"nodes": [bare], "disks": {"one.example": disks}, "fail_on_refuse": false}))
+        };
+        let list = json!(["/dev/disk/by-id/a"]);
+        for disks in [list.clone(), json!({"pve1": list}), json!({"one.example": list})] {
+            assert_eq!(with(disks)["osd_hosts"], json!(["pve1"]));
+        }
+        assert_eq!(with(json!({"pve1": null}))["is_without_disks"], true);
+        assert_eq!(
+            with(json!({"pve7": list}))["msg"],
+            "pve_ceph_osds names pve7, but there is no such node: the nodes are pve1"
+        );
+    }
+
+    #[test]
+    fn nodes_go_by_any_of_their_names() {
+        let args = json!({"nodes": [node("/dev/disk/by-id/a")], "monitors": " PVE1,pve1,", "aliases": {"PVE1": "pve1"}});
+        assert_eq!(call(args)["services"], json!({"pve1": ["mon", "mgr"]}));
+    }
+
+    #[test]
+    fn the_default_pool_is_not_added_to_a_ceph_with_only_other_pools() {
+        let pools = |there: Value| {
+            let mut node = node("/dev/disk/by-id/a");
+            node["ceph"]["pools"] = there;
+            call(json!({"nodes": [node], "default_pool": "vm", "fail_on_refuse": false}))["pools"].clone()
+        };
+        for there in [json!([]), json!(["own", "vm"])] {
+            let pools = pools(there);
+            assert_eq!((&pools[0]["name"], &pools[0]["storage"]), (&json!("vm"), &json!(true)));
+        }
+        assert_eq!(pools(json!(["own"])), json!([]));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The table of `pve_ceph_plan`, and the words for disks and pools that `pve_ceph` shares.
 
+use std::collections::BTreeMap;
+
 use ansible_module::{Failure, Kind, Opt, Ret, SeeAlso, Spec};
 use pve::formats::ceph::{WantedOsd, WantedPool};
 use serde::Deserialize;
@@ -11,6 +13,10 @@ use crate::vocabulary::{AUTHOR, ELAPSED, MSG};
 #[derive(Deserialize)]
 pub(super) struct Args {
     pub(super) nodes: Vec<PlannedNode>,
+    pub(super) state: State,
+    pub(super) disks: Option<BTreeMap<String, Value>>,
+    pub(super) aliases: Option<BTreeMap<String, String>>,
+    pub(super) default_pool: Option<String>,
     pub(super) network: Option<String>,
     pub(super) cluster_network: Option<String>,
     pub(super) monitors: Option<Vec<String>>,
@@ -25,9 +31,18 @@ pub(super) struct Args {
     pub(super) fail_on_refuse: bool,
 }
 
+/// What is planned.
+#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum State {
+    Present,
+    Absent,
+}
+
 #[derive(Deserialize)]
 pub(super) struct PlannedNode {
     pub(super) name: String,
+    pub(super) host: Option<String>,
     pub(super) address: String,
     #[serde(default)]
     pub(super) osds: Vec<Value>,
@@ -84,6 +99,7 @@ const TABLE: Spec = Spec {
             .options(&[
                 Opt::new("name", Kind::Str, &["Node name."]).required(),
                 Opt::new("address", Kind::Str, &["Address at which the other nodes reach it."]).required(),
+                Opt::new("host", Kind::Str, &["Its name in the inventory."]),
                 OSDS,
                 Opt::new("ceph", Kind::Dict, &[
                     "What M(sddc.pve.pve_ceph_info) returned as RV(sddc.pve.pve_ceph_info#module:ceph) for it. Not \
@@ -91,6 +107,15 @@ const TABLE: Spec = Spec {
                 ]),
             ])
             .required(),
+        Opt::new("state", Kind::Str, &["With V(absent), only RV(removal) is planned."])
+            .default_text("present")
+            .choices(&["present", "absent"]),
+        Opt::new("disks", Kind::Dict, &[
+            "More disks, as the inventory has them for each O(nodes[].host): a list as O(nodes[].osds), or a mapping of names of nodes or \
+             hosts to such lists.",
+        ]),
+        Opt::new("aliases", Kind::Dict, &["The node name of each other name in the lists of nodes, as M(sddc.pve.pve_inventory) found it."]),
+        Opt::new("default_pool", Kind::Str, &["A pool beside O(pools), unless Ceph has only other pools."]),
         Opt::new("network", Kind::Str, &[
             "Network of monitors and clients, as in V(10.10.3.0/24); any address in it names it. The one in which the nodes reach each other when not given. It \
              can't be changed later.",
@@ -143,6 +168,14 @@ const TABLE: Spec = Spec {
             .sample(r#"{"node1": [{"device": "/dev/disk/by-id/ata-Maker_Disk_S1"}]}"#),
         Ret::new("leaving", Kind::Dict, &["What leaves each node, as M(sddc.pve.pve_ceph_leave) takes it: C(osds), C(services), C(successor)."])
             .sample(r#"{"node4": {"osds": [3], "services": ["mon"], "successor": "none"}}"#),
+        Ret::new("replaced", Kind::List, &["Nodes whose part of RV(leaving) goes before anything is set up."]).elements(Kind::Str).sample("[]"),
+        Ret::new("drained", Kind::List, &["Nodes whose part of RV(leaving) goes when all else is there."]).elements(Kind::Str).sample("[]"),
+        Ret::new("waiting", Kind::List, &["OSDs whose next disk is still to come."]).elements(Kind::Str).sample(r#"["osd.3"]"#),
+        Ret::new("with_monitor", Kind::List, &["Nodes that have a monitor now."]).elements(Kind::Str).sample(r#"["node1"]"#),
+        Ret::new("pools", Kind::List, &["Pools, as M(sddc.pve.pve_ceph) takes them."]).elements(Kind::Dict),
+        Ret::new("removal", Kind::List, &["All nodes in the order in which Ceph is removed from them."])
+            .elements(Kind::Str)
+            .returned("with O(state=absent)"),
         Ret::new("lost", Kind::List, &["Lost nodes that still have entries in Ceph."]).elements(Kind::Str).sample("[]"),
         Ret::new("unknown", Kind::List, &["Names in O(drain) that an earlier run has already removed."]).elements(Kind::Str).sample("[]"),
         Ret::new("let_in", Kind::List, &["Networks from which Proxmox VE's firewall blocks Ceph."]).elements(Kind::Str).sample("[]"),

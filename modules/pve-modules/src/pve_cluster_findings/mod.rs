@@ -73,8 +73,9 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
 /// A host as the inventory and its own look have it.
 fn seen_on(host: &Host, node: &WantedNode, report: Option<&Reported>) -> Observed {
     let facts: Option<NodeFacts> = host.info.as_deref().cloned();
-    let (mut checks, msg) =
-        report.map(|report| (report.checks.clone(), report.msg.clone())).unwrap_or_else(|| (Vec::new(), "outside of --limit".to_owned()));
+    let (mut checks, msg) = report
+        .map(|report| (report.checks.clone(), report.msg.clone()))
+        .unwrap_or_else(|| (Vec::new(), "outside of --limit".to_owned()));
     let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(CheckReport::is_fatal);
     if facts.is_some() && is_unproven {
         let finding = Finding::failed(msg.clone(), "see \"journalctl -u corosync\" on the node");

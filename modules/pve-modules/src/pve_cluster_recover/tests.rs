@@ -56,6 +56,7 @@ fn without_apply_it_only_tells_and_check_mode_foretells() {
     let result = call(&fake, &newest, false);
     assert_eq!((&result["changed"], &result["applied"]), (&json!(false), &json!([])), "{result:?}");
     assert_eq!(result["diagnoses"][0]["id"], "older-configuration");
+    assert_eq!(result["apply_on"], json!(["pve3"]));
     let report: Vec<&str> = result["report"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
     assert_eq!(report[1], "pve1             member       4       2/3       pve1 pve2");
     assert!(

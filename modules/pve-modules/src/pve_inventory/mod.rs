@@ -137,7 +137,8 @@ mod tests {
     fn who_must_be_a_member_has_answered_and_has_quorum() {
         let mut hosts = hosts();
         let find = |hosts: &Value, name: &str| {
-            let args = json!({"cluster_name": "prod", "hosts": hosts, "find": [name], "must_be_members": true});
+            let args =
+                json!({"cluster_name": "prod", "hosts": hosts, "find": [name], "must_be_members": true});
             call(args)["msg"].as_str().unwrap().to_owned()
         };
         assert!(find(&hosts, "pve1").starts_with("pve1 is not a quorate member of prod,"));

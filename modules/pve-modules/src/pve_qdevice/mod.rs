@@ -29,6 +29,8 @@ struct Run<'a> {
     request: Request,
     /// What the QNetd host is to sign.
     requests: Map<String, Value>,
+    /// Who takes part.
+    members: Option<Vec<String>>,
     is_check: bool,
     deadline: Deadline,
     audit: Audit,
@@ -48,6 +50,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             certificate: args.certificate,
         },
         requests: args.requests.unwrap_or_default(),
+        members: args.members,
         is_check: call.check_mode,
         deadline: Deadline::after(node, Duration::from_secs(args.timeout)),
         audit: args.audit,
@@ -64,10 +67,13 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             State::Requested | State::Present => run.set_up(),
         }
     });
-    let came = came.map_err(|error| {
+    let came = came.or_else(|error| {
         let refusals: Vec<&str> =
             run.faults.iter().chain(error.downcast_ref()).map(|fault| fault.id).collect();
-        Failure::new(format!("{error:#}")).with("faults", run.texts()).with("refusals", refusals)
+        if call.check_mode && args.will_install && refusals == ["not-installed"] {
+            return Ok(outcome_of("", &["the package would be installed, and the device set up".to_owned()]));
+        }
+        Err(Failure::new(format!("{error:#}")).with("faults", run.texts()).with("refusals", refusals))
     });
     steps.warnings = run.warnings;
     steps.close(node, came)
@@ -105,6 +111,7 @@ impl Run<'_> {
         let (node, deadline) = (self.node, self.deadline);
         let request = self.request.clone();
         let facts = qdevice::look(node, &request)?;
+        self.ensure_all_take_part(&facts)?;
         let is_request = self.state == State::Requested;
         let is_certified = facts.is_certified(&request);
         if is_request && is_certified && facts.conf.qdevice_host() == Some(&request.host) {
@@ -162,6 +169,19 @@ impl Run<'_> {
                 offline.join(", ")
             )),
         })
+    }
+
+    fn ensure_all_take_part(&self, facts: &Facts) -> anyhow::Result<()> {
+        let Some(members) = &self.members else { return Ok(()) };
+        let listed = facts.conf.nodes().into_iter().map(|node| node.name);
+        let missing: Vec<String> = listed.filter(|name| !members.contains(name)).collect();
+        anyhow::ensure!(
+            missing.is_empty(),
+            "{} of the cluster can't be reached, is outside of --limit or not in the inventory: each member needs a certificate \
+             for the device",
+            missing.join(", ")
+        );
+        Ok(())
     }
 
     fn texts(&self) -> Vec<String> {

@@ -16,6 +16,8 @@ pub(super) struct Args {
     pub(super) ca: Option<String>,
     pub(super) certificate: Option<String>,
     pub(super) requests: Option<Map<String, Value>>,
+    pub(super) members: Option<Vec<String>>,
+    pub(super) will_install: bool,
     pub(super) audit: Audit,
     pub(super) timeout: u64,
 }
@@ -86,6 +88,18 @@ const TABLE: Spec = Spec {
             Kind::Dict,
             &["RV(request) of members by their names, for V(serving). Each is signed for O(cluster_name)."],
         ),
+        Opt::new(
+            "members",
+            Kind::List,
+            &["The nodes on which the device is set up in this run. Fails if the cluster has any other: each needs a certificate."],
+        )
+        .elements(Kind::Str),
+        Opt::new(
+            "will_install",
+            Kind::Bool,
+            &["In check mode, count a missing package as a change instead of refusing: you install it afterwards."],
+        )
+        .default("false"),
         AUDIT,
         timeout("180", &["Seconds for everything. corosync-qdevice alone takes ten to connect."]),
     ],

@@ -379,3 +379,29 @@ fn killed_while(fake: &Fake, number: usize, work: impl FnOnce()) -> bool {
     })
     .is_some()
 }
+
+#[test]
+fn every_member_must_take_part() {
+    let fake = member();
+    let with = |members: Value| call(&fake, json!({"state": "requested", "host": HOST, "members": members}));
+    assert!(
+        with(json!(["pve1"]))["msg"].as_str().unwrap().starts_with("pve2 of the cluster can't be reached")
+    );
+    assert_eq!(with(json!(["pve2", "pve1"]))["msg"], "the quorum device can be set up");
+}
+
+#[test]
+fn a_package_that_will_be_installed_is_a_change_and_excuses_nothing_else() {
+    let fake = member();
+    fake.machine().units.remove("corosync-qdevice.service");
+    let look = |host: &str, will_install: bool, is_check: bool| {
+        let args = with_cluster(json!({"host": host, "will_install": will_install}));
+        let mut call = invocation(&MODULE, args);
+        call.check_mode = is_check;
+        fields(run(&fake.node(), &call))
+    };
+    assert_eq!(look(HOST, true, true)["changed"], true);
+    for refused in [look(HOST, false, true), look(HOST, true, false), look("10.88.0.11", true, true)] {
+        assert_eq!(refused["failed"], true, "{refused:?}");
+    }
+}

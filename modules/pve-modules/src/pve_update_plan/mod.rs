@@ -17,5 +17,6 @@ fn run(call: &Invocation) -> Result<Outcome, Failure> {
     Ok(Outcome::new(false, msg)
         .with("order", plan.order)
         .with("ignore", plan.ignore)
+        .with("may_reboot", plan.may_reboot)
         .with("report", plan.report))
 }

@@ -14,6 +14,7 @@ const NAMED: usize = 12;
 pub(super) struct Plan {
     pub(super) order: Vec<String>,
     pub(super) ignore: BTreeMap<String, Ignored>,
+    pub(super) may_reboot: Vec<String>,
     pub(super) report: Vec<String>,
 }
 
@@ -44,26 +45,29 @@ struct Package {
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let (mut due, mut ignore, mut report) = (Vec::new(), BTreeMap::new(), Vec::new());
+    let mut may_reboot = Vec::new();
     for (name, result) in &args.updates {
+        let own = args.settings_of(name);
         let wrong =
             || format!("option \"updates\": {name} has no result of a successful sddc.pve.pve_update");
         let updates = Updates::deserialize(result).with_context(wrong)?;
         let is_due = updates.is_due.with_context(wrong)?;
-        let reboots = args.reboot && !updates.reasons().is_empty();
+        let reboots = own.reboot && !updates.reasons().is_empty();
         ensure!(
-            !(reboots && args.controller.as_ref() == Some(name)),
+            !(reboots && own.is_controller),
             "You are running this on {name}, which must reboot. Nothing has changed. Run it from another machine, or with \
              -e pve_update_reboot=never and reboot {name} yourself"
         );
         let is_behind = !updates.packages.is_empty() || !updates.unfinished.is_empty();
-        if is_due && (is_behind || updates.is_in_maintenance || args.reboot) {
+        if is_due && (is_behind || updates.is_in_maintenance || own.reboot) {
             due.push(((!updates.is_in_maintenance, !updates.has_monitor), name.clone()));
         }
-        ignore.insert(name.clone(), ignored(&args.ignore, reboots));
-        report.push(format!("{name}: {}", updates.line(args.reboot)));
+        ignore.insert(name.clone(), ignored(&own.ignore, reboots));
+        may_reboot.extend(own.reboot.then(|| name.clone()));
+        report.push(format!("{name}: {}", updates.line(own.reboot)));
     }
     due.sort_by_key(|(rank, _)| *rank);
-    Ok(Plan { order: due.into_iter().map(|(_, name)| name).collect(), ignore, report })
+    Ok(Plan { order: due.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
 }
 
 fn ignored(accepted: &[String], reboots: bool) -> Ignored {
@@ -158,6 +162,20 @@ mod tests {
         assert_eq!(ignore["d"].packages, always);
         assert_eq!(ignore["e"].reboot, always);
         assert_eq!(ignore["e"].packages, [always, ["quorum-forecast", "ceph-forecast"]].concat());
+    }
+
+    #[test]
+    fn what_a_node_has_of_its_own_counts_for_it_alone() {
+        let with = |reboot: bool| {
+            let own = json!([{"name": "d", "reboot": reboot, "is_controller": true, "ignore": []}]);
+            plan(&Args { settings: serde_json::from_value(own).unwrap(), ..args() })
+        };
+        let plan = with(false).unwrap();
+        assert_eq!(plan.order, ["b", "c", "e"]);
+        assert_eq!(plan.may_reboot, ["e", "c", "b", "a"]);
+        assert_eq!(plan.ignore["d"].reboot, ["maintenance-forecast"]);
+        assert_eq!(plan.ignore["e"].reboot, ["memory-forecast", "maintenance-forecast"]);
+        assert!(with(true).unwrap_err().to_string().starts_with("You are running this on d,"));
     }
 
     #[test]

@@ -13,6 +13,29 @@ pub(super) struct Args {
     pub(super) reboot: bool,
     pub(super) controller: Option<String>,
     pub(super) ignore: Vec<String>,
+    #[serde(default)]
+    pub(super) settings: Vec<Settings>,
+}
+
+/// What a node has of its own.
+#[derive(Clone, Deserialize)]
+pub(super) struct Settings {
+    pub(super) name: String,
+    pub(super) reboot: bool,
+    pub(super) is_controller: bool,
+    pub(super) ignore: Vec<String>,
+}
+
+impl Args {
+    /// What counts for a node.
+    pub(super) fn settings_of(&self, name: &str) -> Settings {
+        self.settings.iter().find(|own| own.name == name).cloned().unwrap_or_else(|| Settings {
+            name: name.to_owned(),
+            reboot: self.reboot,
+            is_controller: self.controller.as_deref() == Some(name),
+            ignore: self.ignore.clone(),
+        })
+    }
 }
 
 pub(super) static SPEC: Spec = TABLE.as_sent();
@@ -34,6 +57,19 @@ const TABLE: Spec = Spec {
         Opt::new("ignore", Kind::List, &["Refusals of M(sddc.pve.pve_maintenance) that you accept, by id."])
             .elements(Kind::Str)
             .default("[]"),
+        Opt::new(
+            "settings",
+            Kind::List,
+            &["Nodes that have their own O(reboot), O(controller) and O(ignore)."],
+        )
+        .elements(Kind::Dict)
+        .options(&[
+            Opt::new("name", Kind::Str, &["Node name."]).required(),
+            Opt::new("reboot", Kind::Bool, &["As O(reboot)."]).default("true"),
+            Opt::new("is_controller", Kind::Bool, &["Whether Ansible runs on it."]).default("false"),
+            Opt::new("ignore", Kind::List, &["As O(ignore)."]).elements(Kind::Str).default("[]"),
+        ])
+        .default("[]"),
     ],
     supports_check_mode: true,
     check_mode_details: &["Changes nothing in either mode."],
@@ -50,6 +86,8 @@ const TABLE: Spec = Spec {
                 "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before its C(packages) and its C(reboot).",
             ],
         ),
+        Ret::new("may_reboot", Kind::List, &["Nodes that get a reboot if they need one after their update."])
+            .elements(Kind::Str),
         Ret::new("report", Kind::List, &["What will be done, a line for each node."]).elements(Kind::Str),
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Looks for updates, and installs them.")],
