@@ -6,16 +6,11 @@ use std::fmt::Write;
 
 use ansible_module::Spec;
 use anyhow::Result;
-use pve::checks::{preflight, validate};
-use pve::formats::verdict::Severity;
+use pve::checks::{causes, preflight, validate};
+use pve::formats::check::{Check, describe};
+use pve::formats::finding::Severity;
 use pve::link_probe::compare;
-
-/// A check as the documentation tells it.
-struct Row {
-    id: &'static str,
-    weight: &'static str,
-    doc: &'static str,
-}
+use pve::{ceph, ha};
 
 fn main() -> Result<()> {
     let mut files: BTreeMap<&str, String> = BTreeMap::new();
@@ -27,46 +22,35 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn weight(severity: Severity) -> &'static str {
-    match severity {
+/// Each module that has checks, with all of them.
+fn tables() -> [(&'static str, Vec<Check>); 6] {
+    [
+        ("pve_preflight", preflight::checks()),
+        ("pve_link_probe", compare::checks()),
+        ("pve_cluster_validate", validate::checks()),
+        ("pve_cluster_findings", causes::CHECKS.to_vec()),
+        ("pve_ceph_plan", ceph::plan::checks()),
+        ("pve_ha", [describe(ha::checks::OF_ALL_NODES), describe(ha::checks::CHECKS)].concat()),
+    ]
+}
+
+fn weight(check: &Check) -> &'static str {
+    match check.severity {
+        Severity::Error if check.is_guard => "error, guards data",
         Severity::Error => "error",
         Severity::Warning => "warning",
         Severity::Info => "info",
     }
 }
 
-fn checks_of(module: &str) -> Vec<Row> {
-    match module {
-        "pve_preflight" => preflight::CHECKS
-            .iter()
-            .map(|check| Row {
-                id: check.id,
-                weight: if check.is_guard { "error, guards data" } else { weight(check.severity) },
-                doc: check.doc,
-            })
-            .collect(),
-        "pve_cluster_validate" => {
-            let row = |(id, severity, doc): &(&'static str, Severity, &'static str)| Row {
-                id,
-                weight: weight(*severity),
-                doc,
-            };
-            validate::all_checks().map(row).collect()
-        }
-        "pve_link_probe" => compare::CHECKS
-            .iter()
-            .map(|check| Row { id: check.id, weight: weight(check.severity), doc: check.doc })
-            .collect(),
-        _ => Vec::new(),
-    }
-}
-
 /// The module's documentation with a note for each of its checks.
 fn with_checks(spec: &Spec) -> Spec {
-    let rows = checks_of(spec.name);
-    let told = rows.iter().map(|row| format!("Check V({}) ({}). {}", row.id, row.weight, row.doc));
+    let checks =
+        tables().into_iter().filter(|(module, _)| *module == spec.name).flat_map(|(_, checks)| checks);
+    let added = checks.map(|check| format!("Check V({}) ({}). {}", check.id, weight(&check), check.doc));
     // This program ends at once: what the SPEC borrows may as well stay.
-    let notes: Vec<&'static str> = spec.notes.iter().copied().chain(told.map(|note| &*note.leak())).collect();
+    let notes: Vec<&'static str> =
+        spec.notes.iter().copied().chain(added.map(|note| &*note.leak())).collect();
     Spec { notes: notes.leak(), ..*spec }
 }
 
@@ -75,11 +59,10 @@ fn page() -> String {
                     Every check has a stable id, a severity, what was found, and a hint. One that could not be made \
                     counts as failed and says so. Those that guard data can be neither ignored nor skipped.\n"
         .to_owned();
-    for module in ["pve_preflight", "pve_link_probe", "pve_cluster_validate"] {
+    for (module, checks) in tables() {
         let _ = write!(page, "\n## {module}\n\n| check | severity | makes sure that |\n|---|---|---|\n");
-        for row in checks_of(module) {
-            let doc = plain(row.doc);
-            let _ = writeln!(page, "| `{}` | {} | {doc} |", row.id, row.weight);
+        for check in checks {
+            let _ = writeln!(page, "| `{}` | {} | {} |", check.id, weight(&check), plain(check.doc));
         }
     }
     page

@@ -8,7 +8,7 @@ use pve::cluster::work::Work;
 use pve::formats::corosync_conf::LinkAddress;
 use pve::formats::facts::NodeFacts;
 use pve::observe::gather::gather;
-use pve::operation::{self, Failed, Kind, Report, Standing, State};
+use pve::operation::{self, Failed, Report, Standing, State};
 use pve::tools::names;
 use pve::{Deadline, Node};
 use serde_json::{Value, json};
@@ -48,7 +48,7 @@ impl<'a> Session<'a> {
         node: &'a Node,
         timeout: u64,
         is_check: bool,
-        kind: Kind,
+        kind: &str,
         target: impl FnOnce(&str) -> String,
     ) -> Result<Self, Failure> {
         let timeout = Duration::from_secs(timeout);
@@ -59,7 +59,7 @@ impl<'a> Session<'a> {
             attached: None,
             audit: Audit::Required,
             unsettled: None,
-            attempt: (!is_check).then(|| Entry { operation: kind.word().to_owned(), ..Entry::default() }),
+            attempt: (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() }),
             steps: Steps::start(node),
             done: Vec::new(),
             timeout,

@@ -10,7 +10,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, Serialize)]
 pub struct Step {
     /// What it is.
-    pub name: &'static str,
+    pub name: String,
     /// `ok`, `failed` or `skipped`.
     pub status: &'static str,
     /// Seconds it took.
@@ -35,7 +35,7 @@ impl Steps {
     }
 
     /// Runs a step that cannot fail as a whole.
-    pub fn run<T>(&mut self, node: &Node, name: &'static str, step: impl FnOnce() -> T) -> T {
+    pub fn run<T>(&mut self, node: &Node, name: &str, step: impl FnOnce() -> T) -> T {
         let started = node.monotonic();
         let value = step();
         self.push(node, name, "ok", started, String::new());
@@ -46,7 +46,7 @@ impl Steps {
     pub fn attempt<T>(
         &mut self,
         node: &Node,
-        name: &'static str,
+        name: &str,
         step: impl FnOnce() -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let started = node.monotonic();
@@ -83,16 +83,9 @@ impl Steps {
         }
     }
 
-    fn push(
-        &mut self,
-        node: &Node,
-        name: &'static str,
-        status: &'static str,
-        started: Duration,
-        detail: String,
-    ) {
+    fn push(&mut self, node: &Node, name: &str, status: &'static str, started: Duration, detail: String) {
         let elapsed = seconds(node.monotonic().saturating_sub(started));
-        self.done.push(Step { name, status, elapsed, detail });
+        self.done.push(Step { name: name.to_owned(), status, elapsed, detail });
     }
 }
 

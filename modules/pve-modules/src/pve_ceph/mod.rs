@@ -6,7 +6,7 @@ use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::ceph::{self, Change, Request, Step};
 use pve::cluster::work::Work;
-use pve::operation::Kind;
+use pve::operation::Operation;
 use serde_json::json;
 
 use crate::operating::Session;
@@ -22,7 +22,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         return Err(Failure::new(fault));
     }
     let osds = disks(&args.osds, "this node")?;
-    let mut session = Session::begin(node, args.timeout, call.check_mode, Kind::Ceph, ceph::target)?;
+    let mut session = Session::begin(node, args.timeout, call.check_mode, Change::KIND, ceph::target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
     session.about(&args.cluster_name, None, vec![own.clone()]);

@@ -11,7 +11,7 @@ use pve::ceph::osds::Map;
 use pve::ceph::{self, Change, end};
 use pve::cluster::work::Work;
 use pve::formats::inventory::is_node_name;
-use pve::operation::Kind;
+use pve::operation::Operation;
 use pve::{Deadline, Node};
 use serde_json::{Value, json};
 
@@ -40,7 +40,7 @@ fn begin<'n>(
     args: &Args,
     target: fn(&str) -> String,
 ) -> Result<Session<'n>, Failure> {
-    let mut session = Session::begin(node, WORK, call.check_mode, Kind::Ceph, target)?;
+    let mut session = Session::begin(node, WORK, call.check_mode, Change::KIND, target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
     session.about(&args.cluster_name, None, vec![own]);

@@ -7,7 +7,7 @@ mod wanted;
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::ceph::plan::{Wanted, plan};
-use pve::formats::verdict::{fatal_lines, warning_lines};
+use pve::formats::finding::{fatal_lines, warning_lines};
 use serde_json::{Map, Value, json};
 
 use crate::steps::Steps;

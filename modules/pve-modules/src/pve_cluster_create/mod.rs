@@ -8,7 +8,7 @@ use pve::Node;
 use pve::cluster::claim;
 use pve::cluster::create::Request;
 use pve::cluster::work::Work;
-use pve::operation::{Kind, Operation};
+use pve::operation::Operation;
 use pve::tools::names;
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     }
     let cluster_name = args.cluster_name.clone();
     let target = |own: &str| request_target(&cluster_name, own);
-    let mut session = Session::begin(node, args.timeout, call.check_mode, Kind::Create, target)?;
+    let mut session = Session::begin(node, args.timeout, call.check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unsettled.take() {
         return Ok(session.outcome(true, text));

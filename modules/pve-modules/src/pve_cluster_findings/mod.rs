@@ -9,9 +9,9 @@ use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::checks::causes::{self, Observed};
 use pve::checks::validate::{self, Expected, View};
 use pve::formats::facts::NodeFacts;
+use pve::formats::finding::{Finding, Severity};
 use pve::formats::inventory::WantedNode;
 use pve::formats::inventory::hosts::{self, Host};
-use pve::formats::verdict::{CheckReport, Finding, Severity};
 use pve::tools::names;
 use pve::{Deadline, Node};
 use serde_json::{Map, Value, json};
@@ -40,8 +40,9 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         cluster_name: args.cluster_name.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
         views: Some(args.seen.values().filter_map(|report| report.view.clone()).collect::<Vec<View>>()),
-        skip: validate::all_checks()
-            .map(|(id, ..)| (*id).to_owned())
+        skip: validate::checks()
+            .iter()
+            .map(|check| check.id.to_owned())
             .filter(|id| !COMPARED.contains(&id.as_str()))
             .collect(),
         ignore: args.ignore.clone(),
@@ -76,10 +77,10 @@ fn seen_on(host: &Host, node: &WantedNode, report: Option<&Reported>) -> Observe
     let (mut checks, msg) = report
         .map(|report| (report.checks.clone(), report.msg.clone()))
         .unwrap_or_else(|| (Vec::new(), "outside of --limit".to_owned()));
-    let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(CheckReport::is_fatal);
+    let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(Finding::is_fatal);
     if facts.is_some() && is_unproven {
         let finding = Finding::failed(msg.clone(), "see \"journalctl -u corosync\" on the node");
-        checks.push(CheckReport::new(causes::UNPROVEN, Severity::Error, finding));
+        checks.push(Finding::of_check(causes::UNPROVEN, Severity::Error, finding));
     }
     Observed { node: node.name.clone(), facts, checks, silence: msg }
 }
@@ -122,7 +123,7 @@ fn checks(seen: &[Observed]) -> Map<String, Value> {
 
 /// Nodes that answered, and failed no check but for warnings.
 fn passed(seen: &[Observed]) -> Vec<&str> {
-    let is_good = |node: &&Observed| node.facts.is_some() && !node.checks.iter().any(CheckReport::is_fatal);
+    let is_good = |node: &&Observed| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
     seen.iter().filter(is_good).map(|node| node.node.as_str()).collect()
 }
 

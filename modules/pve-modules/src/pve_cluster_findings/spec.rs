@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ansible_module::{Kind, Opt, Ret, SeeAlso, Spec};
 use pve::checks::validate::View;
-use pve::formats::verdict::CheckReport;
+use pve::formats::finding::Finding;
 use serde::Deserialize;
 
 use crate::pve_inventory::spec::{HOST, Written};
@@ -25,7 +25,7 @@ pub(super) struct Args {
 #[derive(Deserialize, Default)]
 #[serde(default)]
 pub(super) struct Reported {
-    pub(super) checks: Vec<CheckReport>,
+    pub(super) checks: Vec<Finding>,
     pub(super) view: Option<View>,
     pub(super) ok: bool,
     pub(super) msg: String,

@@ -10,7 +10,7 @@ use pve::Node;
 use pve::cluster::join::{self, How, Request, is_complete, stopped_proof};
 use pve::cluster::work::Work;
 use pve::credential::seal;
-use pve::operation::Kind;
+use pve::operation::Operation;
 use pve::tools::names;
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ fn request(node: &Node, call: &Invocation, audit: Audit) -> Result<Outcome, Fail
 /// Ends what an earlier run began, one way or the other: a play that finds it goes on from a node whose state is certain.
 fn settle(node: &Node, call: &Invocation, args: &Args) -> Result<Outcome, Failure> {
     let target = |own: &str| join::target(own, &args.cluster_name);
-    let begun = Session::begin(node, args.timeout, call.check_mode, Kind::Join, target);
+    let begun = Session::begin(node, args.timeout, call.check_mode, Request::KIND, target);
     let mut session = begun.map_err(|failure| match names::own_name(node) {
         Ok(name) => with_stopped(node, &name, failure),
         Err(_) => failure,
@@ -70,7 +70,7 @@ fn settle(node: &Node, call: &Invocation, args: &Args) -> Result<Outcome, Failur
 fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name.clone();
     let target = |own: &str| join::target(own, &cluster);
-    let mut session = Session::begin(node, args.timeout, call.check_mode, Kind::Join, target)?;
+    let mut session = Session::begin(node, args.timeout, call.check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unsettled.take() {
         return Ok(session.outcome(true, text));

@@ -8,10 +8,10 @@ use pve::cluster::removal::{self, Facts, Leftovers};
 use pve::cluster::withdrawal;
 use pve::cluster::work::Work;
 use pve::formats::corosync_conf::CorosyncConf;
+use pve::formats::finding::Finding;
 use pve::formats::inventory::is_node_name;
-use pve::formats::verdict::Fault;
 use pve::host::deadline::Expired;
-use pve::operation::{self, Journal, Kind, Operation};
+use pve::operation::{self, Journal, Operation};
 use pve::tools::ceph;
 use pve::{Deadline, Node, Progress, observe};
 
@@ -42,9 +42,9 @@ pub(super) fn remove(node: &Node, call: &Invocation, args: &Args) -> Result<Outc
         )));
     }
     let under_way = operation::unended(node).ok().flatten().filter(|journal| is_of(journal, args));
-    let kind = under_way.as_ref().map_or(Kind::Remove, |journal| journal.kind);
-    let target = |own: &str| match under_way {
-        Some(journal) => journal.target,
+    let kind = under_way.as_ref().map_or(removal::Request::KIND, |journal| &journal.kind);
+    let target = |own: &str| match &under_way {
+        Some(journal) => journal.target.clone(),
         None => removal_request(args, own, first).target(),
     };
     let mut session = Session::begin(node, args.timeout, call.check_mode, kind, target)?;
@@ -64,8 +64,8 @@ pub(super) fn remove(node: &Node, call: &Invocation, args: &Args) -> Result<Outc
         session.look("check whether they may go", |node| look_patiently(node, args, &own, deadline))?;
     let Observed { steps, faults, notes, diffs, mut removed, clean, .. } = observed;
     if !faults.is_empty() {
-        let texts: Vec<String> = faults.iter().map(Fault::to_string).collect();
-        let ids: Vec<&str> = faults.iter().map(|fault| fault.id).collect();
+        let texts: Vec<String> = faults.iter().map(Finding::to_string).collect();
+        let ids: Vec<&str> = faults.iter().map(|fault| fault.id.as_str()).collect();
         let what = format!("{} can't be removed from {cluster:?} by member {own:?}", names.join(", "));
         return Err(session.refusal(&what, &texts).with("refusals", ids));
     }
@@ -109,7 +109,7 @@ pub(super) fn remove(node: &Node, call: &Invocation, args: &Args) -> Result<Outc
 #[derive(Default)]
 struct Observed {
     steps: Vec<Step>,
-    faults: Vec<Fault>,
+    faults: Vec<Finding>,
     notes: Vec<String>,
     diffs: Vec<Diff>,
     removed: Vec<String>,
@@ -196,7 +196,7 @@ fn look_at_all(
              says HEALTH_OK, then the next",
             with_osds.join(" and ")
         );
-        observed.faults.push(Fault { id: CEPH, text });
+        observed.faults.push(Finding::error(CEPH, text));
     }
     if is_final {
         observed.late.clear();
@@ -206,11 +206,11 @@ fn look_at_all(
 
 /// Whether an operation is about one of the nodes.
 fn is_of(journal: &Journal, args: &Args) -> bool {
-    matches!(journal.kind, Kind::Remove | Kind::Withdraw)
+    matches!(journal.kind.as_str(), removal::Request::KIND | withdrawal::Request::KIND)
         && args.nodes.iter().any(|asked| removal_request(args, "", asked).target() == journal.target)
 }
 
-fn was_member(facts: &Facts, name: &str) -> Option<Fault> {
+fn was_member(facts: &Facts, name: &str) -> Option<Finding> {
     facts.listed.as_ref()?;
     let text = match facts.standing.online.contains(name) {
         true => format!("node {name:?} is online, so it is a member"),
@@ -219,7 +219,7 @@ fn was_member(facts: &Facts, name: &str) -> Option<Fault> {
              pve_remove={name} to remove it, or rejoin.yml -e pve_rejoin={name} to let it leave and join again"
         ),
     };
-    Some(Fault { id: "was-member", text })
+    Some(Finding::error("was-member", text))
 }
 
 fn stopped(args: &Args) -> Vec<String> {

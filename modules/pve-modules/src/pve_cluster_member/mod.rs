@@ -8,7 +8,7 @@ use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::cluster::admission::{self, Request};
 use pve::cluster::work::Work;
 use pve::credential::seal;
-use pve::operation::{Kind, Operation};
+use pve::operation::Operation;
 use pve::{Node, observe};
 use serde_json::{Map, Value};
 
@@ -35,7 +35,7 @@ fn admit(node: &Node, call: &Invocation, args: &Args) -> Result<Outcome, Failure
     let for_pvecm = args.state == State::Prepared;
     let request = Request { cluster_name: args.cluster_name.clone(), nodes, asked_by: None, for_pvecm };
     let target = request.target();
-    let mut session = Session::begin(node, args.timeout, call.check_mode, Kind::Admit, |_| target)?;
+    let mut session = Session::begin(node, args.timeout, call.check_mode, Request::KIND, |_| target)?;
     session.audit = args.audit;
     if let Some(text) = session.unsettled.take() {
         return Ok(session.outcome(true, text));

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
-use pve::cluster::recovery::{self, Action, Diagnosis, Picture};
+use pve::cluster::recovery::{self, Picture};
+use pve::formats::finding::{Action, Finding};
 use pve::formats::inventory::WantedNode;
 use pve::tools::names;
 use pve::{Deadline, Node};
@@ -31,7 +32,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     if args.apply {
         names::is_root(node)?;
         let own = names::own_name(node)?;
-        let mine: Vec<&Diagnosis> = diagnosis
+        let mine: Vec<&Finding> = diagnosis
             .diagnoses
             .iter()
             .filter(|found| found.node == own && OWN.contains(&found.action))
@@ -41,16 +42,16 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         }
         for found in mine {
             if call.check_mode {
-                applied.push(format!("{own} [{}]: {} (would be done)", found.id, found.remedy));
+                applied.push(format!("{own} [{}]: {} (would be done)", found.id, found.hint));
                 continue;
             }
-            let done = steps.attempt(node, found.id, || {
+            let done = steps.attempt(node, &found.id, || {
                 recovery::apply(node, found, diagnosis.newest.as_deref(), deadline)
             });
             let entry = Entry {
                 cluster: args.cluster_name.clone(),
                 operation: "recover".to_owned(),
-                method: Some(found.id.to_owned()),
+                method: Some(found.id.clone()),
                 subjects: vec![own.clone()],
                 duration: steps.elapsed(node),
                 ..Entry::default()
@@ -69,7 +70,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         (count, ..) => format!("{count} problem(s) in {:?}", args.cluster_name),
     };
     let fields = serde_json::json!({
-        "diagnoses": diagnosis.diagnoses,
+        "diagnoses": diagnosis.diagnoses.iter().map(as_result).collect::<Vec<_>>(),
         "report": report(&args.nodes, &diagnosis),
         "apply_on": OWN.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
         "withdraw": diagnosis.nodes(Action::Withdraw),
@@ -82,6 +83,12 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         false => Err(Failure::new(msg).with_fields(fields)),
     };
     steps.close(node, ended)
+}
+
+/// An entry of the result `diagnoses`.
+fn as_result(found: &Finding) -> serde_json::Value {
+    let Finding { id, node, finding, hint, action, .. } = found;
+    serde_json::json!({"id": id, "node": node, "finding": finding, "remedy": hint, "action": action})
 }
 
 /// Who sees whom, then what is wrong, with its remedy.
@@ -112,8 +119,8 @@ fn report(nodes: &[WantedNode], diagnosis: &Picture) -> Vec<String> {
     for found in &diagnosis.diagnoses {
         let by = if found.action == Action::Person { "by hand" } else { "safe to apply" };
         let node = if found.node.is_empty() { "cluster" } else { &found.node };
-        lines.push(format!("{node} [{}] {}", found.id, found.finding));
-        lines.push(format!("    {by}: {}", found.remedy));
+        lines.push(format!("{node} {found}"));
+        lines.push(format!("    {by}: {}", found.hint));
     }
     lines
 }

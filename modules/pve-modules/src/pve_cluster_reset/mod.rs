@@ -7,7 +7,7 @@ use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::cluster::work::Work;
 use pve::cluster::{dependents, reset};
-use pve::operation::Kind;
+use pve::operation::Operation;
 use serde_json::{Value, json};
 
 use crate::operating::Session;
@@ -24,7 +24,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     args.ignore.retain(|id| call.check_mode || id != "ha-active");
     let cluster = args.confirm.clone();
     let target = |own: &str| reset::target(own, &cluster);
-    let mut session = Session::begin(node, args.timeout, call.check_mode, Kind::Reset, target)?;
+    let mut session = Session::begin(node, args.timeout, call.check_mode, reset::Request::KIND, target)?;
     if let Some(text) = session.unsettled.take() {
         return Ok(session.outcome(true, text));
     }

@@ -212,7 +212,7 @@ fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
             let time = std::time::Duration::from_secs(60);
             pve::operation::settle_earlier::<Work>(
                 &fake.node(),
-                Kind::Admit,
+                "admit",
                 "pve4 into \"oracle\"",
                 time,
                 false,

@@ -85,7 +85,7 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
         let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.own);
         diffs.push(Diff::text(
             &path,
-            format!("{}\n", fault.text),
+            format!("{}\n", fault.finding),
             "a new certificate of the cluster's authority\n",
         ));
     }

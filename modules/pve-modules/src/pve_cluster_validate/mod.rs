@@ -8,7 +8,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::checks::causes;
 use pve::checks::validate::{self, Expected, Look, Waited};
-use pve::formats::verdict::{Status, fatal_lines, warning_lines};
+use pve::formats::finding::{Status, fatal_lines, warning_lines};
 use pve::observe::gather::add_latencies;
 use pve::{Deadline, Node};
 use serde_json::json;
@@ -30,19 +30,13 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             args.stable_for, args.timeout
         )));
     }
-    let known: Vec<&str> = validate::all_checks().map(|(id, ..)| *id).chain(causes::IDS).collect();
-    if let Some(unknown) = args.skip.iter().chain(&args.ignore).find(|id| !known.contains(&id.as_str())) {
-        return Err(Failure::new(format!(
-            "there is no check {unknown:?}: the checks are {}",
-            known.join(", ")
-        )));
-    }
     let is_report_only = args.report_only;
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
     let timeout = args.timeout;
     let expected = Expected { is_read_only: call.check_mode, ..args.into() };
+    expected.selection().ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
     let Waited { mut look, looks, is_unproven } = steps.attempt(node, "check until all is well", || {
         validate::wait_until_good(node, &expected, stable_for, deadline)
     })?;

@@ -5,10 +5,11 @@ mod spec;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
-use anyhow::ensure;
+use anyhow::bail;
+use pve::formats::check::Selection;
+use pve::formats::finding::{Finding, fatal_lines, warning_lines};
 use pve::formats::ha_config::{WantedResource, render};
-use pve::formats::verdict::{CheckReport, Finding, Severity, Status, fatal_lines, warning_lines};
-use pve::ha::checks::{self, Subject};
+use pve::ha::checks::{CHECKS, OF_ALL_NODES, Subject};
 use pve::ha::{self, Config, Plan, Wanted};
 use pve::observe::gather::gather;
 use pve::tools::names;
@@ -84,41 +85,33 @@ fn look_and_apply(
 }
 
 /// Makes all checks of high availability as it is to be.
-fn look(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<CheckReport>> {
+fn look(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
     let facts = gather(node, TOOL_LIMIT);
-    let cluster = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
-    ensure!(
-        cluster == args.cluster_name,
-        "this node is in cluster {cluster:?}, not in {:?}",
-        args.cluster_name
-    );
+    let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == args.cluster_name) else {
+        let own = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
+        bail!("this node is in cluster {own:?}, not in {:?}", args.cluster_name);
+    };
     let memory =
         args.nodes.iter().filter_map(|node| Some((node.name.clone(), node.facts()?.memory_available?)));
-    let subject =
-        Subject { node, facts: &facts, config: &plan.after, memory: memory.collect(), timeout: TOOL_LIMIT };
-    let mut found = checks::run(&subject, &[], &args.ignore);
-    if !args.nodes.is_empty() {
-        let listed = facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| node.name.as_str());
-        let is_seen = |name: &str| args.nodes.iter().any(|node| node.name == name && node.facts().is_some());
-        found.insert(0, nodes_looked_at(listed.filter(|name| !is_seen(name)).collect(), &args.ignore));
-    }
-    Ok(found)
-}
-
-/// Each node looks at its own services, links and mail program.
-fn nodes_looked_at(unseen: Vec<&str>, ignore: &[String]) -> CheckReport {
-    let found = match unseen.is_empty() {
-        true => Finding::passed("all of them"),
-        false => Finding::failed(
-            format!("{} could not be checked", unseen.join(", ")),
-            "bring them up, and run without --limit",
-        ),
+    let subject = Subject {
+        node,
+        facts: &facts,
+        cluster,
+        config: &plan.after,
+        memory: memory.collect(),
+        timeout: TOOL_LIMIT,
     };
-    let mut report = CheckReport::new("ha-nodes", Severity::Error, found);
-    if report.is_unmet() && ignore.contains(&report.id) {
-        report.status = Status::Ignored;
+    let selection = Selection::ignoring(&args.ignore);
+    let mut found = Vec::new();
+    if !args.nodes.is_empty() {
+        let listed = cluster.nodes.iter().map(|node| node.name.as_str());
+        let is_checked =
+            |name: &str| args.nodes.iter().any(|node| node.name == name && node.facts().is_some());
+        let unchecked: Vec<&str> = listed.filter(|name| !is_checked(name)).collect();
+        found.extend(selection.run(OF_ALL_NODES, unchecked.as_slice()));
     }
-    report
+    found.extend(selection.run(CHECKS, &subject));
+    Ok(found)
 }
 
 fn diffs(before: &Config, after: &Config) -> Vec<Diff> {

@@ -96,7 +96,6 @@ const TABLE: Spec = Spec {
          fails. Where resources and rules are only removed, or nothing is to be changed, failed checks are warnings.",
         "Each node checks its own services, links and mail program: run this in check mode on every member first, as the role \
          C(sddc.pve.ha) does.",
-        "Check V(ha-nodes) (error). Every member was checked, as far as O(nodes) says.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the same checks of a cluster that has high availability."),

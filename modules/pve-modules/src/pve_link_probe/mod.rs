@@ -6,7 +6,7 @@ mod spec;
 use std::time::Duration;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
-use pve::formats::verdict::{fatal_lines, warning_lines};
+use pve::formats::finding::{fatal_lines, warning_lines};
 use pve::link_probe::compare::{Mesh, compare};
 use pve::link_probe::datagram::Key;
 use pve::link_probe::measure::{self, Request};

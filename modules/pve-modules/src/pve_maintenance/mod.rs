@@ -6,7 +6,7 @@ use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::cluster::maintenance::{self, Action, Plan, Request};
 use pve::cluster::work::Work;
-use pve::operation::Kind;
+use pve::operation::Operation;
 use pve::tools::names;
 use serde_json::json;
 
@@ -29,7 +29,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         }
     };
     let target = |own: &str| maintenance::target(own, &action);
-    let mut session = Session::begin(node, args.timeout, call.check_mode, Kind::Maintenance, target)?;
+    let mut session = Session::begin(node, args.timeout, call.check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     session.about(&args.cluster_name, None, vec![args.node.clone()]);
     if let Some(text) = session.unsettled.take() {

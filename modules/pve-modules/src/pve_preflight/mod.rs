@@ -8,7 +8,7 @@ use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::checks::preflight::{self, Purpose, Wanted};
 use pve::formats::facts::NodeFacts;
-use pve::formats::verdict::{CheckReport, Status, fatal_lines, warning_lines};
+use pve::formats::finding::{Finding, Status, fatal_lines, warning_lines};
 use pve::observe::gather::gather;
 
 use crate::ranges;
@@ -46,7 +46,7 @@ fn purpose(asked: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
     if is_in_it { Purpose::Member } else { asked }
 }
 
-fn sentence(facts: &NodeFacts, checks: &[CheckReport], fatal: &[String]) -> String {
+fn sentence(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
     let count = |status: Status| checks.iter().filter(|check| check.status == status).count();
     if fatal.is_empty() {
         let ignored = match count(Status::Ignored) {

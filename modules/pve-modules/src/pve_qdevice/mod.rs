@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::cluster::qdevice::{self, Facts, Request, qnetd};
-use pve::formats::verdict::Fault;
+use pve::formats::finding::Finding;
 use pve::tools::names;
 use pve::{Deadline, Node};
 use serde_json::{Map, Value};
@@ -35,7 +35,7 @@ struct Run<'a> {
     deadline: Deadline,
     audit: Audit,
     warnings: Vec<String>,
-    faults: Vec<Fault>,
+    faults: Vec<Finding>,
 }
 
 fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
@@ -69,7 +69,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     });
     let came = came.or_else(|error| {
         let refusals: Vec<&str> =
-            run.faults.iter().chain(error.downcast_ref()).map(|fault| fault.id).collect();
+            run.faults.iter().chain(error.downcast_ref()).map(|fault| fault.id.as_str()).collect();
         if call.check_mode && args.will_install && refusals == ["not-installed"] {
             return Ok(outcome_of("", &["the package would be installed, and the device set up".to_owned()]));
         }
@@ -185,10 +185,10 @@ impl Run<'_> {
     }
 
     fn texts(&self) -> Vec<String> {
-        self.faults.iter().map(Fault::to_string).collect()
+        self.faults.iter().map(Finding::to_string).collect()
     }
 
-    fn refuse(&mut self, faults: Vec<Fault>) -> anyhow::Result<()> {
+    fn refuse(&mut self, faults: Vec<Finding>) -> anyhow::Result<()> {
         self.faults = faults;
         if self.faults.is_empty() {
             return Ok(());

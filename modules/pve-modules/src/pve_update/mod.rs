@@ -9,7 +9,7 @@ use pve::Node;
 use pve::cluster::maintenance::upgrade::{self, Due, Request};
 use pve::cluster::maintenance::{self, reboots, rest};
 use pve::cluster::work::Work;
-use pve::operation::Kind;
+use pve::operation::Operation;
 use pve::tools::ceph;
 use serde_json::json;
 
@@ -23,7 +23,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let args: Args = call.args()?;
     // Who only looks waits for nobody, and settles nothing.
     let is_look = call.check_mode || args.state == State::Looked;
-    let mut session = Session::begin(node, args.timeout, is_look, Kind::Update, upgrade::target)?;
+    let mut session = Session::begin(node, args.timeout, is_look, Request::KIND, upgrade::target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
     session.about(&args.cluster_name, None, vec![own.clone()]);

@@ -81,6 +81,7 @@ pub fn end_target(own: &str) -> String {
 }
 
 impl Operation for Change {
+    const KIND: &'static str = "ceph";
     const GOES_ON_AFTER_A_CRASH: bool = true;
 
     fn target(&self) -> String {

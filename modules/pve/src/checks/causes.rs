@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use crate::formats::check::Check;
 use crate::formats::facts::NodeFacts;
-use crate::formats::verdict::{CheckReport, Severity, Status};
+use crate::formats::finding::{Finding, Severity, Status};
 pub use text::lines;
 
 /// A node as somebody has looked at it.
@@ -20,7 +21,7 @@ pub struct Observed {
     /// What is known of it; `None` where it did not answer.
     pub facts: Option<NodeFacts>,
     /// What it found.
-    pub checks: Vec<CheckReport>,
+    pub checks: Vec<Finding>,
     /// Why it did not answer.
     pub silence: String,
 }
@@ -28,7 +29,7 @@ pub struct Observed {
 /// Something that is wrong, told once.
 #[derive(Clone, Debug, Serialize, PartialEq, Eq)]
 pub struct Problem {
-    /// The check that found it, or one of [`IDS`].
+    /// The check that found it, or one of [`CHECKS`].
     pub id: String,
     /// How much it weighs.
     pub severity: Severity,
@@ -52,7 +53,15 @@ const UNREACHED: &str = "node-unreachable";
 /// A node answers, and its checks did not come to an end, or not to rest.
 pub const UNPROVEN: &str = "not-proven";
 /// What is found here, and by no check of one node.
-pub const IDS: [&str; 3] = [OFF, UNREACHED, UNPROVEN];
+pub const CHECKS: &[Check] = &[
+    Check::error(OFF, "No node is off: it does not answer, and no member sees it online.", ()),
+    Check::error(UNREACHED, "Every node that the members see online also answers the controller.", ()),
+    Check::error(
+        UNPROVEN,
+        "The checks of every node came to an end, and the cluster stayed healthy for long enough.",
+        (),
+    ),
+];
 
 /// The state of a node that does not answer, and that the cluster does not list.
 const LEFT_OUT: &str = "left out";
@@ -95,7 +104,7 @@ pub fn problems(observed: &[Observed], ignore: &[String]) -> Vec<Problem> {
     let mut found = silent(observed);
     for node in observed {
         // What was accepted is still the cause of other findings.
-        let is_there = |check: &&CheckReport| check.is_unmet() || check.status == Status::Ignored;
+        let is_there = |check: &&Finding| check.is_unmet() || check.status == Status::Ignored;
         for check in node.checks.iter().filter(is_there) {
             add(&mut found, &node.node, check);
         }
@@ -125,7 +134,7 @@ pub fn problems(observed: &[Observed], ignore: &[String]) -> Vec<Problem> {
 }
 
 /// The same finding of several nodes is one.
-fn add(found: &mut Vec<Problem>, node: &str, check: &CheckReport) {
+fn add(found: &mut Vec<Problem>, node: &str, check: &Finding) {
     let is_same = |known: &&mut Problem| known.id == check.id && known.finding == check.finding;
     match found.iter_mut().find(is_same) {
         Some(known) if known.seen_by.iter().any(|name| name == node) => {}

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::Node;
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 use crate::host::https::{Ask, Exchange};
 use crate::tools::api::PORT;
 use crate::tools::time_sync::seconds_of_http_date;

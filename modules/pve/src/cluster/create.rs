@@ -97,6 +97,8 @@ pub fn name_fault(name: &str) -> Option<String> {
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "create";
+
     fn target(&self) -> String {
         format!("cluster {:?} on {}", self.cluster_name, self.node)
     }

@@ -12,7 +12,7 @@ use crate::cluster::{admission, delist, reload};
 use crate::formats::corosync_conf::ConfNode;
 use crate::operation::audit::Entry;
 use crate::operation::cluster_lock::ClusterLock;
-use crate::operation::{Journal, Kind, Operation, Run, State};
+use crate::operation::{Journal, Operation, Run, State};
 use crate::{Cmd, Node, Progress, observe};
 
 /// The node to take off the list.
@@ -120,12 +120,13 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
 /// Whether this node's own journal shows that it admitted that node when it was alone.
 fn admitted_here_as_second(node: &Node, name: &str) -> anyhow::Result<bool> {
     let is_it = |journal: &Journal| {
-        journal.kind == Kind::Admit
+        journal.kind == admission::Request::KIND
             && journal.marks.contains_key(&format!("admitted_{name}"))
             && journal.marks.get("nodes_before").is_some_and(|count| count == "1")
             && matches!(journal.state, State::Succeeded | State::Failed)
     };
-    let latest = Journal::all(node)?.into_iter().rev().find(|journal| journal.kind == Kind::Admit);
+    let latest =
+        Journal::all(node)?.into_iter().rev().find(|journal| journal.kind == admission::Request::KIND);
     Ok(latest.is_some_and(|latest| is_it(&latest)))
 }
 
@@ -139,6 +140,8 @@ fn expect_one(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> 
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "withdraw";
+
     fn target(&self) -> String {
         format!("{} from {:?}", self.name, self.cluster_name)
     }

@@ -1,4 +1,4 @@
-//! The list of all kinds of operation. What each does is beside its request, which implements [`Operation`].
+//! The list of all kinds of operation. A new one is a request that implements [`Operation`], and a line here.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -7,25 +7,25 @@ use crate::cluster::join::token::{self, Withdrawal};
 use crate::cluster::maintenance::upgrade;
 use crate::cluster::{admission, create, join, maintenance, removal, reset, withdrawal};
 use crate::operation::audit::Entry;
-use crate::operation::{Journal, Kind, Operation, Run, Task};
+use crate::operation::{Journal, Operation, Run, Task};
 use crate::tools::names;
 use crate::{Node, ceph, link_probe};
 
-/// Makes [`Work`] of a request for each [`Kind`], and passes each call on to that request.
+/// Makes [`Work`] of the requests, and passes each call on to one of them. Another version's kind is neither finished nor undone.
 macro_rules! operations {
     ($($kind:ident($request:ty),)*) => {
         /// What an operation is to do, with everything it needs; may hold secrets.
         #[derive(Debug, Deserialize, Serialize)]
         #[serde(rename_all = "snake_case")]
         pub enum Work {
-            $(#[doc = concat!("[`Kind::", stringify!($kind), "`].")] $kind($request),)*
+            $(#[doc = concat!("[`", stringify!($request), "`].")] $kind($request),)*
         }
 
         impl Task for Work {
             type Withdrawal = Withdrawal;
 
-            fn kind(&self) -> Kind {
-                match self { $(Self::$kind(_) => Kind::$kind,)* }
+            fn kind(&self) -> &'static str {
+                match self { $(Self::$kind(_) => <$request>::KIND,)* }
             }
 
             fn target(&self) -> String {
@@ -40,16 +40,16 @@ macro_rules! operations {
                 match self { $(Self::$kind(request) => request.run(run),)* }
             }
 
-            fn finish(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-                match kind { $(Kind::$kind => <$request>::finish(run),)* Kind::Unknown => Ok(None) }
+            fn finish(kind: &str, run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+                match kind { $(<$request>::KIND => <$request>::finish(run),)* _ => Ok(None) }
             }
 
-            fn undo(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<bool> {
-                match kind { $(Kind::$kind => <$request>::undo(run),)* Kind::Unknown => Ok(false) }
+            fn undo(kind: &str, run: &mut Run<'_>) -> anyhow::Result<bool> {
+                match kind { $(<$request>::KIND => <$request>::undo(run),)* _ => Ok(false) }
             }
 
-            fn goes_on_after_a_crash(kind: Kind) -> bool {
-                match kind { $(Kind::$kind => <$request>::GOES_ON_AFTER_A_CRASH,)* Kind::Unknown => false }
+            fn goes_on_after_a_crash(kind: &str) -> bool {
+                match kind { $(<$request>::KIND => <$request>::GOES_ON_AFTER_A_CRASH,)* _ => false }
             }
 
             fn make_way(node: &Node) -> anyhow::Result<()> {
@@ -65,8 +65,8 @@ macro_rules! operations {
                 token::withdraw(run, what)
             }
 
-            fn may_settle(node: &Node, journal: &Journal, kind: Kind, target: &str) -> anyhow::Result<()> {
-                if journal.kind == Kind::Join { may_settle_join(node, journal, kind, target) } else { Ok(()) }
+            fn may_settle(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {
+                if journal.kind == join::Request::KIND { may_settle_join(node, journal, kind, target) } else { Ok(()) }
             }
         }
     };
@@ -84,8 +84,9 @@ operations! {
     Ceph(ceph::Change),
 }
 
-fn may_settle_join(node: &Node, journal: &Journal, kind: Kind, target: &str) -> anyhow::Result<()> {
+fn may_settle_join(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {
     let cluster = journal.marks.get("cluster_name").map(String::as_str).unwrap_or_default();
-    let is_to_leave = kind == Kind::Reset && target == reset::target(&names::own_name(node)?, cluster);
+    let is_to_leave =
+        kind == reset::Request::KIND && target == reset::target(&names::own_name(node)?, cluster);
     join::may_settle(node, journal, is_to_leave)
 }

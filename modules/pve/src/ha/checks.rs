@@ -6,58 +6,66 @@ use std::time::Duration;
 use super::places::{self, Supplies};
 use super::rules::{self, Cluster};
 use super::{Config, RULES};
+use crate::formats::check::Check;
 use crate::formats::corosync_conf::CorosyncConf;
 use crate::formats::facts::{ClusterConfig, NodeFacts};
+use crate::formats::finding::Finding;
 use crate::formats::guest_config::{self, GuestConfig};
 use crate::formats::ha_config::{Section, binding};
 use crate::formats::network::Network;
-use crate::formats::verdict::{CheckReport, Finding, Severity, Status};
 use crate::formats::{ceph, votequorum};
 use crate::tools::guests::Kind;
 use crate::tools::mail::{self, Mail};
 use crate::tools::services;
 use crate::{Node, observe};
 
-/// Checks, by id, how bad it is where they fail, and what they make sure of.
-pub const CHECKS: &[(&str, Severity, &str)] = &[
-    (
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type LookAtNames = fn(&[&str]) -> anyhow::Result<Finding>;
+
+/// All checks of one member, in the order of the report.
+pub const CHECKS: &[Check<Look>] = &[
+    Check::error(
         "ha-votes",
-        Severity::Error,
         "The cluster has three votes, of its nodes or of a quorum device: with fewer, whoever is left when a node fails \
          resets itself. All HA checks run only where high availability is in use.",
+        votes,
     ),
-    (
+    Check::error(
         "ha-links",
-        Severity::Error,
         "Every link of corosync is connected to every other node: a node that loses the others resets itself after 60 seconds.",
+        links,
     ),
-    (
+    Check::warning(
         "ha-networks",
-        Severity::Warning,
         "Corosync has two links, and one of them is not on a network of Ceph, whose traffic can hold up corosync's.",
+        networks,
     ),
-    (
+    Check::error(
         "ha-services",
-        Severity::Error,
         "The watchdog and both services of high availability run on the node, and start at boot.",
+        services,
     ),
-    (
+    Check::error(
         "ha-rules",
-        Severity::Error,
         "Resources and rules name guests and nodes that exist, and no rule contradicts another.",
+        rules,
     ),
-    (
+    Check::error(
         "ha-guests",
-        Severity::Error,
         "Each node on which a resource may be started has its disks, images and devices.",
+        guests,
     ),
-    ("ha-memory", Severity::Warning, "The other nodes have room for the resources of any one that fails."),
-    (
+    Check::warning("ha-memory", "The other nodes have room for the resources of any one that fails.", memory),
+    Check::error(
         "ha-mail",
-        Severity::Error,
         "The mail program answers: the manager waits for it when it fences a node, and starts nothing elsewhere meanwhile.",
+        mail,
     ),
 ];
+
+/// Each node checks its own services, links and mail program. The subject is the members that have not.
+pub const OF_ALL_NODES: &[Check<LookAtNames>] =
+    &[Check::error("ha-nodes", "Every member was checked, as far as O(nodes) says.", nodes)];
 
 /// A mail is taken within a moment.
 const MAIL: Duration = Duration::from_secs(5);
@@ -70,6 +78,8 @@ pub struct Subject<'a> {
     pub node: &'a Node,
     /// What is known of it.
     pub facts: &'a NodeFacts,
+    /// Its cluster.
+    pub cluster: &'a ClusterConfig,
     /// High availability as it is, or as it is to be.
     pub config: &'a Config,
     /// MiB of memory that guests could still take on each node; empty where nobody told.
@@ -78,53 +88,26 @@ pub struct Subject<'a> {
     pub timeout: Duration,
 }
 
-/// Makes all checks but those that are skipped. One that is ignored may fail.
-pub fn run(subject: &Subject<'_>, skip: &[String], ignore: &[String]) -> Vec<CheckReport> {
-    let has = |list: &[String], id: &str| list.iter().any(|one| one == id);
-    let check = |(id, severity, _): &(&str, Severity, &str)| {
-        let found = match has(skip, id) {
-            true => Finding::skipped("skipped as requested"),
-            false => look(subject, id),
-        };
-        let mut report = CheckReport::new(id, *severity, found);
-        if report.is_unmet() && has(ignore, id) {
-            report.status = Status::Ignored;
-        }
-        report
-    };
-    CHECKS.iter().map(check).collect()
-}
-
-fn look(subject: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
-    let Some(cluster) = &subject.facts.cluster else {
-        return Finding::failed("the node is not in a cluster", "form one with playbooks/site.yml");
-    };
-    match id {
-        "ha-votes" => votes(cluster),
-        "ha-links" => links(subject, cluster),
-        "ha-networks" => networks(subject),
-        "ha-services" => services(subject),
-        "ha-rules" => {
-            let faults = rules::faults(subject.config, &cluster_of(subject, cluster)?);
-            finding_of(
-                faults,
-                "correct pve_ha_resources and pve_ha_rules; \"ha-manager remove vm:100\" and \"ha-manager rules \
-                 remove NAME\" remove what somebody else has made",
-            )
-        }
-        "ha-guests" => guests(subject, cluster),
-        "ha-memory" => memory(subject, cluster),
-        _ => mail(subject),
+fn nodes(unchecked: &[&str]) -> anyhow::Result<Finding> {
+    match unchecked.is_empty() {
+        true => Finding::passed("all of them"),
+        false => Finding::failed(
+            format!("{} could not be checked", unchecked.join(", ")),
+            "bring them up, and run without --limit",
+        ),
     }
 }
 
-/// A list of faults as a finding.
-fn finding_of(faults: Vec<String>, hint: &str) -> anyhow::Result<Finding> {
-    if faults.is_empty() { Finding::passed("") } else { Finding::failed(faults.join("; "), hint) }
+fn rules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    Finding::failed_if_any(
+        &rules::faults(subject.config, &cluster_of(subject)?),
+        "correct pve_ha_resources and pve_ha_rules; \"ha-manager remove vm:100\" and \"ha-manager rules \
+         remove NAME\" remove what somebody else has made",
+    )
 }
 
-fn votes(cluster: &ClusterConfig) -> anyhow::Result<Finding> {
-    let conf = CorosyncConf::parse(&cluster.text)?;
+fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let nodes = conf.nodes();
     let (own, device) = (votequorum::votes(&nodes), conf.qdevice_votes());
     let text = format!("{} votes: {own} of {} nodes, {device} of a quorum device", own + device, nodes.len());
@@ -137,10 +120,11 @@ fn votes(cluster: &ClusterConfig) -> anyhow::Result<Finding> {
     }
 }
 
-fn links(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Finding> {
+fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["links"])?;
-    let name =
-        |id: u32| cluster.nodes.iter().find(|node| node.nodeid == id).map_or("?", |node| node.name.as_str());
+    let name = |id: u32| {
+        subject.cluster.nodes.iter().find(|node| node.nodeid == id).map_or("?", |node| node.name.as_str())
+    };
     let (mut cut, mut about) = (Vec::new(), BTreeSet::new());
     for link in &subject.facts.links {
         let peers = || link.peers.iter().filter(|peer| !peer.connected);
@@ -181,8 +165,8 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "corosync has links only on the networks of Ceph, which fill up when it recovers".to_owned(),
         );
     }
-    finding_of(
-        faults,
+    Finding::failed_if_any(
+        &faults,
         "give each node an address on a network of its own, and corosync a link there (pvecm(1), \"Adding Redundant Links To An \
                   Existing Cluster\")",
     )
@@ -199,18 +183,18 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             _ => {}
         }
     }
-    finding_of(
-        faults,
+    Finding::failed_if_any(
+        &faults,
         "systemctl enable --now pve-ha-lrm pve-ha-crm; watchdog-mux starts with them, and once only after each boot",
     )
 }
 
-fn cluster_of(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Cluster> {
+fn cluster_of(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
     let mut guests = BTreeMap::new();
     for (node, here) in observe::all_guests(subject.node)? {
         guests.extend(here.iter().map(|guest| (Kind::of(&guest.kind).sid(guest.vmid), node.clone())));
     }
-    Ok(Cluster { nodes: cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
+    Ok(Cluster { nodes: subject.cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
 }
 
 /// A resource that is taken to another node when its own fails.
@@ -222,8 +206,8 @@ struct Placed<'a> {
     places: Vec<String>,
 }
 
-fn placed<'a>(subject: &'a Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Vec<Placed<'a>>> {
-    let known = cluster_of(subject, cluster)?;
+fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
+    let known = cluster_of(subject)?;
     let (rules, mut placed) = (subject.config.placement(), Vec::new());
     for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
         let sid = resource.sid();
@@ -242,14 +226,14 @@ fn placed<'a>(subject: &'a Subject<'_>, cluster: &ClusterConfig) -> anyhow::Resu
     Ok(placed)
 }
 
-fn guests(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Finding> {
+fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let read = |path: &str| anyhow::Ok(subject.node.read(path)?.unwrap_or_default());
     let mappings = observe::mappings(subject.node)?;
-    let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
+    let nodes: Vec<String> = subject.cluster.nodes.iter().map(|node| node.name.clone()).collect();
     let (storages, jobs) = (read("/etc/pve/storage.cfg")?, read("/etc/pve/replication.cfg")?);
     let supplies = Supplies::of(&nodes, &storages, &jobs, mappings);
     let mut faults = Vec::new();
-    let all = placed(subject, cluster)?;
+    let all = placed(subject)?;
     for one in &all {
         let mut lacking: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
         for node in &one.places {
@@ -271,11 +255,11 @@ fn guests(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Find
     Finding::failed(faults.join("; "), hint)
 }
 
-fn memory(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Finding> {
+fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if subject.memory.is_empty() {
         return Finding::skipped("it is not known how much memory the nodes have left");
     }
-    let mut all = placed(subject, cluster)?;
+    let mut all = placed(subject)?;
     all.retain(|one| one.resource.state() == "started");
     // The largest first: it fits in the fewest places.
     all.sort_by_key(|one| std::cmp::Reverse(one.config.memory));
@@ -300,7 +284,7 @@ fn memory(subject: &Subject<'_>, cluster: &ClusterConfig) -> anyhow::Result<Find
     }
     // The guests of a node that is off take the room of others.
     let hint = "add memory, give guests less of it, or remove some of them from high availability";
-    Finding::failed_by(faults.join("; "), hint, cluster.offline())
+    Finding::failed_by(faults.join("; "), hint, subject.cluster.offline())
 }
 
 fn mail(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -321,7 +305,9 @@ fn mail(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 mod tests {
     use super::*;
     use crate::fake::Fake;
+    use crate::formats::check::Selection;
     use crate::formats::corosync_conf::{ConfNode, LinkAddress, NewCluster};
+    use crate::formats::finding::Status;
     use crate::formats::ha_config::parse;
     use crate::observe::gather::gather;
 
@@ -356,17 +342,20 @@ mod tests {
         fake
     }
 
-    fn look(fake: &Fake, rules: &str) -> Vec<CheckReport> {
+    fn look(fake: &Fake, rules: &str) -> Vec<Finding> {
         let node = fake.node();
         let facts = gather(&node, LIMIT);
         let config =
             Config { resources: parse(b"vm: 100\n\n"), rules: parse(rules.as_bytes()), ..Config::default() };
         let memory = [("pve1".to_owned(), 9999), ("pve2".to_owned(), 3000), ("pve3".to_owned(), 1000)].into();
-        run(&Subject { node: &node, facts: &facts, config: &config, memory, timeout: LIMIT }, &[], &[])
+        let cluster = facts.cluster.as_ref().unwrap();
+        let subject =
+            Subject { node: &node, facts: &facts, cluster, config: &config, memory, timeout: LIMIT };
+        Selection::default().run(CHECKS, &subject)
     }
 
     fn unmet(fake: &Fake, rules: &str) -> Vec<(String, String)> {
-        let checks = look(fake, rules).into_iter().filter(CheckReport::is_unmet);
+        let checks = look(fake, rules).into_iter().filter(Finding::is_unmet);
         checks.map(|check| (check.id, check.finding)).collect()
     }
 

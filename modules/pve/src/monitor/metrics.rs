@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crate::checks::validate::Look;
 use crate::formats::dates;
 use crate::formats::facts::{ClusterState, NodeFacts};
-use crate::formats::verdict::{Severity, Status};
+use crate::formats::finding::{Severity, Status};
 
 /// All metrics as a text.
 #[derive(Default)]
@@ -136,7 +136,7 @@ fn members(page: &mut Page, facts: &NodeFacts, serviced: &BTreeSet<String>) {
 mod tests {
     use super::*;
     use crate::formats::facts::{Certificate, ClusterConfig, ClusterNode, Link, LinkPeer, Quorum};
-    use crate::formats::verdict::{CheckReport, Finding};
+    use crate::formats::finding::Finding;
 
     fn look() -> Look {
         let node = |nodeid: u32, online: bool| ClusterNode {
@@ -183,8 +183,8 @@ mod tests {
             facts,
             view: None,
             checks: vec![
-                CheckReport::new("quorate", Severity::Error, Finding::passed("")),
-                CheckReport::new("no-former-members", Severity::Warning, Ok(failed)),
+                Finding::of_check("quorate", Severity::Error, Finding::passed("")),
+                Finding::of_check("no-former-members", Severity::Warning, Ok(failed)),
             ],
         }
     }

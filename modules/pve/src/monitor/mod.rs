@@ -36,8 +36,9 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
     let expected = Expected {
         cluster_name: conf.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned(),
         // Ceph's own exporter tells more of Ceph.
-        skip: validate::all_checks()
-            .map(|(id, ..)| (*id).to_owned())
+        skip: validate::checks()
+            .iter()
+            .map(|check| check.id.to_owned())
             .filter(|id| OF_OTHERS.contains(&id.as_str()) || id.starts_with("ceph-"))
             .collect(),
         // A nonce in /etc/pve every minute would be too much.

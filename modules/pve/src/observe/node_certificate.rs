@@ -3,8 +3,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use crate::formats::finding::Finding;
 use crate::formats::sound_certificate;
-use crate::formats::verdict::Finding;
 use crate::{Cmd, Node, Output, RunError, SecretString};
 
 /// The certificate of the cluster's authority.
@@ -12,33 +12,20 @@ pub const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
 /// Ahead of its end.
 const SOON_DAYS: u32 = 30;
 
+/// Id of the finding that the certificate is of no use.
+pub const INVALID: &str = "certificate-invalid";
+/// Id of the finding that its key is of no use. PVE goes on with a key that is there.
+pub const BAD_KEY: &str = "certificate-key";
+/// Id of the finding that it expires soon.
+pub const EXPIRING: &str = "certificate-expiring";
+
 /// What a look at the certificate found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// When it ends, as openssl writes it; empty where it can't be read.
     pub end: String,
     /// What is wrong with it.
-    pub fault: Option<Fault>,
-}
-
-/// What is wrong with a certificate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    /// What kind of fault.
-    pub kind: FaultKind,
-    /// In a sentence.
-    pub text: String,
-}
-
-/// What kind of fault, as far as the remedy differs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FaultKind {
-    /// It is of no use.
-    Bad,
-    /// Its key is of no use, and PVE goes on with a key that is there.
-    BadKey,
-    /// It ends soon.
-    EndsSoon,
+    pub fault: Option<Finding>,
 }
 
 /// Looks at the certificate of the node of this name, for a verdict.
@@ -47,8 +34,8 @@ pub fn inspect(node: &Node, own: &str, timeout: Duration) -> anyhow::Result<Find
     let state = look(node, own, SOON_DAYS, timeout)?;
     match state.fault {
         None => Finding::passed(format!("valid until {}", state.end)),
-        Some(Fault { kind: FaultKind::EndsSoon, text }) => Finding::warned(text, hint),
-        Some(fault) => Finding::failed(fault.text, hint),
+        Some(fault) if fault.id == EXPIRING => Finding::warned(fault.finding, hint),
+        Some(fault) => Finding::failed(fault.finding, hint),
     }
 }
 
@@ -60,7 +47,7 @@ pub fn look(node: &Node, own: &str, soon_days: u32, timeout: Duration) -> anyhow
     }
     let mut end = String::new();
     let fault = find_fault(node, own, &path, &mut end, soon_days, timeout)?;
-    Ok(State { end, fault: fault.map(|(kind, text)| Fault { kind, text }) })
+    Ok(State { end, fault })
 }
 
 /// Spares a healthy node the start of four programs.
@@ -81,8 +68,8 @@ fn find_fault(
     end: &mut String,
     soon_days: u32,
     timeout: Duration,
-) -> anyhow::Result<Option<(FaultKind, String)>> {
-    let bad = |text: String| Ok(Some((FaultKind::Bad, text)));
+) -> anyhow::Result<Option<Finding>> {
+    let bad = |text: String| Ok(Some(Finding::error(INVALID, text)));
     let look = |args: &[&str], input: &str| openssl(node, args, input, timeout);
     // A key of no use comes first: with it no certificate that is made anew is good.
     let public = match node.read(&format!("/etc/pve/nodes/{own}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
@@ -91,7 +78,7 @@ fn find_fault(
             let public = look(&["pkey", "-pubout"], &key)?;
             if !public.is_success() {
                 let text = "openssl can't read the certificate's key, pve-ssl.key".to_owned();
-                return Ok(Some((FaultKind::BadKey, text)));
+                return Ok(Some(Finding::error(BAD_KEY, text)));
             }
             Some(public.stdout)
         }
@@ -125,7 +112,7 @@ fn find_fault(
         return bad("the certificate does not match the key pve-ssl.key".to_owned());
     }
     if ends_soon {
-        return Ok(Some((FaultKind::EndsSoon, format!("the certificate expires on {end}"))));
+        return Ok(Some(Finding::error(EXPIRING, format!("the certificate expires on {end}"))));
     }
     Ok(None)
 }

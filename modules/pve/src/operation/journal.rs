@@ -32,8 +32,8 @@ pub struct Journal {
     pub id: String,
     /// Which one of this node it is: what came last is asked for, and no clock tells that which may be set back.
     pub number: u64,
-    /// What is done.
-    pub kind: Kind,
+    /// What is done: [`super::Operation::KIND`], which may be of another version of this program.
+    pub kind: String,
     /// To which node or cluster, in words that are the same whenever the same is asked for.
     pub target: String,
     /// Version of the program that runs it.
@@ -54,52 +54,6 @@ pub struct Journal {
     pub error: Option<String>,
     /// What else whoever asked for it should know.
     pub warnings: Vec<String>,
-}
-
-/// What an operation does.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "snake_case")]
-pub enum Kind {
-    /// Makes a cluster of this node.
-    Create,
-    /// Lists new nodes in the cluster's configuration.
-    Admit,
-    /// Takes a node that never came up off the list.
-    Withdraw,
-    /// Takes a node that was a member off the list, and removes what it leaves.
-    Remove,
-    /// Makes this node a member.
-    Join,
-    /// Separates this node from its cluster.
-    Reset,
-    /// Takes this node out of service or back, or sends guests home.
-    Maintenance,
-    /// Updates the packages of this node.
-    Update,
-    /// Makes what of Ceph is missing.
-    Ceph,
-    /// Of another version of this program.
-    #[default]
-    #[serde(other)]
-    Unknown,
-}
-
-impl Kind {
-    /// Its word in the file and in messages.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Create => "create",
-            Self::Admit => "admit",
-            Self::Withdraw => "withdraw",
-            Self::Remove => "remove",
-            Self::Join => "join",
-            Self::Reset => "reset",
-            Self::Maintenance => "maintenance",
-            Self::Update => "update",
-            Self::Ceph => "ceph",
-            Self::Unknown => "unknown",
-        }
-    }
 }
 
 /// How an operation stands.
@@ -203,7 +157,7 @@ impl Journal {
 
     /// What an operation is called in messages.
     pub fn title(&self) -> String {
-        format!("{} of {} (operation {})", self.kind.word(), self.target, self.id)
+        format!("{} of {} (operation {})", self.kind, self.target, self.id)
     }
 }
 
@@ -239,8 +193,8 @@ mod tests {
         fake.write(&path("1-merge"), text);
         let journal = Journal::load(&fake.node(), "1-merge").unwrap().unwrap();
         assert_eq!(
-            (journal.kind, journal.state, journal.target.as_str()),
-            (Kind::Unknown, State::Unknown, "x")
+            (journal.kind.as_str(), journal.state, journal.target.as_str()),
+            ("merge", State::Unknown, "x")
         );
     }
 

@@ -24,7 +24,7 @@ use serde_json::Value;
 use crate::operation::audit::Origin;
 use crate::{Deadline, Node, Progress};
 pub use deferred::Deferred;
-pub use journal::{Journal, Kind, State, Step};
+pub use journal::{Journal, State, Step};
 pub use run::Run;
 pub use task::{Operation, Task};
 pub(crate) use unit::until_gone;
@@ -63,7 +63,7 @@ impl fmt::Display for Failed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let error = self.journal.error.as_deref().unwrap_or("it ended without saying why");
         let step = self.journal.steps.iter().rev().find(|step| step.status == "failed");
-        let what = step.map_or_else(|| self.journal.kind.word().to_owned(), |step| step.name.clone());
+        let what = step.map_or_else(|| self.journal.kind.clone(), |step| step.name.clone());
         write!(f, "{what}: {error}")?;
         if self.journal.state == State::RolledBack {
             write!(f, "; everything was undone, and this node is as it was before")?;
@@ -93,7 +93,7 @@ pub enum Standing {
 /// whose process is gone. With `is_check` nothing is waited for and nothing undone, only said.
 pub fn settle_earlier<T: Task>(
     node: &Node,
-    kind: Kind,
+    kind: &str,
     target: &str,
     timeout: Duration,
     is_check: bool,
@@ -139,7 +139,7 @@ pub fn settle_earlier<T: Task>(
     let title = journal.title();
     // What goes on gets as much time as it had: packages and guests may need it.
     let given = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
-    let limit = if T::goes_on_after_a_crash(journal.kind) { UNDO_TIME.max(given) } else { UNDO_TIME };
+    let limit = if T::goes_on_after_a_crash(&journal.kind) { UNDO_TIME.max(given) } else { UNDO_TIME };
     unit::start::<T>(node, &journal, None, &Origin::of(node), limit)?;
     drop(lock);
     // Finishing has its time, and undoing another, should it fail.
@@ -173,9 +173,9 @@ pub fn perform<T: Task>(node: &Node, work: T, timeout: Duration) -> anyhow::Resu
     let millis = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().subsec_millis();
     let journal = Journal {
         version: 1,
-        id: format!("{started}-{millis:03}-{}-{}", work.kind().word(), std::process::id()),
+        id: format!("{started}-{millis:03}-{}-{}", work.kind(), std::process::id()),
         number: Journal::all(node)?.last().map_or(0, |last| last.number) + 1,
-        kind: work.kind(),
+        kind: work.kind().to_owned(),
         target: work.target(),
         program: env!("CARGO_PKG_VERSION").to_owned(),
         started,

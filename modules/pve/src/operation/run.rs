@@ -108,7 +108,7 @@ impl<'a> Run<'a> {
             Ok(result) => self.conclude(State::Succeeded, result, None),
             Err(error) if self.node.is_terminating() => {
                 let error = error.context(TERMINATING);
-                if T::goes_on_after_a_crash(self.journal.kind) || is_shutting_down(self.node) {
+                if T::goes_on_after_a_crash(&self.journal.kind) || is_shutting_down(self.node) {
                     return Err(error);
                 }
                 self.fail::<T>(&error, withdraw)?;
@@ -135,7 +135,7 @@ impl<'a> Run<'a> {
         }
         let finished = match self.journal.is_half_undone() {
             true => Ok(None),
-            false => T::finish(self.journal.kind, &mut self),
+            false => T::finish(&self.journal.kind.clone(), &mut self),
         };
         match finished {
             Ok(Some(result)) => self.conclude(State::Succeeded, result, None),
@@ -169,7 +169,7 @@ impl<'a> Run<'a> {
         // Undoing has its own time: the deadline of the work is what has often just passed.
         self.deadline = Deadline::after(self.node, super::UNDO_TIME);
         self.is_undoing = true;
-        match T::undo(self.journal.kind, self) {
+        match T::undo(&self.journal.kind.clone(), self) {
             Ok(true) => {
                 if let Some(message) = withdraw.and_then(|what| T::withdraw(self, &what)) {
                     text.push_str(&format!("; {message}"));
@@ -213,7 +213,7 @@ impl<'a> Run<'a> {
         }
         let entry = Entry {
             node: crate::tools::names::own_name(self.node).unwrap_or_default(),
-            operation: self.journal.kind.word().to_owned(),
+            operation: self.journal.kind.clone(),
             who: origin.clone(),
             result: self.journal.state.word().to_owned(),
             duration: self.node.monotonic().saturating_sub(began).as_secs_f64(),

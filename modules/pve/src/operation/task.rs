@@ -4,12 +4,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Journal, Kind, Run};
+use super::{Journal, Run};
 use crate::Node;
 use crate::operation::audit::Entry;
 
 /// One kind of operation, implemented by its request. What a crash has left is known by its journal alone.
 pub trait Operation {
+    /// Its name in journals, messages and the audit trail. Stored, so it never changes.
+    const KIND: &'static str;
+
     /// Whether one that was interrupted continues, and is not undone.
     const GOES_ON_AFTER_A_CRASH: bool = false;
 
@@ -38,8 +41,8 @@ pub trait Task: DeserializeOwned + Serialize {
     /// What is to be had undone elsewhere when the work was undone here.
     type Withdrawal;
 
-    /// Its kind.
-    fn kind(&self) -> Kind;
+    /// [`Operation::KIND`] of the kind.
+    fn kind(&self) -> &'static str;
 
     /// [`Operation::target`] of the kind.
     fn target(&self) -> String;
@@ -60,15 +63,15 @@ pub trait Task: DeserializeOwned + Serialize {
     fn withdraw(run: &mut Run<'_>, what: &Self::Withdrawal) -> Option<String>;
 
     /// [`Operation::undo`] of the kind.
-    fn undo(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<bool>;
+    fn undo(kind: &str, run: &mut Run<'_>) -> anyhow::Result<bool>;
 
     /// Whether what was cut off can be settled now, beside what is asked for, without taking from the node what cannot be had
     /// again.
-    fn may_settle(node: &Node, journal: &Journal, kind: Kind, target: &str) -> anyhow::Result<()>;
+    fn may_settle(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()>;
 
     /// [`Operation::GOES_ON_AFTER_A_CRASH`] of the kind.
-    fn goes_on_after_a_crash(kind: Kind) -> bool;
+    fn goes_on_after_a_crash(kind: &str) -> bool;
 
     /// [`Operation::finish`] of the kind.
-    fn finish(kind: Kind, run: &mut Run<'_>) -> anyhow::Result<Option<Value>>;
+    fn finish(kind: &str, run: &mut Run<'_>) -> anyhow::Result<Option<Value>>;
 }

@@ -83,7 +83,7 @@ fn a_responder_of_the_link_probe_makes_way_for_corosync() {
 fn unended_join(fake: &Fake) -> Journal {
     let journal = Journal {
         id: "1-join".into(),
-        kind: Kind::Join,
+        kind: "join".to_owned(),
         target: "pve2 into \"oracle\"".into(),
         state: State::Running,
         ..Journal::default()
@@ -142,7 +142,7 @@ fn where_no_unit_can_be_started_what_was_cut_off_stays_the_next_runs() {
     begun.save(&fake.node()).unwrap();
     let time = Duration::from_secs(60);
     let error =
-        settle_earlier::<Work>(&fake.node(), Kind::Join, "pve2 into \"oracle\"", time, false).unwrap_err();
+        settle_earlier::<Work>(&fake.node(), "join", "pve2 into \"oracle\"", time, false).unwrap_err();
     assert!(format!("{error:#}").contains("Failed to connect to bus"), "{error:#}");
     assert_eq!(unended(&fake.node()).unwrap().unwrap().id, "1-join");
 }
@@ -159,7 +159,7 @@ fn the_same_operation_is_attached_to_and_its_outcome_returned() {
         journal.save(&other).unwrap();
     });
     let standing =
-        settle_earlier::<Work>(&node, Kind::Join, "pve2 into \"oracle\"", Duration::from_secs(60), false)
+        settle_earlier::<Work>(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false)
             .unwrap();
     ends.join().unwrap();
     let Standing::Attached(report) = standing else { panic!("{standing:?}") };
@@ -181,7 +181,7 @@ fn a_systemd_that_does_not_answer_ends_no_wait() {
         Some(Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
     let standing =
-        settle_earlier::<Work>(&node, Kind::Join, "pve2 into \"oracle\"", Duration::from_secs(60), false);
+        settle_earlier::<Work>(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false);
     assert!(matches!(standing.unwrap(), Standing::Attached(_)));
 }
 
@@ -190,9 +190,8 @@ fn beside_another_operation_that_runs_nothing_is_begun() {
     let (fake, lines) = with_units(|_| {}, "active");
     unended_join(&fake);
     let node = fake.node();
-    let error = settle_earlier::<Work>(&node, Kind::Create, "x", Duration::from_secs(60), false)
-        .unwrap_err()
-        .to_string();
+    let error =
+        settle_earlier::<Work>(&node, "create", "x", Duration::from_secs(60), false).unwrap_err().to_string();
     assert!(error.contains("join of pve2 into \"oracle\" (operation 1-join) is in progress"), "{error}");
     assert!(perform(&node, creation(), Duration::from_secs(60)).is_err());
     assert!(lines.lock().unwrap().is_empty());
@@ -203,7 +202,7 @@ fn what_a_killed_unit_left_is_undone_by_a_unit_first_and_in_check_mode_only_said
     let (fake, lines) = with_units(|_| {}, "inactive");
     unended_join(&fake);
     let node = fake.node();
-    let settle = |is_check| settle_earlier::<Work>(&node, Kind::Join, "x", Duration::from_secs(60), is_check);
+    let settle = |is_check| settle_earlier::<Work>(&node, "join", "x", Duration::from_secs(60), is_check);
     let Standing::Unsettled(message) = settle(true).unwrap() else { panic!() };
     assert!(
         message.contains("would first finish or undo it") && lines.lock().unwrap().is_empty(),
@@ -244,7 +243,7 @@ fn what_was_undone_half_is_tried_once_more_by_the_next_run_and_no_later_one() {
     half.marks.insert(journal::UNDO.to_owned(), journal::HALF.to_owned());
     half.save(&node).unwrap();
     // The unit that is to undo it does nothing here; the journal says meanwhile that it is not ended.
-    let error = settle_earlier::<Work>(&node, Kind::Create, "x", Duration::from_secs(60), false).unwrap_err();
+    let error = settle_earlier::<Work>(&node, "create", "x", Duration::from_secs(60), false).unwrap_err();
     assert!(format!("{error:#}").contains("ended in the middle"), "{error:#}");
     assert_eq!(lines.lock().unwrap().len(), 1);
     run_unit::<Work>(&node, "1-join").unwrap();

@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 
 use pve::cluster::work::Work;
 use pve::fake::{Fake, Port};
-use pve::operation::{self, Journal, Kind, Standing, State};
+use pve::operation::{self, Journal, Standing, State};
 use serde_json::{Value, json};
 
 use super::scene::Scene;
@@ -18,7 +18,7 @@ const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 fn settle(fake: &Fake) -> Standing {
     let node = fake.node();
     let left = operation::unended(&node).unwrap().expect("nothing is known to be cut off");
-    operation::settle_earlier::<Work>(&node, left.kind, &left.target, Duration::from_secs(120), false)
+    operation::settle_earlier::<Work>(&node, &left.kind, &left.target, Duration::from_secs(120), false)
         .unwrap()
 }
 
@@ -30,7 +30,7 @@ fn finished(fake: &Fake) -> Value {
 }
 
 /// It was not finished; how its journal ended.
-fn recovered(fake: &Fake) -> (Kind, State) {
+fn recovered(fake: &Fake) -> (String, State) {
     let settled = settle(fake);
     assert!(matches!(settled, Standing::Recovered(_)), "{settled:?}");
     assert!(operation::unended(&fake.node()).unwrap().is_none());
@@ -88,7 +88,7 @@ fn a_creation_whose_cluster_is_dead_is_undone() {
             assert!(journal.text.contains(yes));
             fake.write(&journal.path, journal.text.replace(yes, no));
         }
-        assert_eq!(recovered(&fake), (Kind::Create, State::RolledBack));
+        assert_eq!(recovered(&fake), ("create".to_owned(), State::RolledBack));
         assert_restored(&scene, &fake);
         for path in ["/etc/corosync/corosync.conf", "/etc/pve/corosync.conf", "/etc/corosync/authkey"] {
             assert!(!fake.node().exists(path), "{path} stays");
@@ -102,7 +102,7 @@ fn a_join_that_made_no_member_is_undone() {
     for name in ["join-early", "join-pvecm"] {
         let scene = Scene::read(name);
         let fake = scene.machine();
-        assert_eq!(recovered(&fake), (Kind::Join, State::RolledBack), "{name}");
+        assert_eq!(recovered(&fake), ("join".to_owned(), State::RolledBack), "{name}");
         assert_restored(&scene, &fake);
         assert!(fake.machine().is_active("pve-cluster.service"), "{name}");
         assert_eq!(pve::cluster::join::nodes_before(&fake.node(), "pve2"), Some(1), "{name}");
@@ -111,11 +111,11 @@ fn a_join_that_made_no_member_is_undone() {
 
 #[test]
 fn an_admission_and_a_withdrawal_give_the_lock_back() {
-    for (name, kind) in [("admit", Kind::Admit), ("withdraw", Kind::Withdraw)] {
+    for name in ["admit", "withdraw"] {
         let fake = Scene::read(name).machine();
         fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
         assert!(fake.node().exists(LOCK));
-        assert_eq!(recovered(&fake), (kind, State::Failed));
+        assert_eq!(recovered(&fake), (name.to_owned(), State::Failed));
         assert!(!fake.node().exists(LOCK), "others wait for the lock of {name}");
     }
 }
@@ -139,14 +139,13 @@ fn a_join_that_made_a_member_is_undone_for_nobody_but_who_leaves() {
     let fake = scene.machine();
     fake.machine().stop("corosync.service");
     let (node, soon) = (fake.node(), Duration::from_secs(60));
-    let again =
-        operation::settle_earlier::<Work>(&node, Kind::Join, "pve3 into \"sddc-cluster\"", soon, false);
+    let again = operation::settle_earlier::<Work>(&node, "join", "pve3 into \"sddc-cluster\"", soon, false);
     let error = again.unwrap_err().to_string();
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
     let leaving = pve::cluster::reset::target("pve3", "sddc-cluster");
     let before = fake.calls().len();
-    let settled = operation::settle_earlier::<Work>(&node, Kind::Reset, &leaving, soon, false).unwrap();
+    let settled = operation::settle_earlier::<Work>(&node, "reset", &leaving, soon, false).unwrap();
     assert!(matches!(settled, Standing::Recovered(_)), "{settled:?}");
     assert_restored(&scene, &fake);
     // Its database may be the last of the cluster's, and its API has served the cluster's certificate.
@@ -184,7 +183,7 @@ fn a_reset_that_separated_nothing_is_closed_and_known() {
     let fake = Scene::read("reset-early").machine();
     let node = fake.node();
     let target = pve::cluster::reset::target("pve2", "sddc-cluster");
-    assert_eq!(recovered(&fake), (Kind::Reset, State::Failed));
+    assert_eq!(recovered(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
     assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "half a copy stays, with its keys");
     let known = pve::cluster::reset::failed(&node, &target).unwrap().unwrap();

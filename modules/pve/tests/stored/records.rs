@@ -77,9 +77,7 @@ fn each_journal_is_read_whole_and_in_its_order() {
         journals(&scene).for_each(|file| assert_kept::<Journal>(&file.text));
         let read = Journal::all(&scene.machine().node()).unwrap();
         assert_eq!(read.len(), journals(&scene).count());
-        read.iter()
-            .map(|journal| format!("{} {}", journal.kind.word(), journal.state.word()))
-            .collect::<Vec<_>>()
+        read.iter().map(|journal| format!("{} {}", journal.kind, journal.state.word())).collect::<Vec<_>>()
     };
     let of_member = [
         "create rolled_back",
@@ -117,7 +115,7 @@ fn one_that_only_could_not_say_how_it_ended_is_closed_as_that() {
     let node = fake.node();
     let left = operation::unended(&node).unwrap().unwrap();
     let time = Duration::from_secs(60);
-    operation::settle_earlier::<Work>(&node, left.kind, &left.target, time, false).unwrap();
+    operation::settle_earlier::<Work>(&node, &left.kind, &left.target, time, false).unwrap();
     assert_eq!(Journal::load(&node, &left.id).unwrap().unwrap().state, State::Succeeded);
 }
 

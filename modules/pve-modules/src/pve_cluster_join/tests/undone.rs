@@ -256,7 +256,7 @@ fn such_a_member_may_leave_but_not_another_cluster_and_not_with_guests() {
         let target = pve::cluster::reset::target("pve2", cluster);
         pve::operation::settle_earlier::<pve::cluster::work::Work>(
             &fake.node(),
-            pve::operation::Kind::Reset,
+            "reset",
             &target,
             time,
             false,

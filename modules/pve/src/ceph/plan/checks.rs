@@ -1,126 +1,98 @@
-//! What speaks against the plan.
+//! The checks of Ceph's plan.
 
 use std::collections::BTreeMap;
 
 use super::disks::Refused;
 use super::{Chosen, Host, Plan, Service, Successor, Wanted};
 use crate::formats::ceph::{CephFacts, Status};
+use crate::formats::check::Check;
+use crate::formats::finding::Finding;
 use crate::formats::network::Network;
-use crate::formats::verdict::{CheckReport, Finding, Severity};
 
-/// What is checked, how bad it is where it fails, and what it makes sure of.
-pub const CHECKS: &[(&str, Severity, &str)] = &[
-    ("ceph-nodes", Severity::Error, "Every node was checked, as long as there is no Ceph yet."),
-    (
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+
+/// All checks, in the order of the report.
+pub(super) const CHECKS: &[Check<Look>] = &[
+    Check::guard("ceph-leaving", "Nodes and OSDs to be removed from Ceph exist, and were checked.", leaving),
+    Check::error("ceph-nodes", "Every node was checked, as long as there is no Ceph yet.", nodes),
+    Check::error(
         "ceph-networks",
-        Severity::Error,
         "Each node has the one address that Ceph needs in its networks, and the networks are unchanged.",
+        networks,
     ),
-    (
+    Check::error(
         "ceph-clocks",
-        Severity::Error,
         "Each clock is less than 50 ms off its reference: monitors tolerate no more.",
+        clocks,
     ),
-    ("ceph-memory", Severity::Warning, "Each node has 4 GiB of memory for each OSD."),
-    ("ceph-hosts", Severity::Error, "As many nodes have OSDs as a pool needs copies."),
-    (
-        "ceph-disks",
-        Severity::Error,
-        "Each disk that was named is there, and is empty or has its OSD. It can't be ignored.",
-    ),
-    ("ceph-encryption", Severity::Error, "New OSDs are encrypted where all the others are."),
-    (
-        "ceph-leaving",
-        Severity::Error,
-        "Nodes and OSDs to be removed from Ceph exist, and were checked. It can't be ignored.",
-    ),
-    (
+    Check::warning("ceph-memory", "Each node has 4 GiB of memory for each OSD.", memory),
+    Check::error("ceph-hosts", "As many nodes have OSDs as a pool needs copies.", hosts),
+    Check::guard("ceph-disks", "Each disk that was named is there, and is empty or has its OSD.", disks),
+    Check::error("ceph-encryption", "New OSDs are encrypted where all the others are.", encryption),
+    Check::guard(
         "ceph-release",
-        Severity::Error,
-        "A node that gets Ceph's packages gets the release that the others have. It can't be ignored.",
+        "A node that gets Ceph's packages gets the release that the others have.",
+        release,
     ),
 ];
-const NEVER_IGNORED: [&str; 3] = ["ceph-disks", "ceph-leaving", "ceph-release"];
+
 /// `mon_clock_drift_allowed` (Ceph's manual, "Monitor config reference").
 const CLOCKS: f64 = 0.05;
 /// `osd_memory_target`, in MiB.
 const OSD_MEMORY: u64 = 4096;
 
-/// All of them.
-pub(super) fn checks(
-    wanted: &Wanted,
-    plan: &Plan,
-    osds: &Chosen,
-    refused: &Refused,
-    unknown: Vec<String>,
-    release: Option<String>,
-    hosts: usize,
-) -> Vec<CheckReport> {
+/// The plan, and what came up while it was made.
+pub(super) struct Subject<'a> {
+    pub(super) wanted: &'a Wanted,
+    pub(super) plan: &'a Plan,
+    pub(super) osds: &'a Chosen,
+    pub(super) refused: &'a Refused,
+    /// Why nodes and OSDs that are to leave can't.
+    pub(super) cannot_leave: Vec<String>,
+    /// Why there is no release to install.
+    pub(super) no_release: Option<String>,
+    /// How many nodes have OSDs in the end.
+    pub(super) hosts: usize,
+}
+
+fn leaving(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    Finding::failed_if_any(&subject.cannot_leave, "\"ceph osd tree\" shows nodes and OSDs")
+}
+
+fn nodes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    match elsewhere(subject.wanted) {
+        Some(finding) => Finding::failed(
+            finding,
+            "\"ceph -s\" on a node says why; nodes that only use a Ceph on other hosts need no ceph.yml",
+        ),
+        None => Finding::failed_if_any(&unseen(subject.wanted), "bring them up, and run without --limit"),
+    }
+}
+
+fn networks(&Subject { wanted, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let (others, addresses) = (other_networks(wanted, plan), address_faults(wanted, plan));
-    let networks = match addresses.is_empty() {
+    let hint = match addresses.is_empty() {
         true => "\"grep network /etc/pve/ceph.conf\" shows the current networks",
         false => {
             "give each of these nodes one address there (/etc/network/interfaces), or choose another network"
         }
     };
-    let found: [(&str, Vec<String>, &str); 9] = [
-        ("ceph-leaving", unknown, "\"ceph osd tree\" shows nodes and OSDs"),
-        match elsewhere(wanted) {
-            Some(fault) => (
-                "ceph-nodes",
-                vec![fault],
-                "\"ceph -s\" on a node says why; nodes that only use a Ceph on other hosts need no ceph.yml",
-            ),
-            None => ("ceph-nodes", unseen(wanted), "bring them up, and run without --limit"),
-        },
-        (
-            "ceph-networks",
-            [several_networks(wanted), several_for_osds(wanted, plan), others, addresses].concat(),
-            networks,
-        ),
-        ("ceph-clocks", clock_faults(wanted, plan), "see \"chronyc sources\" on the node"),
-        ("ceph-memory", memory_faults(wanted, osds), "add memory, or lower osd_memory_target"),
-        (
-            "ceph-hosts",
-            host_faults(wanted, plan, hosts),
-            "name disks of more nodes in pve_ceph_osds, or give the pool a smaller size",
-        ),
-        (
-            "ceph-disks",
-            refused.iter().map(|(name, why)| format!("{name}: {why}")).collect(),
-            "correct pve_ceph_osds: \"ceph.yml --check\" shows each node's disks that could be used",
-        ),
-        (
-            "ceph-encryption",
-            unencrypted(wanted, osds),
-            "write each of these disks in pve_ceph_osds as a mapping of its device and \"encrypted: true\"",
-        ),
-        (
-            "ceph-release",
-            release.into_iter().collect(),
-            "give pve_ceph_version the release that the other nodes have, as in squid: Ceph's release changes on all nodes together, \
-             monitors first",
-        ),
-    ];
-    let report = |(id, faults, hint): (&str, Vec<String>, &str)| {
-        let severity = CHECKS
-            .iter()
-            .find(|(known, ..)| *known == id)
-            .map_or(Severity::Error, |(_, severity, _)| *severity);
-        let finding = match faults.as_slice() {
-            [] => Finding::passed(""),
-            faults => Finding::failed(faults.join("; "), hint),
-        };
-        let mut report = CheckReport::new(id, severity, finding);
-        if report.is_unmet()
-            && !NEVER_IGNORED.contains(&id)
-            && wanted.ignore.iter().any(|ignored| ignored == id)
-        {
-            report.status = crate::formats::verdict::Status::Ignored;
-        }
-        report
-    };
-    found.into_iter().map(report).collect()
+    let faults = [several_networks(wanted), several_for_osds(wanted, plan), others, addresses].concat();
+    Finding::failed_if_any(&faults, hint)
+}
+
+fn disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let faults: Vec<String> = subject.refused.iter().map(|(name, why)| format!("{name}: {why}")).collect();
+    let hint = "correct pve_ceph_osds: \"ceph.yml --check\" shows each node's disks that could be used";
+    Finding::failed_if_any(&faults, hint)
+}
+
+fn release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    Finding::failed_if_any(
+        subject.no_release.as_slice(),
+        "give pve_ceph_version the release that the other nodes have, as in squid: Ceph's release changes on all nodes together, \
+         monitors first",
+    )
 }
 
 /// A Ceph whose monitors are on other hosts, and that does not answer these nodes: `pveceph` can make nothing beside it
@@ -227,7 +199,7 @@ fn address_faults(wanted: &Wanted, plan: &Plan) -> Vec<String> {
     faults
 }
 
-fn clock_faults(wanted: &Wanted, plan: &Plan) -> Vec<String> {
+fn clocks(&Subject { wanted, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut faults = Vec::new();
     // OSDs bear seconds.
     let has_monitor =
@@ -241,10 +213,10 @@ fn clock_faults(wanted: &Wanted, plan: &Plan) -> Vec<String> {
             _ => {}
         }
     }
-    faults
+    Finding::failed_if_any(&faults, "see \"chronyc sources\" on the node")
 }
 
-fn memory_faults(wanted: &Wanted, osds: &Chosen) -> Vec<String> {
+fn memory(&Subject { wanted, osds, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut faults = Vec::new();
     for host in &wanted.hosts {
         let Some(facts) = &host.facts else { continue };
@@ -255,30 +227,34 @@ fn memory_faults(wanted: &Wanted, osds: &Chosen) -> Vec<String> {
             faults.push(format!("{} has {} GiB of memory for {count} OSDs", host.name, facts.memory >> 10));
         }
     }
-    faults
+    Finding::failed_if_any(&faults, "add memory, or lower osd_memory_target")
 }
 
 /// Who replaces the disk of an encrypted OSD wants the next one to be so, too.
-fn unencrypted(wanted: &Wanted, osds: &Chosen) -> Vec<String> {
+fn encryption(&Subject { wanted, osds, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut statuses = wanted.hosts.iter().filter_map(|host| host.facts.as_ref()?.status.as_ref());
     let all_are = |status: &Status| {
         let count = status.osds.values().flatten().count();
         count > 0 && status.encrypted >= count
     };
     if !statuses.next().is_some_and(all_are) {
-        return Vec::new();
+        return Finding::passed("");
     }
     let new = osds.iter().flat_map(|(name, disks)| disks.iter().map(move |(osd, _)| (name, osd)));
-    new.filter(|(_, osd)| !osd.encrypted)
+    let faults: Vec<String> = new
+        .filter(|(_, osd)| !osd.encrypted)
         .map(|(name, osd)| {
             format!("{name}: all OSDs of this Ceph are encrypted, and the one on {} would not be", osd.device)
         })
-        .collect()
+        .collect();
+    let hint =
+        "write each of these disks in pve_ceph_osds as a mapping of its device and \"encrypted: true\"";
+    Finding::failed_if_any(&faults, hint)
 }
 
-fn host_faults(wanted: &Wanted, plan: &Plan, hosts: usize) -> Vec<String> {
+fn hosts(&Subject { wanted, plan, hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     if plan.is_without_disks {
-        return Vec::new();
+        return Finding::passed("");
     }
     let there: Vec<&CephFacts> = wanted.hosts.iter().filter_map(|host| host.facts.as_ref()).collect();
     let copies = |name: &str| there.iter().find_map(|facts| facts.copies.get(name)).copied();
@@ -299,9 +275,13 @@ fn host_faults(wanted: &Wanted, plan: &Plan, hosts: usize) -> Vec<String> {
     let now = there.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
     let is_kept = |name: &str, size: usize| hosts >= now && copies(name) == Some(size);
     let too_large = sizes.into_iter().filter(|(name, size)| *size > hosts && !is_kept(name, *size));
-    too_large
+    let faults: Vec<String> = too_large
         .map(|(name, size)| {
             format!("pool {name} needs {size} copies on different nodes, and {hosts} have OSDs")
         })
-        .collect()
+        .collect();
+    Finding::failed_if_any(
+        &faults,
+        "name disks of more nodes in pve_ceph_osds, or give the pool a smaller size",
+    )
 }

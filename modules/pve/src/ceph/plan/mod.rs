@@ -12,10 +12,11 @@ use serde::Serialize;
 
 use super::{Service, firewall, release};
 use crate::formats::ceph::{CephFacts, Status, WantedOsd, WantedPool};
+use crate::formats::check::{self, Check, Selection};
+use crate::formats::finding::Finding;
 use crate::formats::network::Network;
-use crate::formats::verdict::CheckReport;
 use crate::tools::ceph;
-pub use checks::CHECKS;
+use checks::{CHECKS, Subject};
 use disks::Chosen;
 pub(super) use disks::{database, find};
 pub use leaving::{Leaving, Successor};
@@ -69,7 +70,7 @@ pub struct Wanted {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Plan {
     /// What was checked.
-    pub checks: Vec<CheckReport>,
+    pub checks: Vec<Finding>,
     /// Network of monitors and clients.
     pub network: String,
     /// Network of the OSDs among themselves.
@@ -171,10 +172,24 @@ pub fn plan(wanted: &Wanted) -> Plan {
     let hosts: BTreeSet<&String> =
         hosts.chain(&plan.osd_hosts).chain(refused.iter().map(|(name, _)| name)).collect();
     plan.is_without_disks = hosts.is_empty() && refused.is_empty();
-    plan.checks = checks::checks(wanted, &plan, &osds, &refused, farewell.faults, release.err(), hosts.len());
+    let subject = Subject {
+        wanted,
+        plan: &plan,
+        osds: &osds,
+        refused: &refused,
+        cannot_leave: farewell.faults,
+        no_release: release.err(),
+        hosts: hosts.len(),
+    };
+    plan.checks = Selection::ignoring(&wanted.ignore).run(CHECKS, &subject);
     plan.steps = steps(wanted, &plan, &osds);
     plan.disks = known().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
     plan
+}
+
+/// What is checked.
+pub fn checks() -> Vec<Check> {
+    check::describe(CHECKS)
 }
 
 /// Networks from which Ceph is not let in yet by a firewall that is on.

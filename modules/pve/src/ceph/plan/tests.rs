@@ -3,7 +3,7 @@
 use super::*;
 use crate::formats::ceph::{Conf, Disk};
 use crate::formats::facts::Address;
-use crate::formats::verdict::fatal_lines;
+use crate::formats::finding::fatal_lines;
 
 fn disk(name: &str) -> Disk {
     let path = format!("/dev/disk/by-id/{name}");

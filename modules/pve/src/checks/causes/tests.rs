@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::formats::facts::{ClusterConfig, ClusterNode, Link, LinkPeer, Quorum};
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 
@@ -40,7 +40,7 @@ fn cluster() -> Vec<Observed> {
 
 fn fails(node: &mut Observed, id: &str, finding: &str, about: &[&str]) {
     let about = about.iter().map(|name| (*name).to_owned()).collect();
-    node.checks.push(CheckReport::new(id, Severity::Error, Finding::failed_by(finding, "do it", about)));
+    node.checks.push(Finding::of_check(id, Severity::Error, Finding::failed_by(finding, "do it", about)));
 }
 
 /// The last node does not answer, and the others do not have it either.
@@ -95,7 +95,7 @@ fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
 fn warnings_are_only_named_beside_an_error() {
     let warning = |observed: &mut [Observed]| {
         let finding = Finding::failed("one link carries all", "add a second");
-        observed[0].checks.push(CheckReport::new("ha-networks", Severity::Warning, finding));
+        observed[0].checks.push(Finding::of_check("ha-networks", Severity::Warning, finding));
     };
     let mut observed = cluster();
     warning(&mut observed);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Problem;
-use crate::formats::verdict::Severity;
+use crate::formats::finding::Severity;
 
 const WIDTH: usize = 100;
 const INDENT: &str = "  ";

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use super::{Context, Purpose};
 use crate::credential::authorized_keys;
 use crate::formats::facts::ClusterState;
+use crate::formats::finding::Finding;
 use crate::formats::root_keys;
-use crate::formats::verdict::Finding;
 use crate::tools::{pveproxy, ssh_keys, sshd};
 
 pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding> {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::Context;
 use crate::checks::clocks;
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 use crate::tools::time_sync;
 
 pub(super) fn time_source_reachable(context: &Context<'_>) -> anyhow::Result<Finding> {

@@ -2,9 +2,9 @@
 
 use super::{Context, Purpose};
 use crate::formats::facts::{ClusterNode, NodeFacts};
+use crate::formats::finding::Finding;
 use crate::formats::inventory::{self, WantedNode};
 use crate::formats::network::is_same;
-use crate::formats::verdict::Finding;
 use crate::tools::packages::major;
 
 pub(super) const IN_TRANSITION: &str =

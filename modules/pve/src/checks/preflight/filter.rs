@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 
 use super::Context;
 use super::links::{FIRST_PORT, numbers};
+use crate::formats::finding::Finding;
 use crate::formats::inventory::WantedNode;
 use crate::formats::network::is_same;
-use crate::formats::verdict::Finding;
 use crate::tools::packet_filter::{Fate, Filter, Packet, network};
 use crate::tools::pve_firewall;
 

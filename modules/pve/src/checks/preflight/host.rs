@@ -2,7 +2,7 @@
 
 use super::Context;
 use crate::Cmd;
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 use crate::tools::{apt, packages};
 
 /// What a cluster writes without asking: the database, journals, the list of tasks.

@@ -2,10 +2,10 @@
 
 use super::Context;
 use crate::formats::facts::NodeFacts;
+use crate::formats::finding::Finding;
 use crate::formats::inventory::{self, WantedNode};
 use crate::formats::known_hosts::{self, Identity};
 use crate::formats::network::is_same;
-use crate::formats::verdict::Finding;
 use crate::tools::cloud_init::{self, Setting};
 use crate::{Cmd, SecretString};
 

@@ -2,9 +2,9 @@
 
 use super::{Context, Purpose};
 use crate::formats::facts::Address;
+use crate::formats::finding::Finding;
 use crate::formats::inventory::WantedLink;
 use crate::formats::network::{Network, is_same};
-use crate::formats::verdict::Finding;
 pub(super) use crate::link_probe::FIRST_PORT;
 use crate::tools::network::{InterfaceState, interface};
 

@@ -4,7 +4,7 @@
 use super::{Context, Purpose};
 use crate::credential::ticket;
 use crate::formats::corosync_conf::AUTHKEY;
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 use crate::observe::node_certificate;
 
 /// What corosync accepts (totemconfig.c: 1024 bits to 4096 bytes), and what its own keygen and PVE make.

@@ -13,27 +13,14 @@ mod network;
 mod system;
 mod table;
 
-use std::thread;
 use std::time::Duration;
 
 use crate::Node;
+use crate::formats::check::{self, Check, Selection};
 use crate::formats::facts::NodeFacts;
+use crate::formats::finding::Finding;
 use crate::formats::inventory::WantedNode;
-use crate::formats::verdict::{CheckReport, Finding, Severity, Status};
-pub use table::CHECKS;
-
-/// A check. Its function's error means that it could not look, not that what it saw is wrong.
-pub struct Check {
-    /// Stable kebab-case name.
-    pub id: &'static str,
-    /// What it makes sure of, in one sentence: for the documentation, so it does not travel to the nodes.
-    pub doc: &'static str,
-    /// How much it weighs.
-    pub severity: Severity,
-    /// It guards data, so cannot be ignored.
-    pub is_guard: bool,
-    run: fn(&Context<'_>) -> anyhow::Result<Finding>,
-}
+use table::CHECKS;
 
 /// What the node is to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,44 +101,15 @@ pub fn run(
     wanted: &Wanted,
     purpose: Purpose,
     timeout: Duration,
-) -> anyhow::Result<Vec<CheckReport>> {
-    let named = wanted.ignore.iter().chain(&wanted.skip).chain(wanted.only.iter().flatten());
-    if let Some(unknown) = named.into_iter().find(|id| !CHECKS.iter().any(|check| check.id == **id)) {
-        let known: Vec<&str> = CHECKS.iter().map(|check| check.id).collect();
-        anyhow::bail!("there is no check {unknown:?}: the checks are {}", known.join(", "));
-    }
-    let context = Context { node, facts, wanted, purpose, timeout };
-    let is_wanted =
-        |check: &&Check| wanted.only.as_ref().is_none_or(|only| only.iter().any(|id| id == check.id));
-    let chosen: Vec<&Check> = CHECKS.iter().filter(is_wanted).collect();
-    Ok(thread::scope(|scope| {
-        let context = &context;
-        let running: Vec<_> =
-            chosen.iter().map(|check| scope.spawn(move || report(check, context))).collect();
-        let panicked = |check: &Check| {
-            let defect = Err(anyhow::anyhow!("the check panicked: please report it"));
-            CheckReport::new(check.id, check.severity, defect)
-        };
-        let ended = running.into_iter().zip(&chosen);
-        ended.map(|(thread, check)| thread.join().unwrap_or_else(|_| panicked(check))).collect()
-    }))
+) -> anyhow::Result<Vec<Finding>> {
+    let selection = Selection { only: wanted.only.as_deref(), skip: &wanted.skip, ignore: &wanted.ignore };
+    selection.ensure_known(CHECKS)?;
+    Ok(selection.run_in_parallel(CHECKS, &Context { node, facts, wanted, purpose, timeout }))
 }
 
-fn report(check: &Check, context: &Context<'_>) -> CheckReport {
-    let is_skipped = !check.is_guard && context.wanted.skip.iter().any(|id| id == check.id);
-    let found = match is_skipped {
-        true => Finding::skipped("skipped as requested"),
-        false => (check.run)(context),
-    };
-    let mut report = CheckReport::new(check.id, check.severity, found);
-    if report.is_unmet() && context.wanted.ignore.iter().any(|id| id == check.id) {
-        if check.is_guard {
-            report.hint = format!("{}; this check guards data and cannot be ignored", report.hint);
-        } else {
-            report.status = Status::Ignored;
-        }
-    }
-    report
+/// What is checked.
+pub fn checks() -> Vec<Check> {
+    check::describe(CHECKS)
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::{Context, Purpose};
 use crate::Cmd;
+use crate::formats::finding::Finding;
 use crate::formats::network::is_same;
-use crate::formats::verdict::Finding;
 use crate::prepare::firewall;
 use crate::tools::names;
 use crate::tools::network::{InterfaceState, interface};

@@ -3,7 +3,7 @@
 use super::Context;
 use crate::formats::certificate;
 use crate::formats::facts::PveVersion;
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 use crate::tools::{packages, time_sync};
 
 /// Versions of Proxmox VE that are taken: 9 is tested, 8 and 7 are best effort.

@@ -7,26 +7,36 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::Node;
-use crate::formats::verdict::{CheckReport, Finding, Severity};
+use crate::formats::check::{Check, Selection};
+use crate::formats::finding::Finding;
 use crate::tools::ceph;
 
-/// Checks that are made where Ceph is in use.
-pub const CHECKS: &[(&str, Severity, &str)] = &[
-    (
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+
+/// Checks that run where Ceph is in use.
+pub(super) const CHECKS: &[Check<Look>] = &[
+    Check::error(
         "ceph-monitors",
-        Severity::Error,
         "Ceph answers, every monitor has quorum, and their clocks agree. All Ceph checks run only where Ceph is in use.",
+        monitors,
     ),
-    ("ceph-osds", Severity::Error, "Every OSD is up and in."),
-    ("ceph-data", Severity::Error, "All data can be read and written, and none is damaged."),
-    (
+    Check::error("ceph-osds", "Every OSD is up and in.", osds),
+    Check::error("ceph-data", "All data can be read and written, and none is damaged.", |ceph| {
+        placement_groups(ceph, "ceph-data")
+    }),
+    Check::error(
         "ceph-copies",
-        Severity::Error,
         "All data has all its copies. Ceph restores missing ones by itself, where there is space.",
+        |ceph| placement_groups(ceph, "ceph-copies"),
     ),
-    ("ceph-space", Severity::Error, "No OSD, pool or monitor is nearly full."),
-    ("ceph-health", Severity::Warning, "Ceph has no other warnings."),
+    Check::error("ceph-space", "No OSD, pool or monitor is nearly full.", |ceph| {
+        health(ceph, "ceph-space", "add disks (pve_ceph_osds), or remove what is not needed")
+    }),
+    Check::warning("ceph-health", "Ceph has no other warnings.", |ceph| health(ceph, "ceph-health", DETAIL)),
 ];
+
+const DETAIL: &str = "\"ceph health detail\" says more";
+const SILENT: &str = "Ceph does not answer";
 
 /// Checks of Ceph's own (its manual, "Health checks") by how they begin, each with the check here that tells of it.
 const OWN: [(&str, &str); 21] = [
@@ -53,37 +63,115 @@ const OWN: [(&str, &str); 21] = [
     ("MON_DISK_", "ceph-space"),
 ];
 
-/// Looks once for all of them; none where Ceph is not in use, or all are to be skipped.
-pub(super) fn run(node: &Node, skip: &[String], timeout: Duration) -> Vec<CheckReport> {
-    let is_skipped = |id: &str| skip.iter().any(|skipped| skipped == id);
-    if CHECKS.iter().all(|(id, ..)| is_skipped(id)) {
+/// What a check has to look at.
+pub(super) struct Subject<'a> {
+    node: &'a Node,
+    /// The output of `ceph status`, or why there is none.
+    status: anyhow::Result<Value>,
+    /// Read only when something is wrong.
+    tree: OnceCell<Value>,
+    timeout: Duration,
+}
+
+/// Asks Ceph once for all checks; none runs where Ceph is not in use, or all are to be skipped.
+pub(super) fn run(node: &Node, selection: Selection<'_>, timeout: Duration) -> Vec<Finding> {
+    if selection.skips_all(CHECKS) {
         return Vec::new();
     }
-    let status = match ceph::status(node, timeout) {
-        Ok(None) => return Vec::new(),
-        Ok(Some(status)) => Ok(status),
-        Err(error) => Err(format!("{error:#}")),
-    };
-    let tree = OnceCell::new();
-    let osds = || {
-        tree.get_or_init(|| ceph_json(node, &["osd", "tree", "--format", "json"], timeout)["nodes"].take())
-            .as_array()
-            .map(Vec::as_slice)
-            .unwrap_or_default()
-    };
-    let check = |(id, severity, _): &(&str, Severity, &str)| {
-        let found = match &status {
-            _ if is_skipped(id) => Finding::skipped("skipped as requested"),
-            Ok(status) => look(id, status, osds, || lost_hosts(node, status, osds(), timeout)),
-            Err(error) if *id == "ceph-monitors" => Finding::failed(
-                error.clone(),
-                "bring up the nodes with monitors; \"ceph -s\" answers when most of them are there",
-            ),
-            Err(_) => Finding::skipped("Ceph does not answer"),
-        };
-        CheckReport::new(id, *severity, found)
-    };
-    CHECKS.iter().map(check).collect()
+    let Some(status) = ceph::status(node, timeout).transpose() else { return Vec::new() };
+    selection.run(CHECKS, &Subject { node, status, tree: OnceCell::new(), timeout })
+}
+
+fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
+    match &ceph.status {
+        Ok(status) => ceph.warnings(status, "ceph-monitors", DETAIL).unwrap_or_else(|| {
+            Finding::passed(format!("{} monitors", number(&status["monmap"]["num_mons"])))
+        }),
+        Err(error) => Finding::failed(
+            format!("{error:#}"),
+            "bring up the nodes with monitors; \"ceph -s\" answers when most of them are there",
+        ),
+    }
+}
+
+fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    let down = "\"ceph osd tree\" shows where it is: \"systemctl start ceph-osd@ID\" there, or, if its disk has died, \
+                playbooks/ceph.yml -e pve_ceph_replace=ID";
+    let out = "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, playbooks/ceph.yml -e \
+               pve_ceph_drain=osd.ID removes it";
+    if let Some(failed) = ceph.warnings(status, "ceph-osds", down) {
+        return failed;
+    }
+    let [all, up, within] =
+        ["num_osds", "num_up_osds", "num_in_osds"].map(|key| number(&status["osdmap"][key]));
+    if up < all || within < all {
+        let all = all.saturating_sub(ceph.tree().iter().filter(|osd| waits(osd)).count() as u64);
+        if up < all || within < all {
+            let hint = if up < all { down } else { out };
+            let finding = format!("of {all} OSDs {up} are up and {within} in");
+            return Finding::failed_by(finding, hint, ceph.lost_hosts(status));
+        }
+    }
+    Finding::passed(format!("{all} OSDs"))
+}
+
+fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    if let Some(failed) = ceph.warnings(status, id, DETAIL) {
+        return failed;
+    }
+    // Ceph complains after a minute only.
+    let all = number(&status["pgmap"]["num_pgs"]);
+    let mut found = Vec::new();
+    for state in status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten() {
+        let name = state["state_name"].as_str().unwrap_or_default();
+        if fault(name) == Some(id) {
+            found.push(format!("{} of {all} placement groups are {name}", number(&state["count"])));
+        }
+    }
+    if found.is_empty() {
+        return Finding::passed(format!("{all} placement groups"));
+    }
+    Finding::failed_by(found.join("; "), DETAIL, ceph.lost_hosts(status))
+}
+
+fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    ceph.warnings(status, id, hint).unwrap_or_else(|| Finding::passed(""))
+}
+
+impl Subject<'_> {
+    /// The failure of a check by those of Ceph's own warnings that belong to it; `None` without any.
+    fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
+        let (mut found, mut is_of_lost_host) = (Vec::new(), true);
+        for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
+            let own =
+                OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or("ceph-health", |(_, id)| id);
+            if own == id && check["muted"] != true {
+                is_of_lost_host &= OF_A_LOST_HOST.iter().any(|begin| name.starts_with(begin));
+                found.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
+            }
+        }
+        (!found.is_empty()).then(|| {
+            let about = if is_of_lost_host { self.lost_hosts(status) } else { Vec::new() };
+            Finding::failed_by(found.join("; "), hint, about)
+        })
+    }
+
+    fn tree(&self) -> &[Value] {
+        let read =
+            || ceph_json(self.node, &["osd", "tree", "--format", "json"], self.timeout)["nodes"].take();
+        self.tree.get_or_init(read).as_array().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    fn lost_hosts(&self, status: &Value) -> Vec<String> {
+        lost_hosts(self.node, status, self.tree(), self.timeout)
+    }
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_u64().unwrap_or(0)
 }
 
 /// The check that data in a state does not pass. Data that moves, as to a new disk, passes.
@@ -149,79 +237,11 @@ fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) ->
     lost.into_iter().collect()
 }
 
-fn look<'t>(
-    id: &str,
-    status: &Value,
-    tree: impl Fn() -> &'t [Value],
-    lost_hosts: impl Fn() -> Vec<String>,
-) -> anyhow::Result<Finding> {
-    let (mut found, mut is_of_lost_host, mut is_only_out) = (Vec::new(), true, false);
-    for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
-        let own = OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or("ceph-health", |(_, id)| id);
-        if own == id && check["muted"] != true {
-            is_of_lost_host &= OF_A_LOST_HOST.iter().any(|begin| name.starts_with(begin));
-            found.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
-        }
-    }
-    let number = |value: &Value| value.as_u64().unwrap_or(0);
-    let (osds, groups) = (&status["osdmap"], &status["pgmap"]);
-    match id {
-        "ceph-osds" if found.is_empty() => {
-            let all = number(&osds["num_osds"]);
-            let (up, within) = (number(&osds["num_up_osds"]), number(&osds["num_in_osds"]));
-            if up < all || within < all {
-                let waiting = tree().iter().filter(|osd| waits(osd)).count() as u64;
-                let all = all.saturating_sub(waiting);
-                if up < all || within < all {
-                    is_only_out = up >= all;
-                    found.push(format!("of {all} OSDs {up} are up and {within} in"));
-                }
-            }
-        }
-        // Ceph complains after a minute only.
-        "ceph-data" | "ceph-copies" if found.is_empty() => {
-            let states = groups["pgs_by_state"].as_array().into_iter().flatten();
-            let is_it = |state: &&Value| fault(state["state_name"].as_str().unwrap_or_default()) == Some(id);
-            for state in states.filter(is_it) {
-                let name = state["state_name"].as_str().unwrap_or_default();
-                found.push(format!(
-                    "{} of {} placement groups are {name}",
-                    number(&state["count"]),
-                    number(&groups["num_pgs"])
-                ));
-            }
-        }
-        _ => {}
-    }
-    if found.is_empty() {
-        return Finding::passed(match id {
-            "ceph-monitors" => format!("{} monitors", number(&status["monmap"]["num_mons"])),
-            "ceph-osds" => format!("{} OSDs", number(&osds["num_osds"])),
-            "ceph-data" | "ceph-copies" => format!("{} placement groups", number(&groups["num_pgs"])),
-            _ => String::new(),
-        });
-    }
-    let hint = match id {
-        "ceph-osds" if is_only_out => {
-            "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, playbooks/ceph.yml -e \
-             pve_ceph_drain=osd.ID removes it"
-        }
-        "ceph-osds" => {
-            "\"ceph osd tree\" shows where it is: \"systemctl start ceph-osd@ID\" there, or, if its disk has died, playbooks/ceph.yml -e \
-             pve_ceph_replace=ID"
-        }
-        "ceph-space" => "add disks (pve_ceph_osds), or remove what is not needed",
-        _ => "\"ceph health detail\" says more",
-    };
-    let about = if is_of_lost_host { lost_hosts() } else { Vec::new() };
-    Finding::failed_by(found.join("; "), hint, about)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fake::Fake;
-    use crate::formats::verdict::Status;
+    use crate::formats::finding::Status;
 
     #[test]
     fn data_that_moves_is_there() {
@@ -243,17 +263,20 @@ mod tests {
         "osdmap":{"num_osds":3,"num_up_osds":3,"num_in_osds":3},
         "pgmap":{"num_pgs":33,"pgs_by_state":[{"state_name":"active+clean","count":32},{"state_name":"active+clean+scrubbing","count":1}]}}"#;
 
-    fn look(status: &str, code: i32) -> Vec<CheckReport> {
+    fn look(status: &str, code: i32) -> Vec<Finding> {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
         fake.answer(ASK, code, status);
-        run(&fake.node(), &[], Duration::from_secs(9))
+        run(&fake.node(), Selection::default(), Duration::from_secs(9))
     }
 
     #[test]
     fn without_ceph_nothing_is_asked() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        assert!(run(&fake.node(), &[], Duration::from_secs(9)).is_empty() && fake.calls().is_empty());
+        assert!(
+            run(&fake.node(), Selection::default(), Duration::from_secs(9)).is_empty()
+                && fake.calls().is_empty()
+        );
     }
 
     #[test]
@@ -268,7 +291,7 @@ mod tests {
                 r#"{{"nodes":[{{"id":-3,"type":"host","name":"pve2","children":[1]}},{{"id":1,"type":"osd","status":"{state}","reweight":0}}]}}"#
             );
             fake.answer(&ASK.replace("status", "osd tree"), 0, &tree);
-            let checks = run(&fake.node(), &[], Duration::from_secs(15));
+            let checks = run(&fake.node(), Selection::default(), Duration::from_secs(15));
             let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
             assert_eq!(osds.is_unmet(), is_unmet, "{osds:?}");
         }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::checks::Subject;
+use super::Subject;
+use crate::formats::finding::Finding;
 use crate::formats::root_keys::keys_of_former_nodes;
-use crate::formats::verdict::Finding;
 use crate::observe;
 
 pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding> {

@@ -5,48 +5,55 @@ use std::time::Duration;
 
 use super::Expected;
 use crate::Node;
+use crate::formats::check::{Check, describe};
 use crate::formats::facts::{ClusterConfig, NodeFacts};
-use crate::formats::verdict::{CheckReport, Finding, Severity};
+use crate::formats::finding::Finding;
 use crate::ha::Config;
-use crate::ha::checks::{self, Subject};
+use crate::ha::checks::{CHECKS, Subject};
 use crate::tools::lrm::Manager;
 
-/// What can only be asked once it is in use.
-pub const CHECKS: &[(&str, Severity, &str)] = &[(
-    "ha-manager",
-    Severity::Error,
-    "The manager of high availability is active and armed, has picked up every resource, and has given up on none.",
-)];
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// Makes all of them; none where high availability has no resources, or all are to be skipped.
+/// What can only be checked once high availability is in use.
+const MANAGER: Check<Look> = Check::error(
+    "ha-manager",
+    "The manager of high availability is active and armed, has picked up every resource, and has given up on none.",
+    manager,
+);
+
+/// What is checked.
+pub(super) fn checks() -> Vec<Check> {
+    describe(&table())
+}
+
+/// Runs all of them; none where high availability has no resources, or all are to be skipped.
 pub(super) fn run(
     node: &Node,
     facts: &NodeFacts,
+    cluster: &ClusterConfig,
     expected: &Expected,
     timeout: Duration,
-) -> Vec<CheckReport> {
-    let is_skipped = |id: &str| expected.skip.iter().any(|skipped| skipped == id);
-    if CHECKS.iter().chain(checks::CHECKS).all(|(id, ..)| is_skipped(id)) {
+) -> Vec<Finding> {
+    let (selection, table) = (expected.selection(), table());
+    if selection.skips_all(&table) {
         return Vec::new();
     }
     let config = match Config::read(node) {
         Ok(config) if config.resources.is_empty() => return Vec::new(),
         Ok(config) => config,
-        Err(error) => return vec![CheckReport::new("ha-manager", Severity::Error, Err(error))],
-    };
-    let at_work = match is_skipped("ha-manager") {
-        true => Finding::skipped("skipped as requested"),
-        false => manager(node, facts, &config),
+        Err(error) => return vec![selection.judge(&MANAGER, Err(error))],
     };
     let views = expected.views.iter().flatten();
     let memory = views.filter_map(|view| Some((view.node.clone(), view.memory_available?)));
-    let subject = Subject { node, facts, config: &config, memory: memory.collect(), timeout };
-    let mut found = vec![CheckReport::new("ha-manager", Severity::Error, at_work)];
-    found.extend(checks::run(&subject, &expected.skip, &[]));
-    found
+    selection
+        .run(&table, &Subject { node, facts, cluster, config: &config, memory: memory.collect(), timeout })
 }
 
-fn manager(node: &Node, facts: &NodeFacts, config: &Config) -> anyhow::Result<Finding> {
+fn table() -> Vec<Check<Look>> {
+    [&[MANAGER], CHECKS].concat()
+}
+
+fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let manager = Manager::read(node)?;
     if manager.is_disarmed() {
         return Finding::failed(
@@ -74,7 +81,7 @@ fn manager(node: &Node, facts: &NodeFacts, config: &Config) -> anyhow::Result<Fi
             format!("it can't run {}", given_up.join(", ")),
             "see \"journalctl -u pve-ha-lrm\" on its node; once the cause is repaired, set the resource's state to \
              disabled, then to started",
-            facts.cluster.as_ref().map(ClusterConfig::offline).unwrap_or_default(),
+            cluster.offline(),
         );
     }
     if !waiting.is_empty() {
@@ -96,14 +103,15 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(9);
     const NOW: u64 = 1_795_359_600;
 
-    fn look(resources: &str, status: &str, expected: &Expected) -> Vec<CheckReport> {
+    fn look(resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         fake.machine().put_guest(100, "lxc", "pve1", "memory: 900\n");
         fake.write("/etc/pve/ha/resources.cfg", resources);
         fake.write("/etc/pve/ha/manager_status", status);
         let node = fake.node();
-        run(&node, &gather(&node, LIMIT), expected, LIMIT)
+        let facts = gather(&node, LIMIT);
+        run(&node, &facts, facts.cluster.as_ref().unwrap(), expected, LIMIT)
     }
 
     #[test]

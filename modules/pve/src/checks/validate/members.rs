@@ -3,9 +3,28 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::checks::Subject;
+use super::Subject;
+use crate::formats::facts::NodeFacts;
+use crate::formats::finding::Finding;
 use crate::formats::network::is_same;
-use crate::formats::verdict::Finding;
+
+/// Why the node does not count as a member of the wanted cluster.
+pub(super) fn not_in_cluster(facts: &NodeFacts, wanted: &str) -> anyhow::Result<Finding> {
+    match &facts.cluster {
+        Some(other) => Finding::failed(
+            format!("the node is in cluster {:?}, not in {wanted:?}", other.name),
+            "correct cluster_name or the inventory",
+        ),
+        None if !facts.problems.is_empty() => Finding::failed(
+            format!("the node's cluster is not known: {}", facts.problems.join("; ")),
+            "repair what can't be read; corosync.conf is also in /etc/corosync, as corosync last took it",
+        ),
+        None => Finding::failed(
+            format!("the node is not in a cluster, expected {wanted:?}"),
+            "let it join with pve_cluster_join",
+        ),
+    }
+}
 
 /// Whether a member is off and known to be.
 pub(super) fn may_be_off(subject: &Subject<'_>, name: &str) -> bool {

@@ -1,96 +1,31 @@
 //! Whether a cluster is as it should be, as one member sees it, and whether all members see the same. Each look
 //! is a list of checks; waiting until all pass is the caller's.
 
+mod agreement;
 mod ceph;
-mod checks;
+mod certificates;
+mod corosync;
 mod former;
 mod ha;
 mod members;
+mod system;
+mod table;
 mod view;
 
 use std::time::Duration;
 
-use crate::formats::facts::NodeFacts;
-use crate::formats::verdict::{CheckReport, Severity, Status};
+use crate::formats::check::{Check, Selection, describe};
+use crate::formats::facts::{ClusterConfig, NodeFacts};
+use crate::formats::finding::Finding;
 use crate::observe::gather::gather;
 use crate::tools::corosync_log;
 use crate::{Deadline, Node, Progress};
+use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
-/// Checks, by id, how bad it is where they fail, and what they make sure of.
-pub const CHECKS: &[(&str, Severity, &str)] = &[
-    ("in-cluster", Severity::Error, "The node is in the cluster of that name."),
-    ("quorate", Severity::Error, "corosync and pmxcfs both have quorum."),
-    (
-        "qdevice-votes",
-        Severity::Error,
-        "A quorum device that is configured casts its vote, by this member's corosync-qdevice too, which starts at \
-         boot.",
-    ),
-    (
-        "members-complete",
-        Severity::Error,
-        "The cluster lists exactly the expected nodes, and all are online for corosync and pmxcfs; a member that is \
-         known to be off is a warning.",
-    ),
-    (
-        "config-current",
-        Severity::Error,
-        "corosync has the corosync.conf that pmxcfs has, and that of every member runs with it. Proxmox VE reads it, corosync starts \
-         with it, and it gives no part of the cluster quorum beside another, as C(two_node: 1) does with more than two nodes.",
-    ),
-    (
-        "links-connected",
-        Severity::Error,
-        "Every link is on an address of this node, and connected to every other node.",
-    ),
-    (
-        "address-told",
-        Severity::Warning,
-        "The address that pmxcfs announces for this node is one of its addresses: their APIs and migrations go there.",
-    ),
-    ("pmxcfs-writable", Severity::Error, "A lock can be made and removed below C(/etc/pve/priv/lock)."),
-    (
-        "certificates",
-        Severity::Error,
-        "Every node has its certificate; this node's matches its key, is signed by the cluster's authority, has not \
-         expired, and is the one that its API shows.",
-    ),
-    ("services-enabled", Severity::Error, "The services of a member run and start at boot."),
-    (
-        "no-remnants",
-        Severity::Error,
-        "No operation is left unfinished, and the node is in its own cluster's list.",
-    ),
-    (
-        "no-former-members",
-        Severity::Warning,
-        "No files and no authorised keys are left of nodes that the cluster does not list.",
-    ),
-    ("time-synchronised", Severity::Error, "The clock is synchronised."),
-    (
-        "clocks-agree",
-        Severity::Error,
-        "The clock is less than 300 seconds from those of other members; what is certainly 1 second and more is a \
-         warning (their APIs' dates have whole seconds).",
-    ),
-    (
-        "replicated",
-        Severity::Error,
-        "What each member wrote below C(/etc/pve) when it was checked is read on this one.",
-    ),
-    ("views-complete", Severity::Error, "There is a view of every node."),
-    (
-        "views-agree",
-        Severity::Error,
-        "All views show the same: configuration, members, addresses, certificate authority, certificates \
-                     and content of C(/etc/pve), without guests and high availability, which change at any time.",
-    ),
-];
-
 /// All of them, with those that are made where Ceph or high availability is in use.
-pub fn all_checks() -> impl Iterator<Item = &'static (&'static str, Severity, &'static str)> {
-    CHECKS.iter().chain(ceph::CHECKS).chain(ha::CHECKS).chain(crate::ha::checks::CHECKS)
+pub fn checks() -> Vec<Check> {
+    [describe(CHECKS), describe(ceph::CHECKS), ha::checks()].concat()
 }
 
 /// What is expected of the cluster.
@@ -116,6 +51,25 @@ pub struct Expected {
     pub is_read_only: bool,
 }
 
+impl Expected {
+    /// Which checks are skipped and ignored.
+    pub fn selection(&self) -> Selection<'_> {
+        Selection { only: None, skip: &self.skip, ignore: &self.ignore }
+    }
+}
+
+/// What a check has to look at.
+struct Subject<'a> {
+    node: &'a Node,
+    facts: &'a NodeFacts,
+    cluster: &'a ClusterConfig,
+    /// What this member sees, or why that could not be read.
+    view: &'a anyhow::Result<Option<View>>,
+    expected: &'a Expected,
+    /// For each program and connection.
+    timeout: Duration,
+}
+
 /// One look at the cluster.
 #[derive(Clone, Debug)]
 pub struct Look {
@@ -124,13 +78,13 @@ pub struct Look {
     /// What it sees; `None` when it is in no cluster of that name.
     pub view: Option<View>,
     /// What was found.
-    pub checks: Vec<CheckReport>,
+    pub checks: Vec<Finding>,
 }
 
 impl Look {
     /// Whether no check fails the whole.
     pub fn is_good(&self) -> bool {
-        !self.checks.iter().any(CheckReport::is_fatal)
+        !self.checks.iter().any(Finding::is_fatal)
     }
 
     /// Whether looking again can help: what other nodes saw earlier stays as it is.
@@ -159,19 +113,21 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
     };
     let view =
         View::of(node, &facts, &expected.cluster_name).map(|view| view.map(|view| View { nonce, ..view }));
-    let (view, unread) = match view {
-        Ok(view) => (view, None),
-        Err(error) => (None, Some(error)),
+    let selection = expected.selection();
+    let checks = match facts.cluster.as_ref().filter(|cluster| cluster.name == expected.cluster_name) {
+        None => vec![selection.judge(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))],
+        Some(cluster) => {
+            let subject = Subject { node, facts: &facts, cluster, view: &view, expected, timeout };
+            let mut checks = selection.run(CHECKS, &subject);
+            if let Ok(Some(_)) = view {
+                checks.extend(ceph::run(node, selection, timeout));
+                checks.extend(ha::run(node, &facts, cluster, expected, timeout));
+            }
+            checks
+        }
     };
-    let mut checks = checks::run(node, &facts, view.as_ref(), unread, expected, timeout);
-    if view.is_some() {
-        checks.extend(ceph::run(node, &expected.skip, timeout));
-        checks.extend(ha::run(node, &facts, expected, timeout));
-    }
-    for check in checks.iter_mut().filter(|check| check.is_unmet() && expected.ignore.contains(&check.id)) {
-        check.status = Status::Ignored;
-    }
-    Look { facts, view, checks }
+    // Why a view could not be read is the finding of `views-agree`.
+    Look { facts, view: view.ok().flatten(), checks }
 }
 
 /// What waiting for a good cluster saw.

@@ -72,6 +72,8 @@ impl Request {
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "admit";
+
     fn target(&self) -> String {
         format!("{} into {:?}", self.names().join(", "), self.cluster_name)
     }

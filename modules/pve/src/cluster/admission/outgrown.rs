@@ -7,7 +7,7 @@ use super::list::RELOAD_TIME;
 use crate::cluster::reload;
 use crate::formats::corosync_conf::{CorosyncConf, SHARED_CONF};
 use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
-use crate::operation::{Journal, Kind, Run};
+use crate::operation::{Journal, Operation, Run};
 use crate::{FileMode, observe};
 
 /// Note of the lines that were taken out.
@@ -27,7 +27,7 @@ pub(super) fn take_out(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<S
 
 /// Puts back what the last admission on this node took out, if the cluster is as small as before again.
 pub(crate) fn put_back(run: &Run<'_>) -> anyhow::Result<Option<String>> {
-    let last = Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == Kind::Admit);
+    let last = Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == super::Request::KIND);
     let Some(lines) = last.and_then(|last| last.marks.get(MARK).cloned()) else { return Ok(None) };
     let lines: Vec<String> = lines.lines().map(str::to_owned).collect();
     let lock = ClusterLock::take(run.node, OF_PVE, run.deadline)?;

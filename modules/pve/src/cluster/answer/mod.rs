@@ -213,8 +213,14 @@ pub(super) fn admit(
         asked_by: Some(asked_by.to_owned()),
         for_pvecm: false,
     };
-    operation::settle_earlier::<Work>(node, operation::Kind::Admit, &request.target(), ADMISSION_TIME, false)
-        .map_err(|error| Busy(format!("{error:#}")))?;
+    operation::settle_earlier::<Work>(
+        node,
+        admission::Request::KIND,
+        &request.target(),
+        ADMISSION_TIME,
+        false,
+    )
+    .map_err(|error| Busy(format!("{error:#}")))?;
     // Before the token is spent, so that a join which can't be is no loss.
     let (decision, nodes) = decide(node, &newcomer)?;
     ensure!(decision.online.is_empty(), "node {name:?} is a member already");
@@ -299,7 +305,7 @@ fn withdraw(
     };
     operation::settle_earlier::<Work>(
         node,
-        operation::Kind::Withdraw,
+        withdrawal::Request::KIND,
         &request.target(),
         ADMISSION_TIME,
         false,

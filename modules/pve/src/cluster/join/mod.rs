@@ -26,7 +26,7 @@ use crate::formats::corosync_conf::{LOCAL_CONF, LinkAddress};
 use crate::host::https::Fingerprint;
 use crate::operation::audit::Entry;
 use crate::operation::snapshot::{self, Snapshot};
-use crate::operation::{Journal, Kind, Operation, Run};
+use crate::operation::{Journal, Operation, Run};
 use crate::tools::{names, sshd};
 use crate::{Deadline, Node, observe};
 use finish::Api;
@@ -163,6 +163,8 @@ pub fn target(node: &str, cluster_name: &str) -> String {
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "join";
+
     /// What the operation is about: the same for every method, since it is the same join.
     fn target(&self) -> String {
         target(&self.node, &self.cluster_name)
@@ -332,7 +334,7 @@ pub fn stopped_proof(node: &Node, name: &str) -> anyhow::Result<StoppedProof> {
 /// Number of nodes that the cluster had before the join that has just failed here, by its journal.
 pub fn nodes_before(node: &Node, name: &str) -> Option<usize> {
     let last = Journal::all(node).ok()?.pop()?;
-    let is_it = last.kind == Kind::Join && last.target.starts_with(&format!("{name} into "));
+    let is_it = last.kind == Request::KIND && last.target.starts_with(&format!("{name} into "));
     last.marks.get("nodes_before").filter(|_| is_it)?.parse().ok().filter(|count| *count > 0)
 }
 

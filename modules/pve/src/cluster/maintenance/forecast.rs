@@ -2,15 +2,14 @@
 
 use super::Request;
 use super::facts::Facts;
-use super::plan::fault;
-use crate::formats::verdict::Fault;
+use crate::formats::finding::Finding;
 
 /// Every reason. Without quorum there is no further one.
-pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Fault> {
+pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Finding> {
     let mut faults = Vec::new();
     let own = &facts.own;
     if !facts.standing.is_quorate {
-        faults.push(fault(
+        faults.push(Finding::error(
             "no-quorum",
             "the cluster has no quorum: playbooks/recover.yml says what is wrong".to_owned(),
         ));
@@ -20,7 +19,7 @@ pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Fault> {
         facts.out_of_service.iter().map(String::as_str).filter(|name| name != own).collect();
     if !facts.standing.is_quorate_without(own) {
         if !request.is_ignored("quorum-forecast") {
-            faults.push(fault("quorum-forecast", forecast(facts)));
+            faults.push(Finding::error("quorum-forecast", forecast(facts)));
         }
     } else if !request.is_ignored("maintenance-forecast")
         && facts.standing.hangs_on(&[&serviced[..], &[own.as_str()]].concat())
@@ -29,19 +28,19 @@ pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Fault> {
             "{} is out of service already: switching off {own} too would cost quorum. Return it to service first",
             serviced.join(", ")
         );
-        faults.push(fault("maintenance-forecast", text));
+        faults.push(Finding::error("maintenance-forecast", text));
     }
     if !facts.ceph.is_empty() && !request.is_ignored("ceph-forecast") {
         let text = format!(
             "without {own} data on Ceph could not be read or written ({}): \"ceph -s\" shows what is missing already",
             facts.ceph.join("; ")
         );
-        faults.push(fault("ceph-forecast", text));
+        faults.push(Finding::error("ceph-forecast", text));
     }
     if facts.ha.as_ref().is_some_and(|ha| ha.is_disarmed) {
         let text =
             "high availability is disarmed and moves no guest: run \"ha-manager crm-command arm-ha\" first";
-        faults.push(fault("ha-disarmed", text.to_owned()));
+        faults.push(Finding::error("ha-disarmed", text));
     }
     faults
 }

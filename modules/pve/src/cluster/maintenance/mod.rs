@@ -204,6 +204,7 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "maintenance";
     const GOES_ON_AFTER_A_CRASH: bool = true;
 
     fn target(&self) -> String {

@@ -4,7 +4,7 @@ use super::facts::{Facts, Guest};
 use super::record::{Moved, Stopped};
 use super::way::{Way, take_room, way};
 use super::{Request, forecast};
-use crate::formats::verdict::Fault;
+use crate::formats::finding::Finding;
 use crate::tools::guests::Kind;
 
 /// Refusal of a node whose guests need more memory than the others have.
@@ -25,12 +25,8 @@ pub struct Plan {
     pub report: Vec<String>,
 }
 
-pub(super) fn fault(id: &'static str, text: String) -> Fault {
-    Fault { id, text }
-}
-
 /// The plan; or everything that speaks against it.
-pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
+pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let mut faults = forecast::faults(facts, request);
     if !facts.standing.is_quorate {
         return Err(faults);
@@ -54,7 +50,7 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
                         "{} {text}, and high availability starts it there all the same",
                         guest.title()
                     );
-                    faults.push(fault(MEMORY_FORECAST, text));
+                    faults.push(Finding::error(MEMORY_FORECAST, text));
                 }
                 plan.managed.push(guest.sid());
                 plan.report.push(format!("{} is moved by high availability", guest.title()));
@@ -73,14 +69,14 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
                     why.join("; "),
                     guest.sid()
                 );
-                faults.push(fault("guest-stays", text));
+                faults.push(Finding::error("guest-stays", text));
             }
             Err(_) if request.shut_down.contains(&guest.vmid) && facts.is_controller(guest) => {
                 let text = format!(
                     "{} can't be shut down: this playbook runs in it, or reaches the nodes through it. Run the playbook from another host",
                     guest.title()
                 );
-                faults.push(fault("guest-stays", text));
+                faults.push(Finding::error("guest-stays", text));
             }
             Err(_)
                 if request.shut_down.contains(&guest.vmid)
@@ -96,7 +92,7 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Fault>> {
             }
             Err(why) => {
                 let (title, why, vmid) = (guest.title(), why.join("; "), guest.vmid);
-                faults.push(fault(
+                faults.push(Finding::error(
                     "guest-stays",
                     format!("{title} can't move: {why}. To shut it down: pve_maintenance_shutdown={vmid}"),
                 ));

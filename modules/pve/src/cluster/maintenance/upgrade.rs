@@ -153,6 +153,7 @@ fn is_kernel(change: &Change) -> bool {
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "update";
     const GOES_ON_AFTER_A_CRASH: bool = true;
 
     fn target(&self) -> String {

@@ -3,6 +3,7 @@
 use super::members::Cluster;
 use super::{Action, Decided, Decision, Request, refusal};
 use crate::cluster::recovery;
+use crate::formats::finding;
 
 /// Decides for those that can be told apart from a partition, as [`recovery`] does; names those that get the newer file.
 pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Decided) -> Vec<String> {
@@ -12,13 +13,13 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Dec
     }
     let observed = recovery::diagnose(&request.cluster_name, &request.nodes);
     for found in observed.diagnoses.iter().filter(|found| found.id == "older-configuration") {
-        let is_safe = found.action == recovery::Action::Adopt;
+        let is_safe = found.action == finding::Action::Adopt;
         let decision = match is_safe {
             true => Decision {
                 action: Action::None,
                 reason: format!("{}: it gets the cluster's corosync.conf and comes back", found.finding),
             },
-            false => refusal(format!("{}: {}", found.finding, found.remedy)),
+            false => refusal(format!("{}: {}", found.finding, found.hint)),
         };
         if !decided.contains_key(&found.node) {
             behind.extend(is_safe.then(|| found.node.clone()));

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::database::{show, tool, with_file};
 use super::{LOOK, PORT, TOOL_TIMEOUT};
 use crate::formats::base64;
-use crate::formats::verdict::Fault;
+use crate::formats::finding::Finding;
 use crate::tools::services;
 use crate::{Deadline, Node, Progress};
 
@@ -42,7 +42,7 @@ pub fn serve(
     let mut service = Service::default();
     let unit = services::query(node, &[UNIT], TOOL_TIMEOUT)?.get(UNIT).cloned().unwrap_or_default();
     let text = format!("{UNIT} is not installed on this host: apt-get install {UNIT}");
-    ensure!(unit.is_installed(), Fault { id: "not-installed", text });
+    ensure!(unit.is_installed(), Finding::error("not-installed", text));
     // The server's own certificate is made last.
     let is_new = show(node, DB, "QNetd Cert", &[])?.is_empty();
     if is_new {

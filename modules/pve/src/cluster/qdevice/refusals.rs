@@ -7,19 +7,19 @@ use std::time::Duration;
 use super::{Facts, PORT, Request, UNIT, address};
 use crate::Node;
 use crate::formats::corosync_conf::ConfNode;
+use crate::formats::finding::Finding;
 use crate::formats::network::is_same;
-use crate::formats::verdict::Fault;
 use crate::formats::votequorum::{Options, votes};
 use crate::tools::lrm::DISARM;
 
 /// Every reason against adding the device, or against what is left to do on this member.
-pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Fault>> {
+pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Finding>> {
     let mut faults = Vec::new();
     let nodes = facts.conf.nodes();
     let host = request.host.as_str();
     let mut refuse_if = |is_so: bool, id: &'static str, text: String| {
         if is_so {
-            faults.push(Fault { id, text });
+            faults.push(Finding::error(id, text));
         }
     };
     refuse_if(
@@ -95,7 +95,7 @@ pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::R
 }
 
 /// Every reason against taking the device away.
-pub fn against_removal(facts: &Facts) -> Vec<Fault> {
+pub fn against_removal(facts: &Facts) -> Vec<Finding> {
     if facts.conf.qdevice_votes() == 0 {
         return Vec::new();
     }
@@ -107,32 +107,26 @@ pub fn against_removal(facts: &Facts) -> Vec<Fault> {
     let (online, expected) = (votes(up.iter().copied()), options.expected(&nodes));
     let needed = options.quorum(&nodes, up.len());
     if online < needed {
-        faults.push(Fault {
-            id: "quorum-forecast",
-            text: format!(
+        faults.push(Finding::error("quorum-forecast", format!(
                 "removing the device would cost quorum ({online} of {expected} votes left, {needed} needed): bring the other \
                  members up first ({})",
                 offline(facts).join(", ")
-            ),
-        });
+            )));
     }
     // Its daemons stop first, and only with quorum can it be taken out of the configuration then.
     let with_device = facts.conf.expected_votes() + facts.conf.qdevice_votes();
     if online >= needed && online < with_device / 2 + 1 {
-        faults.push(Fault {
-            id: "quorum-forecast",
-            text: format!(
+        faults.push(Finding::error("quorum-forecast", format!(
                 "removing the device would cost quorum meanwhile ({online} of {with_device} votes left): bring the other \
                  members up first ({})",
                 offline(facts).join(", ")
-            ),
-        });
+            )));
     }
     if facts.is_ha_active {
-        faults.push(Fault { id: "ha-active", text: format!("high availability is active on this node, and without \
+        faults.push(Finding::error("ha-active", format!("high availability is active on this node, and without \
                                                             the device the next node that fails may cost quorum, and \
                                                             this one be fenced: {DISARM}"
-        ) });
+        )));
     }
     faults
 }

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::{Action, DUPLICATE, Diagnosis};
+use super::DUPLICATE;
 use crate::cluster::reload;
 use crate::cluster::work::Work;
 use crate::formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
+use crate::formats::finding::{Action, Finding};
 use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
-use crate::operation::{self, Kind, Standing};
+use crate::operation::{self, Standing};
 use crate::tools::services::{self, OF_A_MEMBER};
 use crate::tools::{names, quorumtool};
 use crate::{Deadline, FileMode, Node, Progress, observe};
@@ -22,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Carries out the remedy of a diagnosis of this node; tells what was done.
 pub fn apply(
     node: &Node,
-    found: &Diagnosis,
+    found: &Finding,
     newest: Option<&str>,
     deadline: Deadline,
 ) -> anyhow::Result<String> {
@@ -51,7 +52,7 @@ pub fn apply(
 }
 
 fn settle(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
-    Ok(match operation::settle_earlier::<Work>(node, Kind::Unknown, "", deadline.left(node), false)? {
+    Ok(match operation::settle_earlier::<Work>(node, "", "", deadline.left(node), false)? {
         Standing::Finished(_, text) | Standing::Recovered(text) | Standing::Unsettled(text) => text,
         Standing::Clear | Standing::Attached(_) => "it has finished meanwhile".to_owned(),
     })

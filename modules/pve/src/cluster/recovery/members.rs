@@ -220,7 +220,11 @@ pub(super) fn listed_node(
         return;
     }
     // corosync would not start, or not where anybody finds it, before that is mended.
-    if diagnosis.diagnoses.iter().any(|found| found.node == name && BEFORE_SERVICES.contains(&found.id)) {
+    if diagnosis
+        .diagnoses
+        .iter()
+        .any(|found| found.node == name && BEFORE_SERVICES.contains(&found.id.as_str()))
+    {
         return;
     }
     // With two of one id it starts nowhere.

@@ -7,11 +7,10 @@
 mod apply;
 mod members;
 
-use serde::Serialize;
-
 use crate::cluster::admission::Standing;
 use crate::formats::corosync_conf::CorosyncConf;
 use crate::formats::facts::{ClusterConfig, ClusterNode, ClusterState, FORMER_NAME, NodeFacts};
+use crate::formats::finding::{Action, Finding};
 use crate::formats::inventory::WantedNode;
 use crate::formats::network::is_same;
 
@@ -21,49 +20,11 @@ use members::{duplicates, listed_node, lost_key, no_quorum};
 /// Id of the diagnosis that two nodes have the same node id.
 const DUPLICATE: &str = "duplicate-nodeid";
 
-/// What carries a remedy out.
-#[derive(Clone, Copy, Debug, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "snake_case")]
-pub enum Action {
-    /// Nothing does: a person must decide.
-    Person,
-    /// Finish or undo the operation of the node's journal.
-    Settle,
-    /// Give the node the cluster's corosync.conf and restart corosync.
-    Adopt,
-    /// Have every corosync read its corosync.conf again.
-    Reload,
-    /// Start services of the node.
-    Start,
-    /// Start the node's pmxcfs anew, which looks up its own address then.
-    Restart,
-    /// Mend the node's certificate and keys, as `pve_cluster_trust` does.
-    #[serde(rename = "mend")]
-    Repair,
-    /// Take the node off the list if it never came up, as `pve_cluster_member` does on a member.
-    Withdraw,
-}
-
-/// Something that is wrong.
-#[derive(Clone, Debug, Serialize, PartialEq, Eq)]
-pub struct Diagnosis {
-    /// Stable kebab-case id.
-    pub id: &'static str,
-    /// The node; empty for the cluster as a whole.
-    pub node: String,
-    /// What is.
-    pub finding: String,
-    /// What is to be done.
-    pub remedy: String,
-    /// What does it.
-    pub action: Action,
-}
-
 /// What was found.
 #[derive(Debug, Default)]
 pub struct Picture {
     /// What is wrong.
-    pub diagnoses: Vec<Diagnosis>,
+    pub diagnoses: Vec<Finding>,
     /// The corosync.conf that all nodes should have, where that is certain.
     pub newest: Option<String>,
     /// A quorate member, else the only candidate for one.
@@ -79,8 +40,8 @@ impl Picture {
         finding: impl Into<String>,
         remedy: impl Into<String>,
     ) {
-        let (node, finding, remedy) = (node.to_owned(), finding.into(), remedy.into());
-        self.diagnoses.push(Diagnosis { id, node, finding, remedy, action });
+        let (node, hint) = (node.to_owned(), remedy.into());
+        self.diagnoses.push(Finding { node, hint, action, ..Finding::error(id, finding) });
     }
 
     /// Nodes whose remedy is of a kind.

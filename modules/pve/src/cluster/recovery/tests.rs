@@ -37,7 +37,7 @@ fn fresh(name: &str) -> NodeFacts {
 
 fn found(facts: Vec<NodeFacts>, silent: &[&str]) -> Vec<(&'static str, String, Action)> {
     let picture = picture(facts, silent);
-    picture.diagnoses.into_iter().map(|found| (found.id, found.node, found.action)).collect()
+    picture.diagnoses.into_iter().map(|found| (&*found.id.leak(), found.node, found.action)).collect()
 }
 
 fn picture(facts: Vec<NodeFacts>, silent: &[&str]) -> Picture {
@@ -132,9 +132,9 @@ fn without_quorum_the_newest_configuration_counts_only_when_no_node_is_silent() 
     let partly = picture(facts(), &["pve3"]);
     assert_eq!((partly.newest, partly.diagnoses.len()), (None, 3));
     let text = &partly.diagnoses[1];
-    assert_eq!((text.id, text.action), ("no-quorum", Action::Person));
+    assert_eq!((text.id.as_str(), text.action), ("no-quorum", Action::Person));
     let commands = "on pve1 pvecm expected 1 && pvecm delnode pve2; pvecm expected 1 && pvecm delnode pve3";
-    assert!(text.remedy.ends_with(commands), "{text:?}");
+    assert!(text.hint.ends_with(commands), "{text:?}");
     assert_eq!(partly.diagnoses[2].action, Action::Person);
     let mut all = facts();
     all.push(member("pve3", &older, &[]));
@@ -201,11 +201,11 @@ fn a_member_that_lost_corosyncs_key_gets_it_from_another() {
     without.services.get_mut("corosync").unwrap().active = "failed".into();
     let diagnosis = picture(vec![member("pve1", &text, &[]), without.clone()], &[]);
     let ids: Vec<(&str, &str)> =
-        diagnosis.diagnoses.iter().map(|found| (found.id, found.node.as_str())).collect();
+        diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
     assert_eq!(ids, [("no-quorum", ""), ("authkey-differs", "pve2")]);
     assert_eq!(diagnosis.diagnoses[0].finding, "no member is quorate; those that see each other: pve1");
     assert_eq!(
-        diagnosis.diagnoses[1].remedy,
+        diagnosis.diagnoses[1].hint,
         "on pve1: scp -p /etc/corosync/authkey root@10.88.0.12:/etc/corosync/authkey && ssh root@10.88.0.12 'systemctl \
          reset-failed corosync; systemctl restart corosync'"
     );
@@ -233,7 +233,7 @@ fn nobody_is_advised_to_remove_guests() {
         found.finding.ends_with("mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
         "{found:?}"
     );
-    assert!(!found.remedy.contains("playbooks"), "{found:?}");
+    assert!(!found.hint.contains("playbooks"), "{found:?}");
 }
 
 #[test]
@@ -244,8 +244,11 @@ fn a_member_that_was_renamed_is_no_removed_one() {
     facts[2].node = "pve-999".to_owned();
     let diagnosis = picture(facts, &[]);
     let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
-    assert_eq!((found.id, found.node.as_str(), found.action), ("renamed", "pve-999", Action::Person));
-    assert!(found.finding.contains("has it as pve3") && !found.remedy.contains("playbooks"), "{found:?}");
+    assert_eq!(
+        (found.id.as_str(), found.node.as_str(), found.action),
+        ("renamed", "pve-999", Action::Person)
+    );
+    assert!(found.finding.contains("has it as pve3") && !found.hint.contains("playbooks"), "{found:?}");
 }
 
 #[test]
@@ -274,7 +277,7 @@ fn an_address_that_a_node_had_is_not_told_for_ever() {
 fn a_half_member_of_a_cluster_of_one_is_to_be_withdrawn_there() {
     let text = conf(2, &["pve1", "pve2"]);
     let picture = picture(vec![member("pve1", &text, &[]), fresh("pve2")], &[]);
-    let ids: Vec<&str> = picture.diagnoses.iter().map(|found| found.id).collect();
+    let ids: Vec<&str> = picture.diagnoses.iter().map(|found| found.id.as_str()).collect();
     assert_eq!((ids, picture.member.as_deref()), (vec!["no-quorum", "half-member"], Some("pve1")));
     assert_eq!(picture.nodes(Action::Withdraw), ["pve2"]);
 }
@@ -292,12 +295,10 @@ fn who_took_a_node_id_is_told_from_who_had_it() {
         quorate.state = ClusterState::Member;
         let diagnosis = picture(vec![joining.clone(), quorate], &[]);
         let ids: Vec<(&str, &str)> =
-            diagnosis.diagnoses.iter().map(|found| (found.id, found.node.as_str())).collect();
+            diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
         assert!(
-            diagnosis.diagnoses[0]
-                .remedy
-                .starts_with(&format!("playbooks/rejoin.yml -e pve_rejoin={joiner}"))
+            diagnosis.diagnoses[0].hint.starts_with(&format!("playbooks/rejoin.yml -e pve_rejoin={joiner}"))
         );
         // Its corosync was started anew, and failed too.
         let mut down = holding;
@@ -306,7 +307,7 @@ fn who_took_a_node_id_is_told_from_who_had_it() {
         let diagnosis = picture(vec![joining, down], &[]);
         assert_eq!(diagnosis.nodes(Action::Person), ["", joiner], "{diagnosis:?}");
         assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
-        assert!(!diagnosis.diagnoses[0].remedy.contains("pvecm expected"), "{diagnosis:?}");
+        assert!(!diagnosis.diagnoses[0].hint.contains("pvecm expected"), "{diagnosis:?}");
         assert_eq!(diagnosis.nodes(Action::Adopt), [holder], "{diagnosis:?}");
     }
 }

@@ -61,6 +61,7 @@ impl Request {
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "remove";
     const GOES_ON_AFTER_A_CRASH: bool = true;
 
     fn target(&self) -> String {

@@ -22,7 +22,7 @@ use crate::host::FileMode;
 use crate::host::paths::{self, NONCES};
 use crate::observe::gather::gather;
 use crate::operation::audit::Entry;
-use crate::operation::{Journal, Kind, Operation, Run, State, copies};
+use crate::operation::{Journal, Operation, Run, State, copies};
 use crate::tools::{mounts, names, services, sshd};
 use crate::{Cmd, Node, observe};
 
@@ -86,6 +86,7 @@ pub fn target(node: &str, cluster_name: &str) -> String {
 }
 
 impl Operation for Request {
+    const KIND: &'static str = "reset";
     const GOES_ON_AFTER_A_CRASH: bool = true;
 
     fn target(&self) -> String {
@@ -119,7 +120,7 @@ impl Operation for Request {
 pub fn failed(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
     let last = Journal::all(node)?.pop();
     let is_it =
-        |last: &Journal| last.kind == Kind::Reset && last.state == State::Failed && last.target == target;
+        |last: &Journal| last.kind == Request::KIND && last.state == State::Failed && last.target == target;
     let Some(last) = last.filter(is_it) else { return Ok(None) };
     Ok(last.marks.get(MARK).and_then(|text| serde_json::from_str(text).ok()))
 }

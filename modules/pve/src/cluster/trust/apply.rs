@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 
 use super::{Edit, Plan, Request, look, plan};
 use crate::credential::authorized_keys;
-use crate::observe::node_certificate::FaultKind;
+use crate::observe::node_certificate::BAD_KEY;
 use crate::operation::cluster_lock::ClusterLock;
 use crate::tools::{names, sshd};
 use crate::{Cmd, Deadline, FileMode, Node, observe};
@@ -35,7 +35,7 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
         if !node.path(sshd::AUTHORIZED_KEYS).is_symlink() {
             sshd::link_to_shared_keys(node, authorized_keys::PATH)?;
         }
-        if todo.certificate.as_ref().is_some_and(|fault| fault.kind == FaultKind::BadKey) {
+        if todo.certificate.as_ref().is_some_and(|fault| fault.id == BAD_KEY) {
             node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", facts.own))?;
         }
         update_certificates(node, request, &todo, &lock, deadline)?;
@@ -77,7 +77,7 @@ fn update_certificates(
         lock.renew();
         let observed = look::look_at_files(node, request)?;
         left = observed.key_faults;
-        left.extend(observed.certificate.fault.map(|fault| fault.text));
+        left.extend(observed.certificate.fault.map(|fault| fault.finding));
         if left.is_empty() {
             return Ok(());
         }

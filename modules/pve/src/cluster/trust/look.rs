@@ -12,7 +12,7 @@ use crate::formats::inventory::{self, WantedNode};
 use crate::formats::known_hosts::{self, Identity};
 use crate::formats::root_keys::keys_of_former_nodes;
 use crate::observe;
-use crate::observe::node_certificate::{self, FaultKind};
+use crate::observe::node_certificate::{self, EXPIRING};
 use crate::tools::sshd::AUTHORIZED_KEYS;
 use crate::tools::{api, names, packages, quorumtool, services, ssh_keys};
 use crate::{Deadline, Node};
@@ -27,7 +27,7 @@ pub fn look(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resul
     let mut facts = look_at_files(node, request)?;
     match &facts.certificate.fault {
         Some(fault) => {
-            let days = if fault.kind == FaultKind::EndsSoon { request.renew_days } else { 0 };
+            let days = if fault.id == EXPIRING { request.renew_days } else { 0 };
             facts.authority_fault = node_certificate::authority_fault(node, days, TOOL_TIMEOUT)?;
         }
         None => facts.api = served(node, deadline),

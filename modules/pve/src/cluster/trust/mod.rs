@@ -8,9 +8,10 @@ mod apply;
 mod look;
 
 use crate::credential::authorized_keys::{self, Shadow};
+use crate::formats::finding::Finding;
 use crate::formats::inventory::WantedNode;
 use crate::formats::known_hosts::{self, Conflict, Identity, Repaired};
-use crate::observe::node_certificate::{Fault, FaultKind, State};
+use crate::observe::node_certificate::{EXPIRING, State};
 use crate::tools::sshd;
 pub use apply::apply;
 pub use look::look;
@@ -80,7 +81,7 @@ pub struct Plan {
     /// cloud-init's refusals of root that are to be taken out of the shared keys.
     pub refusals: Vec<Shadow>,
     /// Why the own certificate is to be made anew.
-    pub certificate: Option<Fault>,
+    pub certificate: Option<Finding>,
     /// Why the API is to be reloaded, where the certificate stays.
     pub api: Option<String>,
     /// What is told and not mended.
@@ -128,7 +129,7 @@ impl Plan {
                 refusal.line
             )
         }));
-        lines.extend(self.certificate.as_ref().map(|fault| fault.text.clone()));
+        lines.extend(self.certificate.as_ref().map(|fault| fault.finding.clone()));
         lines.extend(self.api.clone());
         lines
     }
@@ -170,10 +171,12 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
         (fault, None) => plan.certificate.clone_from(fault),
         (None, Some(_)) => {}
         // It is good as long as it lasts, and a new one would last no longer.
-        (Some(fault), Some(authority)) if fault.kind == FaultKind::EndsSoon => {
-            plan.notes.push(format!("{}, and {authority}: {NEW_AUTHORITY}", fault.text));
+        (Some(fault), Some(authority)) if fault.id == EXPIRING => {
+            plan.notes.push(format!("{}, and {authority}: {NEW_AUTHORITY}", fault.finding));
         }
-        (Some(fault), Some(authority)) => anyhow::bail!("{}, and {authority}: {NEW_AUTHORITY}", fault.text),
+        (Some(fault), Some(authority)) => {
+            anyhow::bail!("{}, and {authority}: {NEW_AUTHORITY}", fault.finding)
+        }
     }
     match &facts.api {
         Api::Right => {}

@@ -57,7 +57,8 @@ fn without_an_authority_no_certificate_is_made() {
     let mut facts = facts();
     facts.authority_fault = Some("the authority is missing".into());
     assert!(plan(&facts).is_ok(), "a good certificate needs no authority");
-    facts.certificate.fault = Some(Fault { kind: FaultKind::Bad, text: "the certificate expired".into() });
+    facts.certificate.fault =
+        Some(Finding::error(crate::observe::node_certificate::INVALID, "the certificate expired"));
     let error = plan(&facts).err().unwrap().to_string();
     assert!(error.starts_with("the certificate expired, and the authority is missing: "), "{error}");
     assert!(error.contains("\"pvecm updatecerts --force\" on every node"), "{error}");

@@ -2,7 +2,7 @@
 
 use super::super::{FIRST_PORT, LAST_PORT, Path, RoundTrip, Row, Silence, WELL, figures};
 use super::Mesh;
-use crate::formats::verdict::Finding;
+use crate::formats::finding::Finding;
 
 /// So many of a kind are told one by one.
 const SHOWN: usize = 8;
@@ -42,22 +42,18 @@ fn listed(mut lines: Vec<String>) -> String {
     lines.join("; ")
 }
 
-fn passed(text: &str) -> Finding {
-    Finding::Passed(text.to_owned())
-}
-
 /// Failed where anything fails, with what only warns behind it.
-fn judged(fails: Vec<String>, warns: Vec<String>, good: &str, hint: &str) -> Finding {
+fn judged(fails: Vec<String>, warns: Vec<String>, good: &str, hint: &str) -> anyhow::Result<Finding> {
     let (is_failed, is_good) = (!fails.is_empty(), fails.is_empty() && warns.is_empty());
-    let (finding, hint) = (listed([fails, warns].concat()), hint.to_owned());
+    let finding = listed([fails, warns].concat());
     match is_failed {
-        _ if is_good => passed(good),
-        true => Finding::Failed { finding, hint, about: Vec::new() },
-        false => Finding::Warned { finding, hint },
+        _ if is_good => Finding::passed(good),
+        true => Finding::failed(finding, hint),
+        false => Finding::warned(finding, hint),
     }
 }
 
-pub(super) fn links_pass(mesh: &Mesh) -> Finding {
+pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
     let (mut fails, mut warns) = (Groups::default(), Groups::default());
     for (row, path) in mesh.paths().filter(|(row, path)| !mesh.reaches(&row.node, &path.to, path.link)) {
         let (before, mut behind) = blocked(mesh, row, path);
@@ -108,7 +104,7 @@ fn blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
     }
 }
 
-pub(super) fn link_answers(mesh: &Mesh) -> Finding {
+pub(super) fn link_answers(mesh: &Mesh) -> anyhow::Result<Finding> {
     let mut groups = Groups::default();
     for (row, path) in mesh.paths().filter(|(_, path)| path.answered == 0) {
         let (from, to, link) = (&row.node, &path.to, path.link);
@@ -140,7 +136,7 @@ fn pairs<'m>(
     })
 }
 
-pub(super) fn link_latency(mesh: &Mesh) -> Finding {
+pub(super) fn link_latency(mesh: &Mesh) -> anyhow::Result<Finding> {
     let limit = mesh.limits.latency;
     let (mut fails, mut warns) = (Vec::new(), Vec::new());
     for (pair, trip) in pairs(mesh, |trip| trip.fastest) {
@@ -158,7 +154,7 @@ pub(super) fn link_latency(mesh: &Mesh) -> Finding {
     judged(fails, warns, "every round trip is short", &hint)
 }
 
-pub(super) fn link_jitter(mesh: &Mesh) -> Finding {
+pub(super) fn link_jitter(mesh: &Mesh) -> anyhow::Result<Finding> {
     let jittery = pairs(mesh, |trip| trip.jitter).filter(|(_, trip)| trip.jitter >= WELL);
     let warns = jittery.map(|(pair, trip)| {
         format!("{pair} differ by {:.1} ms from one to the next, up to {:.1} ms", trip.jitter, trip.p99)
@@ -167,7 +163,7 @@ pub(super) fn link_jitter(mesh: &Mesh) -> Finding {
     judged(Vec::new(), warns.collect(), "round trips are even", hint)
 }
 
-pub(super) fn link_loss(mesh: &Mesh) -> Finding {
+pub(super) fn link_loss(mesh: &Mesh) -> anyhow::Result<Finding> {
     let (mut fails, mut warns) = (Vec::new(), Vec::new());
     for (row, path) in mesh.paths() {
         let (from, to, link) = (&row.node, &path.to, path.link);
@@ -190,7 +186,7 @@ pub(super) fn link_loss(mesh: &Mesh) -> Finding {
     judged(fails, warns, "nothing is lost", hint)
 }
 
-pub(super) fn path_mtu(mesh: &Mesh) -> Finding {
+pub(super) fn path_mtu(mesh: &Mesh) -> anyhow::Result<Finding> {
     let mut groups = Groups::default();
     for (row, path) in mesh.paths().filter(|(_, path)| path.is_narrow()) {
         let (passes, sends) = (path.path_mtu.unwrap_or(0), path.interface_mtu.unwrap_or(0));

@@ -5,7 +5,8 @@ mod findings;
 mod table;
 
 use super::{Limits, Listener, Path, Row};
-use crate::formats::verdict::{CheckReport, Finding, Severity, Status};
+use crate::formats::check::{self, Check, Selection};
+use crate::formats::finding::Finding;
 
 /// What was measured and heard.
 pub struct Mesh {
@@ -20,82 +21,51 @@ pub struct Mesh {
 /// The verdict on a mesh.
 pub struct Comparison {
     /// One for each way in which links can be bad.
-    pub checks: Vec<CheckReport>,
+    pub checks: Vec<Finding>,
     /// A table, then what else is to be known.
     pub report: Vec<String>,
 }
 
-/// Looks at a mesh in one way.
-type Look = fn(&Mesh) -> Finding;
+type Look = fn(&Mesh) -> anyhow::Result<Finding>;
 
-/// A way in which links can be bad.
-pub struct Check {
-    /// The name under which it is ignored.
-    pub id: &'static str,
-    /// How bad it is where it is at its worst.
-    pub severity: Severity,
-    /// What it makes sure of, in one sentence.
-    pub doc: &'static str,
-    look: Look,
-}
-
-/// All of them.
-pub const CHECKS: [Check; 6] = [
-    Check {
-        id: "links-pass",
-        severity: Severity::Error,
-        doc: "What each node sends arrives at corosync's port of every other, on every link; where a running corosync has \
+/// The ways in which links can be bad.
+const CHECKS: &[Check<Look>] = &[
+    Check::error(
+        "links-pass",
+        "What each node sends arrives at corosync's port of every other, on every link; where a running corosync has \
               that port, a blocked one beside it is a warning.",
-        look: findings::links_pass,
-    },
-    Check {
-        id: "link-answers",
-        severity: Severity::Warning,
-        doc: "Every node that is heard gets its answers.",
-        look: findings::link_answers,
-    },
-    Check {
-        id: "link-latency",
-        severity: Severity::Error,
-        doc: "The shortest round trip of each pair of nodes is below O(latency_limit); a median of 5 ms and more is a warning.",
-        look: findings::link_latency,
-    },
-    Check {
-        id: "link-jitter",
-        severity: Severity::Warning,
-        doc: "Round trips of a pair differ by less than 5 ms from one to the next.",
-        look: findings::link_jitter,
-    },
-    Check {
-        id: "link-loss",
-        severity: Severity::Error,
-        doc: "Less than O(loss_limit) percent of what is sent is lost, in each direction; any loss is a warning.",
-        look: findings::link_loss,
-    },
-    Check {
-        id: "path-mtu",
-        severity: Severity::Error,
-        doc: "Packets as long as the interfaces send pass.",
-        look: findings::path_mtu,
-    },
+        findings::links_pass,
+    ),
+    Check::warning("link-answers", "Every node that is heard gets its answers.", findings::link_answers),
+    Check::error(
+        "link-latency",
+        "The shortest round trip of each pair of nodes is below O(latency_limit); a median of 5 ms and more is a warning.",
+        findings::link_latency,
+    ),
+    Check::warning(
+        "link-jitter",
+        "Round trips of a pair differ by less than 5 ms from one to the next.",
+        findings::link_jitter,
+    ),
+    Check::error(
+        "link-loss",
+        "Less than O(loss_limit) percent of what is sent is lost, in each direction; any loss is a warning.",
+        findings::link_loss,
+    ),
+    Check::error("path-mtu", "Packets as long as the interfaces send pass.", findings::path_mtu),
 ];
+
+/// What is checked.
+pub fn checks() -> Vec<Check> {
+    check::describe(CHECKS)
+}
 
 /// Compares; a name in `ignore` that no check has would hide nothing, so it is an error.
 pub fn compare(mesh: &Mesh, ignore: &[String]) -> anyhow::Result<Comparison> {
-    if let Some(unknown) = ignore.iter().find(|name| !CHECKS.iter().any(|check| check.id == *name)) {
-        let ids = CHECKS.map(|check| check.id).join(", ");
-        anyhow::bail!("there is no check {unknown:?} of links to ignore: there are {ids}");
-    }
+    let selection = Selection::ignoring(ignore);
+    selection.ensure_known(CHECKS)?;
     anyhow::ensure!(!mesh.rows.is_empty(), "there is no row to compare: run state=probed on the nodes first");
-    let mut checks = Vec::new();
-    for Check { id, severity, look, .. } in CHECKS {
-        let mut check = CheckReport::new(id, severity, Ok(look(mesh)));
-        if check.is_unmet() && ignore.iter().any(|name| name == id) {
-            check.status = Status::Ignored;
-        }
-        checks.push(check);
-    }
-    Ok(Comparison { checks, report: table::lines(mesh) })
+    Ok(Comparison { checks: selection.run(CHECKS, mesh), report: table::lines(mesh) })
 }
 
 impl Mesh {

@@ -1,6 +1,7 @@
 //! Meshes of a few nodes, each bad in one way, and what must be said of them.
 
 use super::*;
+use crate::formats::finding::Status;
 use crate::link_probe::{Corosync, Heard, RoundTrip, Silence};
 
 const LIMITS: Limits = Limits { latency: 10.0, loss: 10.0 };
@@ -269,10 +270,7 @@ fn what_is_ignored_stays_visible_and_must_exist() {
     let check = compared.checks.iter().find(|check| check.id == "path-mtu").unwrap();
     assert_eq!((check.status, check.is_fatal()), (Status::Ignored, false));
     let error = compare(&mesh, &["path_mtu".to_owned()]).map(|_| ()).unwrap_err().to_string();
-    assert!(
-        error.starts_with("there is no check \"path_mtu\" of links to ignore: there are links-pass, "),
-        "{error}"
-    );
+    assert!(error.starts_with("there is no check \"path_mtu\": the checks are links-pass, "), "{error}");
     let nothing = Mesh { rows: Vec::new(), ..good() };
     assert!(compare(&nothing, &[]).is_err());
 }

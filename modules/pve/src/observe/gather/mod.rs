@@ -201,7 +201,7 @@ fn read_certificate(node: &Node, dir: &str, file: &str) -> anyhow::Result<Option
 fn operation(node: &Node) -> anyhow::Result<Option<UnendedOperation>> {
     let journal = operation::unended(node)?;
     Ok(journal.map(|journal| UnendedOperation {
-        kind: journal.kind.word().to_owned(),
+        kind: journal.kind.clone(),
         id: journal.id,
         target: journal.target,
     }))

@@ -229,7 +229,7 @@ fn an_operation_that_has_not_ended_is_told() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     let journal = crate::operation::Journal {
         id: "1795359600-join-7".to_owned(),
-        kind: crate::operation::Kind::Join,
+        kind: "join".to_owned(),
         target: "pve2 into \"oracle\"".to_owned(),
         state: crate::operation::State::Running,
         ..Default::default()

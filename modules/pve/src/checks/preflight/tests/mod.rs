@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::fake::{Fake, Port, golden};
+use crate::formats::finding::{Severity, Status};
 use crate::observe::gather::gather;
 
 mod access;
@@ -52,17 +53,17 @@ fn sshd(fake: &Fake, says: impl Fn(&str) -> String + Send + 'static) {
     });
 }
 
-fn check(fake: &Fake, wanted: &Wanted) -> BTreeMap<String, CheckReport> {
+fn check(fake: &Fake, wanted: &Wanted) -> BTreeMap<String, Finding> {
     check_for(fake, wanted, Purpose::Join)
 }
 
-fn check_for(fake: &Fake, wanted: &Wanted, purpose: Purpose) -> BTreeMap<String, CheckReport> {
+fn check_for(fake: &Fake, wanted: &Wanted, purpose: Purpose) -> BTreeMap<String, Finding> {
     let node = fake.node();
     let reports = run(&node, &gather(&node, TIMEOUT), wanted, purpose, TIMEOUT).unwrap();
     reports.into_iter().map(|report| (report.id.clone(), report)).collect()
 }
 
-fn fatal(reports: &BTreeMap<String, CheckReport>) -> Vec<&str> {
+fn fatal(reports: &BTreeMap<String, Finding>) -> Vec<&str> {
     reports.values().filter(|report| report.is_fatal()).map(|report| report.id.as_str()).collect()
 }
 
@@ -234,7 +235,7 @@ fn a_node_that_is_being_joined_is_not_kept_from_going_on() {
     assert_eq!(fatal(&check(&fake, &wanted)), ["no-guests", "no-remnants", "pmxcfs-running"]);
     let journal = crate::operation::Journal {
         id: "1-join-7".to_owned(),
-        kind: crate::operation::Kind::Join,
+        kind: "join".to_owned(),
         state: crate::operation::State::Running,
         ..Default::default()
     };

@@ -1,7 +1,7 @@
 //! What corosync 2 prints, certificates and clocks, replication, and what nodes leave that left.
 
 use super::*;
-use crate::formats::verdict::Severity;
+use crate::formats::finding::Severity;
 
 #[test]
 fn what_corosync_2_prints_is_understood() {
@@ -90,7 +90,7 @@ fn what_is_left_of_nodes_that_left_is_a_warning() {
         look.checks.into_iter().find(|check| check.id == "no-former-members").unwrap()
     };
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAA root@pve2\nssh-ed25519 BBBB me@desk\n");
-    assert_eq!(found(&fake).status, crate::formats::verdict::Status::Passed);
+    assert_eq!(found(&fake).status, crate::formats::finding::Status::Passed);
     // The administrator's own machine was no node.
     let keys = "ssh-rsa AAAA root@pve2\nssh-rsa CCCC root@pve9\nssh-ed25519 DDDD root@desk\n";
     fake.write("/etc/pve/priv/authorized_keys", keys);

@@ -2,7 +2,7 @@
 //! check that is added without both is found here.
 
 use super::*;
-use crate::formats::verdict::Status;
+use crate::formats::finding::Status;
 
 /// What is done to a member or to what is expected of its cluster.
 type Change = fn(&Fake, &mut Expected);
@@ -45,7 +45,7 @@ const CASES: &[Case] = &[
     Case("no-remnants", |fake, _| {
         let journal = crate::operation::Journal {
             id: "1-join-7".into(),
-            kind: crate::operation::Kind::Join,
+            kind: "join".to_owned(),
             state: crate::operation::State::Running,
             ..Default::default()
         };
@@ -79,7 +79,7 @@ fn begin() -> (Fake, Expected) {
     (fake, expected)
 }
 
-fn check(fake: &Fake, expected: &Expected, id: &str) -> CheckReport {
+fn check(fake: &Fake, expected: &Expected, id: &str) -> Finding {
     let look = look(&fake.node(), expected, Duration::from_secs(1));
     look.checks.into_iter().find(|check| check.id == id).unwrap()
 }
@@ -101,6 +101,6 @@ fn each_check_passes_and_fails_and_names_the_remedy() {
 #[test]
 fn no_check_is_without_a_case() {
     let cases: Vec<&str> = CASES.iter().map(|case| case.0).collect();
-    let checks: Vec<&str> = CHECKS.iter().map(|(id, ..)| *id).collect();
+    let checks: Vec<&str> = CHECKS.iter().map(|check| check.id).collect();
     assert_eq!(cases, checks);
 }

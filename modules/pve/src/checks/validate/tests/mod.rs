@@ -39,14 +39,10 @@ fn expected(names: &[&str]) -> Expected {
 const ALL: [&str; 3] = ["pve1", "pve2", "pve3"];
 
 fn fatal(fake: &Fake, expected: &Expected) -> BTreeMap<String, String> {
-    unmet(fake, expected, CheckReport::is_fatal)
+    unmet(fake, expected, Finding::is_fatal)
 }
 
-fn unmet(
-    fake: &Fake,
-    expected: &Expected,
-    is_reported: fn(&CheckReport) -> bool,
-) -> BTreeMap<String, String> {
+fn unmet(fake: &Fake, expected: &Expected, is_reported: fn(&Finding) -> bool) -> BTreeMap<String, String> {
     let look = look(&fake.node(), expected, Duration::from_secs(1));
     look.checks.into_iter().filter(is_reported).map(|check| (check.id, check.finding)).collect()
 }
@@ -71,7 +67,7 @@ fn a_healthy_cluster_passes_and_gives_a_view() {
         look.checks
             .iter()
             .zip(CHECKS)
-            .all(|(check, (id, severity, _))| { check.id == *id && check.severity == *severity })
+            .all(|(found, check)| found.id == check.id && found.severity == check.severity)
     );
 }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::{Facts, Request};
-use crate::formats::verdict::Fault;
+use crate::formats::finding::Finding;
 use crate::tools::ceph;
 
 /// Ids that a caller may ignore.
@@ -16,7 +16,7 @@ pub const IGNORABLE: [&str; 3] = ["node-answers", "replication", "ceph-services"
 const NOTICE: Duration = Duration::from_secs(45);
 
 /// Every reason against it, none ignored that may not be.
-pub fn refusals(facts: &Facts, request: &Request) -> Vec<Fault> {
+pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
     let all = [
         own_node(request),
         guests(facts, request),
@@ -31,18 +31,19 @@ pub fn refusals(facts: &Facts, request: &Request) -> Vec<Fault> {
         qdevice(facts),
         pending(facts),
     ];
-    let is_ignored =
-        |fault: &Fault| IGNORABLE.contains(&fault.id) && request.ignore.iter().any(|id| id == fault.id);
+    let is_ignored = |fault: &Finding| {
+        IGNORABLE.contains(&fault.id.as_str()) && request.ignore.iter().any(|id| *id == fault.id)
+    };
     all.into_iter().flatten().filter(|fault| !is_ignored(fault)).collect()
 }
 
 /// Whether these reasons end by themselves, so that it is worth to wait: nothing answers at the node's addresses, and corosync or
 /// high availability has not noticed yet. `waited` for so long already.
-pub fn will_end(facts: &Facts, request: &Request, faults: &[Fault], waited: Duration) -> bool {
+pub fn will_end(facts: &Facts, request: &Request, faults: &[Finding], waited: Duration) -> bool {
     let goes = |vmid: &u32| {
         request.guests.contains(vmid) || facts.ha_placed.iter().any(|id| id.ends_with(&format!(":{vmid}")))
     };
-    let ends = |fault: &Fault| match fault.id {
+    let ends = |fault: &Finding| match fault.id.as_str() {
         "node-online" => waited < NOTICE,
         "ha-active" => facts.is_ha_silent,
         "ha-resources" => facts.is_ha_recovering,
@@ -52,11 +53,11 @@ pub fn will_end(facts: &Facts, request: &Request, faults: &[Fault], waited: Dura
     !faults.is_empty() && !facts.addresses.is_empty() && facts.answers.is_empty() && faults.iter().all(ends)
 }
 
-fn fault(id: &'static str, text: String) -> Option<Fault> {
-    Some(Fault { id, text })
+fn fault(id: &'static str, text: String) -> Option<Finding> {
+    Some(Finding::error(id, text))
 }
 
-fn own_node(request: &Request) -> Option<Fault> {
+fn own_node(request: &Request) -> Option<Finding> {
     (request.name == request.own_name).then_some(())?;
     fault(
         "own-node",
@@ -67,7 +68,7 @@ fn own_node(request: &Request) -> Option<Fault> {
     )
 }
 
-fn guests(facts: &Facts, request: &Request) -> Option<Fault> {
+fn guests(facts: &Facts, request: &Request) -> Option<Finding> {
     let unnamed = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
     let unnamed: Vec<String> = unnamed.map(u32::to_string).collect();
     (!unnamed.is_empty()).then_some(())?;
@@ -82,7 +83,7 @@ fn guests(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn no_quorum(facts: &Facts, request: &Request) -> Option<Fault> {
+fn no_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
     let is_needed = facts.listed.is_some() || facts.leftovers.is_in_cluster();
     (is_needed && !facts.standing.is_quorate).then_some(())?;
     let (expected, online) = facts.standing.votes();
@@ -109,7 +110,7 @@ fn no_quorum(facts: &Facts, request: &Request) -> Option<Fault> {
 }
 
 /// An online node is separated before it is removed: its vote must not be what quorum hangs on.
-fn forecast(facts: &Facts, request: &Request) -> Option<Fault> {
+fn forecast(facts: &Facts, request: &Request) -> Option<Finding> {
     let listed = facts.listed.as_ref().filter(|listed| facts.standing.online.contains(&listed.name))?;
     let (expected, online) = facts.standing.votes();
     let (standing, rest) = (&facts.standing, online - listed.votes.min(online));
@@ -126,7 +127,7 @@ fn forecast(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn online(facts: &Facts, request: &Request) -> Option<Fault> {
+fn online(facts: &Facts, request: &Request) -> Option<Finding> {
     facts.listed.as_ref()?;
     let what = match (facts.standing.online.contains(&request.name), facts.connected.is_empty()) {
         (true, _) => "is online",
@@ -143,7 +144,7 @@ fn online(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn answers(facts: &Facts, request: &Request) -> Option<Fault> {
+fn answers(facts: &Facts, request: &Request) -> Option<Finding> {
     let is_online = facts.standing.online.contains(&request.name);
     (!is_online && !facts.answers.is_empty()).then_some(())?;
     fault(
@@ -157,7 +158,7 @@ fn answers(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn ha_placed(facts: &Facts, request: &Request) -> Option<Fault> {
+fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
     (!facts.ha_placed.is_empty()).then_some(())?;
     fault(
         "ha-resources",
@@ -170,7 +171,7 @@ fn ha_placed(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn ha_armed(facts: &Facts, request: &Request) -> Option<Fault> {
+fn ha_armed(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.is_ha_armed && !request.is_proven_stopped).then_some(())?;
     fault(
         "ha-active",
@@ -184,7 +185,7 @@ fn ha_armed(facts: &Facts, request: &Request) -> Option<Fault> {
 }
 
 /// Asked of Ceph for a node that is listed.
-fn ceph_services(facts: &Facts, request: &Request) -> Option<Fault> {
+fn ceph_services(facts: &Facts, request: &Request) -> Option<Finding> {
     (!facts.ceph.is_empty()).then_some(())?;
     fault(
         "ceph-services",
@@ -198,7 +199,7 @@ fn ceph_services(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn replication(facts: &Facts, request: &Request) -> Option<Fault> {
+fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.listed.is_some() && !facts.replication.is_empty()).then_some(())?;
     fault(
         "replication",
@@ -211,7 +212,7 @@ fn replication(facts: &Facts, request: &Request) -> Option<Fault> {
     )
 }
 
-fn qdevice(facts: &Facts) -> Option<Fault> {
+fn qdevice(facts: &Facts) -> Option<Finding> {
     (facts.listed.is_some() && facts.standing.has_qdevice).then_some(())?;
     fault(
         "qdevice",
@@ -222,7 +223,7 @@ fn qdevice(facts: &Facts) -> Option<Fault> {
 }
 
 /// A node that starts with a corosync.conf older than the cluster's hangs: nothing is changed while one may.
-fn pending(facts: &Facts) -> Option<Fault> {
+fn pending(facts: &Facts) -> Option<Finding> {
     (!facts.pending.is_empty()).then_some(())?;
     fault(
         "pending-admission",

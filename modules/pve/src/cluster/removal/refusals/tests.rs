@@ -26,8 +26,8 @@ fn request() -> Request {
     }
 }
 
-fn ids(facts: &Facts, request: &Request) -> Vec<&'static str> {
-    refusals(facts, request).iter().map(|fault| fault.id).collect()
+fn ids(facts: &Facts, request: &Request) -> Vec<String> {
+    refusals(facts, request).into_iter().map(|fault| fault.id).collect()
 }
 
 #[test]

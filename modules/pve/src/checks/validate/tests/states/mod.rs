@@ -76,7 +76,7 @@ fn each_state_fails_the_checks_that_it_deserves_and_no_others() {
     for state in STATES {
         let (fake, names) = node_of(state);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let found = unmet(&fake, &expected(&names), CheckReport::is_unmet);
+        let found = unmet(&fake, &expected(&names), Finding::is_unmet);
         let ids: Vec<&str> = found.keys().map(String::as_str).collect();
         if ids != state.fails {
             wrong.push(format!("{}: expected {:?}, found {found:#?}", state.what, state.fails));
