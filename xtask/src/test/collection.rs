@@ -38,7 +38,7 @@ pub fn roles(project: &Project, _: bool) -> Result<()> {
 /// ansible-lint's production profile on the collection and the scenarios, yamllint, ruff and mypy.
 pub fn lint(project: &Project, _: bool) -> Result<()> {
     prepare(project)?;
-    let python = ["collection", "lab", "modules", "xtask", "hatch_build.py"];
+    let python = ["collection", "lab", "modules", "playbooks", "xtask", "hatch_build.py"];
     program(project, "yamllint").args(["--strict", "."]).run()?;
     program(project, "ruff").args(["check", "--no-cache"]).args(python).run()?;
     program(project, "ruff")
@@ -52,7 +52,7 @@ pub fn lint(project: &Project, _: bool) -> Result<()> {
     };
     mypy().arg("hatch_build.py").run()?;
     mypy()
-        .args(["plugin_utils/_binary.py", "action", "filter"].map(|name| format!("{plugins}/{name}")))
+        .args(["plugin_utils/_binary.py", "action", "callback", "filter"].map(|name| format!("{plugins}/{name}")))
         .env("MYPYPATH", project.collections())
         .dir(project.collections())
         .run()?;

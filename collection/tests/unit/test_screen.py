@@ -1,0 +1,150 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a person reads when a task fails: the real ansible-playbook, over this machine as its hosts."""
+
+import json
+import math
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+COLLECTION = Path(__file__).resolve().parents[2]
+REASONS = ["[guests] pve2 has guests: 100", '[quorum] 1 of 2 votes: see "corosync-quorumtool -s"']
+REFUSAL = {
+    "failed": True,
+    "msg": "pve2 can't be removed:\n- " + "\n- ".join(REASONS),
+    "faults": REASONS,
+    "refusals": REASONS,
+    "checks": [{"finding": reason} for reason in REASONS],
+}
+SHOWN = f"FAILED! => \n  pve2 can't be removed:\n    - {REASONS[0]}\n    - {REASONS[1]}\n"
+REFUSE = {"sddc.pve.pve_echo": REFUSAL}
+# Stands for a module: its result is its arguments.
+ECHO = """
+from ansible.plugins.action import ActionBase
+
+class ActionModule(ActionBase):
+    def run(self, tmp=None, task_vars=None):
+        return dict(self._task.args)
+"""
+
+
+@pytest.fixture
+def screen(tmp_path):
+    """Run tasks as one of the collection's playbooks, with Ansible's defaults, and return the output."""
+    collection = tmp_path / "ansible_collections/sddc/pve"
+    # A checkout has its playbooks beside the collection.
+    beside = next(
+        COLLECTION.glob("playbooks/callback_plugins"), COLLECTION.parent / "playbooks/callback_plugins"
+    )
+    shutil.copytree(beside, collection / "playbooks/callback_plugins")
+    shutil.copytree(COLLECTION / "plugins/callback", collection / "plugins/callback")
+    (collection / "plugins/action").mkdir()
+    (collection / "plugins/action/pve_echo.py").write_text(ECHO)
+    (collection / "roles/refuse/tasks").mkdir(parents=True)
+    (collection / "roles/refuse/tasks/main.yml").write_text(json.dumps([{**REFUSE, "failed_when": True}]))
+
+    def run(tasks, *arguments, hosts="pve1,", playbook="sddc.pve.test", **settings):
+        plays = json.dumps([{"hosts": "all", "gather_facts": False, "tasks": tasks}])
+        for path in (collection / "playbooks/test.yml", tmp_path / "own.yml"):
+            path.write_text(plays)
+        environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "LC_ALL": "C.UTF-8"}
+        settings["collections_path"] = str(tmp_path)
+        environment |= {f"ANSIBLE_{name.upper()}": value for name, value in settings.items()}
+        command = [
+            sys.executable,
+            "-m",
+            "ansible",
+            "playbook",
+            "-i",
+            hosts,
+            "-c",
+            "local",
+            playbook,
+            *arguments,
+        ]
+        done = subprocess.run(
+            command,
+            env=environment,
+            cwd=tmp_path,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        assert "PLAY RECAP" in done.stdout, done.stdout
+        return done.stdout
+
+    return run
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {},
+        {"callback_result_format": "yaml", "display_skipped_hosts": "false"},
+        {"playbook": "own.yml", "stdout_callback": "sddc.pve.default"},
+    ],
+)
+def test_each_reason_stands_once_below_the_headline(screen, settings):
+    role = {"ansible.builtin.import_role": {"name": "sddc.pve.refuse"}}
+    output = screen([role], hosts="pve1,pve2", forks="1", **settings)
+    assert f"fatal: [pve1]: {SHOWN}fatal: [pve2]: FAILED! => the same as pve1\n" in output
+    assert output.count("has guests") == 1, output
+
+
+def test_register_and_rescue_get_every_field(screen):
+    kept = [
+        f"{result}.{field} == wanted.{field}"
+        for result in ("registered", "ansible_failed_result")
+        for field in REFUSAL
+    ]
+    check = {"ansible.builtin.assert": {"that": kept}, "vars": {"wanted": REFUSAL}}
+    output = screen([{"block": [{**REFUSE, "register": "registered"}], "rescue": [check]}])
+    assert SHOWN in output
+    assert "All assertions passed" in output
+
+
+def test_the_messages_of_roles_and_of_loops_stand_once_and_in_three_lines(screen):
+    command = 'run "systemctl reset-failed corosync; systemctl restart corosync"'
+    long = f"pve1 has no quorum; {command}; " + "word " * 100
+    tasks = [
+        {"ansible.builtin.fail": {"msg": long}},
+        {"ansible.builtin.assert": {"that": "false", "fail_msg": ["no disk", "name one"]}},
+        {**REFUSE, "loop": ["a"]},
+    ]
+    output = screen([{"block": tasks, "ignore_errors": True}])
+    assert f"=> \n  pve1 has no quorum;\n    {command};\n    word " in output
+    assert "=> \n  no disk\n    name one\n" in output
+    assert [output.count(text) for text in ("no quorum", "word", "no disk", "has guests")] == [1, 100, 1, 1]
+    assert max(math.ceil(len(line) / 100) for line in output.splitlines()) == 3
+    assert "[ERROR]" not in output
+
+
+def test_a_failure_whose_message_is_not_all_keeps_its_fields_and_no_log_is_kept(screen):
+    tasks = [
+        {"sddc.pve.pve_echo": {"failed": True, "msg": "crashed", "module_stderr": "{{ 'bus' }} error"}},
+        {"sddc.pve.pve_echo": {"msg": "done", "ok": False}, "failed_when": True},
+        {"ansible.builtin.assert": {"that": "1 == 2"}},
+        {"ansible.builtin.fail": {"msg": "{{ 'sec' }}ret"}, "no_log": True},
+    ]
+    output = screen([{"block": tasks, "ignore_errors": True}])
+    for field in ('"module_stderr": "bus error"', '"ok": false', '"assertion": "1 == 2"', '"censored": '):
+        assert field in output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "settings"),
+    [
+        (["-v"], {}),
+        ([], {"callback_result_format": "json"}),
+        ([], {"stdout_callback": "ansible.builtin.default"}),
+    ],
+)
+def test_whoever_asks_for_the_fields_sees_them(screen, arguments, settings):
+    line = next(line for line in screen([REFUSE], *arguments, **settings).splitlines() if "FAILED!" in line)
+    assert json.loads(line.partition("=> ")[2])["refusals"] == REASONS
