@@ -160,7 +160,7 @@ fn shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> O
     (!lost.is_empty()).then(|| {
         format!(
             "[shared-storages] these guests would lose their disks on shared storages: {}. Migrate them\n  or move the disks \
-             to a storage of {} alone: \"qm disk move ID DISK STORAGE\", \"pct move-volume\"\n  or keep the storages, \
+             to {}'s own storage: \"qm disk move ID DISK TO\", \"pct move-volume ID DISK TO\"\n  or keep the storages, \
              without common locks: -e '{{\"pve_leave_ignore\": [\"shared-storages\"]}}'",
             lost.join("; "),
             facts.node

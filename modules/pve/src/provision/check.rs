@@ -108,7 +108,7 @@ fn password(global: &Global, faults: &mut Vec<String>) {
             ));
         }
         (None, Some(hash)) if !is_password_hash(hash) => faults.push(
-            "the password hash is not a crypt(5) hash, or is truncated: make one with `mkpasswd`, or set pve_install_password".to_owned(),
+            "the password hash is not a crypt(5) hash, or is truncated: make one with `openssl passwd -6`, or set pve_install_password".to_owned(),
         ),
         _ => {}
     }

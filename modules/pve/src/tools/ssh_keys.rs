@@ -103,7 +103,8 @@ pub fn repaired_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Ze
     let text = pasted::decode(&bytes);
     ensure!(
         !text.contains("PuTTY-User-Key-File"),
-        "{file:?} is a key of PuTTY, which ssh does not read: puttygen {file} -O private-openssh -o {file}.openssh"
+        "{file:?} is a key of PuTTY, which ssh does not read: puttygen {file} -O private-openssh -o {file}.openssh \
+         (package putty-tools)"
     );
     ensure!(
         !text.contains("PUBLIC KEY-----") && parse(&text).is_none(),

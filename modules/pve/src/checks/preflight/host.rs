@@ -26,7 +26,7 @@ pub(super) fn disks_writable(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     Finding::failed(
         format!("{} mounted read-only", read_only.join(", ")),
-        "see \"dmesg\" for the reason, repair the file system, then mount -o remount,rw",
+        "see \"dmesg\" for the reason, repair the file system, then mount -o remount,rw PATH",
     )
 }
 

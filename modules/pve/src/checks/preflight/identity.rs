@@ -146,7 +146,8 @@ pub(super) fn machine_id_unique(context: &Context<'_>) -> anyhow::Result<Finding
     }
     Finding::failed(
         format!("{} has the same /etc/machine-id: one is a copy of the other", same.join(", ")),
-        "rm /etc/machine-id && systemd-machine-id-setup on the copy, and new ssh host keys, then reboot it",
+        "rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup on the copy, and new ssh host keys, \
+         then reboot it",
     )
 }
 
@@ -196,5 +197,8 @@ pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding
     if wrong.is_empty() {
         return Finding::passed(format!("no other key of {} nodes is known", known.len()));
     }
-    Finding::failed(wrong.join("; "), "ssh-keygen -R NAME -f FILE, once you know why the key changed")
+    Finding::failed(
+        wrong.join("; "),
+        "once you know why the key changed, run playbooks/trust.yml; on a node in no cluster: ssh-keygen -R NAME -f FILE",
+    )
 }

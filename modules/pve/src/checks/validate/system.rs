@@ -46,7 +46,10 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
     if wrong.is_empty() {
         return Finding::passed(format!("{} run and are enabled", OF_A_MEMBER.join(", ")));
     }
-    Finding::failed(wrong.join("; "), "systemctl enable --now, and see journalctl -u for the reason")
+    Finding::failed(
+        wrong.join("; "),
+        "systemctl enable --now UNIT, and see journalctl -u UNIT for the reason",
+    )
 }
 
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {

@@ -51,7 +51,7 @@ fn what_the_validator_refuses_is_refused() {
 fn what_the_validator_accepts_and_can_not_work_is_refused() {
     for (name, word) in [
         ("bad-fingerprint", "not SHA-256 of a certificate"),
-        ("bad-hash", "make one with `mkpasswd`"),
+        ("bad-hash", "make one with `openssl passwd -6`"),
         ("gateway-outside", "outside of the node's network 192.0.2.0/24"),
         ("http-webhook", "over https"),
         ("nofilter", "no network card"),

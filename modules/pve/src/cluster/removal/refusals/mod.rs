@@ -204,7 +204,7 @@ fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
     fault(
         "replication",
         format!(
-            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs (pvesr delete), or ignore this and \
+            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs (pvesr delete JOB), or ignore this and \
              let them fail",
             name = request.name,
             jobs = facts.replication.join(", ")
