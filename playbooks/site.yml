@@ -11,19 +11,10 @@
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Check whether the cluster can be formed
+    - name: Prepare the nodes and form the cluster
       ansible.builtin.import_role:
         name: sddc.pve.cluster
-        tasks_from: look
+        # Its first step checks the variables.
+        rolespec_validate: false
       vars:
         __pve_is_preparing: true
-
-    - name: Prepare the nodes
-      ansible.builtin.import_role:
-        name: sddc.pve.node_prepare
-        tasks_from: supply
-
-    - name: Form the cluster
-      ansible.builtin.import_role:
-        name: sddc.pve.cluster
-        tasks_from: cluster

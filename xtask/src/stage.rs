@@ -75,7 +75,10 @@ pub fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
     // A release before this one has what follows from the SPECs among its sources.
     if modules(&tree).is_empty() {
         for (at, text) in docs::files(project)? {
-            tree.put(at, Entry::Text(text));
+            // An action that does more than run its module is among the sources.
+            if !tree.paths().any(|path| path == at) {
+                tree.put(at, Entry::Text(text));
+            }
         }
     }
     for binary in binaries {

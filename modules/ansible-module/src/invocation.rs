@@ -1,6 +1,6 @@
 //! What a module is, and what it is handed.
 //!
-//! Knows Ansible's `_ansible_*` internals by name. Knows neither how arguments are checked nor where results go.
+//! Knows Ansible's `_ansible_*` internals by name. Does not know where results go.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,8 @@ use serde_json::{Map, Value};
 
 use crate::manual::Spec;
 use crate::outcome::{Failure, Outcome};
-use crate::validate::boolean;
+use crate::validate::{boolean, validate};
+use crate::{journal, redact};
 
 /// One module of a multi-call binary.
 #[derive(Debug)]
@@ -64,6 +65,29 @@ impl Invocation {
                 self.module_name
             ))
         })
+    }
+
+    /// Runs another module as part of this call: its arguments are checked, kept secret and logged as if it had been called itself.
+    ///
+    /// # Errors
+    /// The arguments are refused, or the module fails.
+    pub fn call(
+        &self,
+        module: &Module,
+        args: Map<String, Value>,
+        check_mode: bool,
+    ) -> Result<Outcome, Failure> {
+        let spec = module.spec;
+        let checked = validate(spec.options, &spec.relations, args);
+        checked.secrets.iter().for_each(|secret| redact::add(secret));
+        if let Some(problem) = checked.problems.first() {
+            return Err(Failure::new(format!("{}: {}", spec.name, problem.msg)));
+        }
+        let collection = self.module_name.rfind('.').map_or("", |dot| &self.module_name[..=dot]);
+        let module_name = format!("{collection}{}", spec.name);
+        let call = Invocation { module_name, params: checked.params, check_mode, ..self.clone() };
+        let warnings = journal::log_invocation(&call, spec.options, &call.params);
+        (module.run)(&call).map(|outcome| warnings.into_iter().fold(outcome, Outcome::warn))
     }
 
     /// Takes `_ansible_*` out of the arguments.

@@ -40,6 +40,7 @@ pub mod pve_provision;
 pub mod pve_provision_info;
 pub mod pve_qdevice;
 pub mod pve_reset_plan;
+pub mod pve_site;
 pub mod pve_update;
 pub mod pve_update_plan;
 pub mod ranges;
@@ -82,4 +83,5 @@ pub static MODULES: &[&Module] = &[
     &pve_link_probe::MODULE,
     &pve_metrics::MODULE,
     &pve_audit_info::MODULE,
+    &pve_site::MODULE,
 ];

@@ -22,5 +22,5 @@ pve_trust_renew_days: 30
 pve_trust_timeout: 120
 pve_validate_timeout: 60
 pve_validate_stable_for: 6
-# Set by site.yml, which looks first, then prepares the nodes, then forms the cluster.
+# Set by site.yml: the role node_prepare supplies what the nodes lack, once they have passed their checks.
 __pve_is_preparing: false

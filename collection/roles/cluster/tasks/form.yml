@@ -1,51 +1,88 @@
 ---
-# Everything that is only done where there is no cluster yet, or a node is to join it.
+# The cluster is to be created, or nodes are to join it. Nothing changes before all nodes have passed their checks.
+- name: Check the nodes
+  sddc.pve.pve_site:
+    step: check
+    plan: "{{ __pve_plan.document }}"
+  when: inventory_hostname in __pve_plan.acts.check
+  register: __pve_step
+  any_errors_fatal: true
+
+- name: Go ahead if every node passes and no other controller is at work
+  sddc.pve.pve_site:
+    step: judge
+    plan: "{{ __pve_plan.document }}"
+    after: __pve_step
+  delegate_to: "{{ __pve_plan.first }}"
+  run_once: true
+  register: __pve_checked
+  # The claim of a controller that has died ends much sooner; one that is at its joins is waited for.
+  until: not __pve_checked.claimed_by_another | default(false)
+  retries: 300
+  delay: 2
+  any_errors_fatal: true
+
 - name: Form the cluster
   block:
+    - name: Prepare the nodes
+      ansible.builtin.import_role:
+        name: sddc.pve.node_prepare
+        tasks_from: supply
+
     - name: Claim the nodes
-      ansible.builtin.include_tasks: claim.yml
-      when: not ansible_check_mode
+      sddc.pve.pve_site:
+        step: claim
+        plan: "{{ __pve_checked.document }}"
+      register: __pve_step
+      any_errors_fatal: true
 
-    # Another controller may have formed the cluster meanwhile.
-    - name: Create the cluster if there is none
-      ansible.builtin.include_tasks: create.yml
-      when: __pve_is_forming
+    - name: Measure corosync's links
+      sddc.pve.pve_site:
+        step: measure
+        plan: "{{ __pve_checked.document }}"
+        after: __pve_step
+      register: __pve_step
+      any_errors_fatal: true
 
-    # In check mode there may be no cluster yet.
-    - name: Disarm high availability until the joins are over
-      ansible.builtin.include_tasks: disarm.yml
-      when:
-        - __pve_plan.disarms_ha
-        - not (ansible_check_mode and __pve_is_creating)
+    - name: Check the prepared nodes
+      sddc.pve.pve_site:
+        step: recheck
+        plan: "{{ __pve_checked.document }}"
+        after: __pve_step
+        roles: [inventory, cluster]
+      register: __pve_info
+      any_errors_fatal: true
+
+    - name: Confirm the plan
+      sddc.pve.pve_site:
+        step: plan
+        plan: "{{ __pve_checked.document }}"
+        hosts: "{{ __pve_hosts }}"
+        after: __pve_info
+      run_once: true
+      register: __pve_plan
+      any_errors_fatal: true
+
+    - name: Create the cluster
+      sddc.pve.pve_site:
+        step: create
+        plan: "{{ __pve_plan.document }}"
+      when: inventory_hostname in __pve_plan.acts.create
+      any_errors_fatal: true
 
     - name: Join wave after wave
-      ansible.builtin.include_tasks: join_wave.yml
+      # No join has failed before the first wave.
+      ansible.builtin.include_tasks: "{{ 'wave.yml' if __pve_wave_index else 'join.yml' }}"
       loop: "{{ __pve_plan.waves }}"
       loop_control:
-        loop_var: __pve_planned_wave
-      # In check mode it is armed still, and the member would refuse.
-      when: not (ansible_check_mode and __pve_plan.disarms_ha)
+        loop_var: __pve_wave
+        index_var: __pve_wave_index
   always:
-    - name: Arm high availability again
-      ansible.builtin.include_tasks: arm.yml
-      when:
-        - pve_ha_disarm | bool
-        - not (ansible_check_mode and __pve_is_creating)
-
     - name: Release the nodes
-      sddc.pve.pve_cluster_create:
-        cluster_name: "{{ cluster_name }}"
-        state: released
-        claim: "{{ __pve_claim }}"
-      when: __pve_claim is defined
+      sddc.pve.pve_site:
+        step: release
+        # A plan that has failed has no document.
+        plan: "{{ __pve_plan.document | default(__pve_checked.document) }}"
 
-# What the other members find wrong follows from it, and says less.
-- name: Fail for a node that was lost in its join
-  ansible.builtin.fail:
-    msg: >-
-      {{ __pve_lost | join(', ') }} could not be reached any more while joining {{ cluster_name }}, which may list the node already:
-      bring it up and run this again to finish the join. If it is gone for good, playbooks/remove.yml removes it from
-      the cluster
-  when: __pve_lost | length > 0
-  run_once: true
-  any_errors_fatal: true
+- name: Prove that the cluster is healthy
+  ansible.builtin.import_tasks: validate.yml

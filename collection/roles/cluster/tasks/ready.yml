@@ -1,21 +1,40 @@
 ---
-# Only where the cluster is to change, or an earlier run was cut off.
-- name: Check that root's password is given where joins need it
-  ansible.builtin.assert:
-    that: pve_join_password is defined
-    fail_msg: >-
-      pve_join_method={{ pve_join_method }} needs pve_join_password, root's password on the members: keep it in a vault, or use the method
-      brokered, which needs none
-    quiet: true
-  when: __pve_is_forming and pve_join_method in ['api', 'expect']
+# Your script is due, or a member was off while the cluster changed. Either may change what the plan was made of.
+- name: Check the nodes
+  sddc.pve.pve_site:
+    step: check
+    plan: "{{ __pve_plan.document }}"
+  when: inventory_hostname in __pve_plan.acts.check
+  register: __pve_step
+  any_errors_fatal: true
+
+- name: Go ahead if every node passes
+  sddc.pve.pve_site:
+    step: judge
+    plan: "{{ __pve_plan.document }}"
+    after: __pve_step
   run_once: true
   any_errors_fatal: true
 
-# What an earlier run began is ended before anybody judges the nodes by it.
-- name: Finish or undo interrupted operations
-  ansible.builtin.include_tasks: settle.yml
-  when: __pve_unsettled | length > 0 and not ansible_check_mode
+- name: Prepare the nodes
+  ansible.builtin.import_role:
+    name: sddc.pve.node_prepare
+    tasks_from: supply
 
-- name: Check the nodes before anything changes
-  ansible.builtin.include_tasks: preflight.yml
-  when: __pve_is_forming and __pve_unsettled | length == 0
+- name: Run your script
+  ansible.builtin.include_role:
+    name: sddc.pve.node_prepare
+    tasks_from: post_install
+  when: inventory_hostname in __pve_plan.acts.script
+
+- name: Give the cluster's corosync.conf to members that were offline
+  sddc.pve.pve_site:
+    step: return
+    plan: "{{ __pve_plan.document }}"
+  when: inventory_hostname in __pve_plan.acts.return
+  any_errors_fatal: true
+
+- name: Plan again
+  ansible.builtin.include_tasks: main.yml
+  vars:
+    __pve_plans_again: true

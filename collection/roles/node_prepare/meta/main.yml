@@ -7,5 +7,4 @@ galaxy_info:
   platforms:
     - name: Debian
       versions: [bullseye, bookworm, trixie]
-dependencies:
-  - role: sddc.pve.inventory
+dependencies: []

@@ -1,9 +1,26 @@
 ---
+# Checks the variables of the roles in __pve_roles, and makes the plan for them. Changes nothing.
+- name: Load the variables that describe the inventory
+  ansible.builtin.import_role:
+    name: sddc.pve.inventory
+    public: true
+    rolespec_validate: false
+
 - name: Gather the facts of the nodes
-  sddc.pve.pve_cluster_info:
+  sddc.pve.pve_site:
+    step: look
+    roles: "{{ __pve_roles }}"
+    script_mark: "{{ __pve_post_install_done if 'node_prepare' in __pve_roles and pve_post_install_script is defined else omit }}"
+    is_local: "{{ ansible_connection | default('ssh') == 'local' }}"
+    is_prepared: "{{ 'cluster' in __pve_roles and not __pve_is_preparing }}"
   register: __pve_info
 
-- name: Complete the inventory with the facts of the nodes
-  ansible.builtin.include_role:
-    name: sddc.pve.inventory
-    tasks_from: read
+- name: Make the plan
+  sddc.pve.pve_site:
+    step: plan
+    hosts: "{{ __pve_hosts }}"
+    after: __pve_info
+    plan: "{{ __pve_plan.document if __pve_plans_again | default(false) else omit }}"
+  run_once: true
+  register: __pve_plan
+  any_errors_fatal: true

@@ -1,6 +1,19 @@
 ---
-- name: Inspect the nodes
+- name: Look at the nodes and make the plan
   ansible.builtin.import_tasks: look.yml
+  vars:
+    __pve_roles: [inventory, node_prepare]
 
-- name: Set up what the nodes lack
+- name: Check that every node can have the package sources
+  sddc.pve.pve_site:
+    step: check
+    plan: "{{ __pve_plan.document }}"
+  when: inventory_hostname in __pve_plan.acts.check
+  any_errors_fatal: true
+
+- name: Prepare the nodes
   ansible.builtin.import_tasks: supply.yml
+
+- name: Run your script
+  ansible.builtin.include_tasks: post_install.yml
+  when: inventory_hostname in __pve_plan.acts.script

@@ -28,6 +28,11 @@ pub fn checks() -> Vec<Check> {
     [describe(CHECKS), describe(ceph::CHECKS), ha::checks()].concat()
 }
 
+/// Ids of the checks of Ceph and high availability.
+pub fn upper_checks() -> impl Iterator<Item = &'static str> {
+    all_checks().skip(CHECKS.len()).map(|(id, ..)| *id)
+}
+
 /// What is expected of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Expected {

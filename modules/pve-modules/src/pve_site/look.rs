@@ -1,0 +1,57 @@
+//! What the plan is made of: the facts of a node, and the variables of its host.
+
+use ansible_module::Failure;
+use pve::Node;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::check::{self, Checked};
+use super::join::{self, Key};
+use super::links::{self, Measured};
+use super::plan::Job;
+use super::step::{Fields, Step, fields};
+use crate::pve_cluster_info;
+
+/// What a host shares for the plan. Its facts stand beside it, as `pve_cluster_info` returns them.
+#[derive(Default, Deserialize, Serialize)]
+pub(super) struct Look {
+    pub variables: Value,
+    /// Ansible runs on this node itself.
+    pub is_local: bool,
+    /// The role `node_prepare` has run before, on its own.
+    pub is_prepared: bool,
+    pub is_script_due: bool,
+    /// The rest is known under the claim only.
+    pub checked: Option<Checked>,
+    pub measured: Option<Measured>,
+    pub key: Option<Key>,
+}
+
+/// The first look.
+pub(super) fn look(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+    gather(node, step, Look::default())
+}
+
+/// The look under the claim: what was heard on the links, the checks that had not passed, and a key where the node joins.
+pub(super) fn look_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let part = step.part()?;
+    // The responder has corosync's ports, which are checked.
+    let measured = links::stop(step)?;
+    let job = if measured.is_outdated { Job::CheckAll } else { Job::CheckRest };
+    let checked = check::run(step, part, job)?;
+    let key = join::make_key(step, part);
+    gather(node, step, Look { checked, measured: Some(measured), key, ..Look::default() })
+}
+
+fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failure> {
+    let args = step.args;
+    let look = Look {
+        variables: json!(args.variables),
+        is_local: args.is_local,
+        is_prepared: args.is_prepared,
+        is_script_due: args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark)),
+        ..found
+    };
+    let facts = step.call(&pve_cluster_info::MODULE, json!({}))?;
+    Ok(fields(json!({ "info": step.adopt(facts).remove("info"), "share": look })))
+}

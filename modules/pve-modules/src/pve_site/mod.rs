@@ -1,0 +1,67 @@
+//! `pve_site`: the steps of the roles `cluster` and `node_prepare`. One of them makes the plan; in the others a node does its part of
+//! it by calling modules, and shares what the next step needs. The order of the steps is the roles'.
+
+mod check;
+mod join;
+mod links;
+mod look;
+mod plan;
+mod prepare;
+mod spec;
+mod step;
+mod validate;
+
+use ansible_module::{Failure, Invocation, Module, Outcome};
+use pve::Node;
+use serde_json::json;
+
+use plan::Job;
+use spec::{Args, Name};
+use step::{Caller, Fields, Step};
+
+/// The module.
+pub static MODULE: Module = Module {
+    spec: &spec::SPEC,
+    run: |call| run(&Node::real(), call, &mut |module, args, is_check| call.call(module, args, is_check)),
+};
+
+fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Outcome, Failure> {
+    let args: Args = call.args()?;
+    let mut step = Step::new(&args, call.check_mode, caller);
+    let ended = match args.step {
+        Name::Look => look::look(node, &mut step),
+        Name::Plan => plan::plan(&mut step),
+        Name::Disarm => single(&mut step, &[Job::Disarm]),
+        Name::Settle => single(&mut step, &[Job::SettleCreation, Job::SettleJoin]),
+        Name::Arm => single(&mut step, &[Job::Arm]),
+        Name::Check => check::check(&mut step),
+        Name::Judge => check::judge(&mut step),
+        Name::Prepare => prepare::prepare(&mut step),
+        Name::Return => prepare::bring_back(&mut step),
+        Name::Claim => links::claim_and_listen(&mut step),
+        Name::Measure => links::measure(&mut step),
+        Name::Recheck => look::look_again(node, &mut step),
+        Name::Create => single(&mut step, &[Job::Create]),
+        Name::Admit => join::admit(&mut step),
+        Name::Join => join::join(&mut step),
+        Name::Close => join::close(&mut step),
+        Name::Release => join::release(&mut step),
+        Name::Trust => validate::trust(&mut step),
+        Name::Validate => validate::validate(&mut step),
+        Name::Compare => validate::compare(&mut step),
+    };
+    step.end(ended)
+}
+
+/// A step that is one call, with the arguments that the plan has.
+fn single(step: &mut Step<'_>, jobs: &[Job]) -> Result<Fields, Failure> {
+    let part = step.part()?;
+    let mut fields = Fields::new();
+    for job in jobs {
+        fields.extend(step.apply(part, *job, json!({}))?.unwrap_or_default());
+    }
+    Ok(fields)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,204 @@
+//! Runs of the roles over fake nodes. The modules that only compute are the real ones; the others answer as a test says, and every
+//! call is checked against its module's table.
+
+mod joins;
+mod plans;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use pve::fake::{Fake, golden};
+use pve::observe::gather::gather;
+use serde_json::{Value, json};
+
+use super::step::Fields;
+use super::*;
+use crate::calling::{fields, invocation};
+
+/// A call of a module: on which host, its name without `pve_`, and its arguments.
+type Call = (String, &'static str, Value);
+type Answer = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failure>>>;
+
+/// A controller with its hosts.
+struct Run {
+    /// The facts and the variables of each host; no facts where it does not answer.
+    hosts: BTreeMap<String, (Value, Value)>,
+    is_check: bool,
+    script_mark: Option<&'static str>,
+    answer: Answer,
+    calls: Vec<Call>,
+    /// What each host has registered last.
+    results: Fields,
+    plan: Value,
+}
+
+fn address(name: &str) -> String {
+    format!("10.88.0.1{}", name.trim_start_matches("pve"))
+}
+
+/// The defaults of the roles.
+fn variables() -> Value {
+    let mut variables = json!({ "inventory": { "cluster_name": "oracle", "pve_links": null } });
+    variables["node_prepare"] = json!({
+        "pve_repository": "keep", "pve_packages": ["chrony"], "pve_hosts_manage": true, "pve_time_service": "auto",
+        "pve_time_wait": 30, "pve_firewall_manage": true, "pve_firewall_tcp_ports": ["22"], "pve_firewall_udp_ports": ["111"],
+        "pve_firewall_corosync_ports": ["5404:5412"], "pve_host_keys_manage": true, "pve_audit_rotate": true, "pve_audit_keep": 24,
+    });
+    variables["cluster"] = json!({
+        "pve_primary": null, "pve_join_method": "brokered", "pve_join_password": false, "pve_join_fingerprint": null,
+        "pve_join_ssh_user": "root", "pve_join_ssh_key": "/etc/sddc-pve/admin/key", "pve_join_host_keys": null,
+        "pve_join_wave": null, "pve_join_token_ttl": 3600, "pve_token_coefficient": null, "pve_ha_disarm": false,
+        "pve_bridges": ["vmbr0"], "pve_ports": [22, 8006], "pve_preflight_ignore": [], "pve_preflight_skip": [],
+        "pve_audit": "required", "pve_probe": true, "pve_probe_count": 20, "pve_probe_latency_limit": 10,
+        "pve_probe_loss_limit": 10, "pve_probe_ignore": [], "pve_probe_lifetime": 300, "pve_create_timeout": 120,
+        "pve_join_timeout": 180, "pve_trust": true, "pve_trust_renew_days": 30, "pve_trust_timeout": 120,
+        "pve_validate_timeout": 60, "pve_validate_stable_for": 6,
+    });
+    variables
+}
+
+fn facts(fake: &Fake) -> Value {
+    json!(gather(&fake.node(), Duration::from_secs(1)))
+}
+
+/// What a module answers where all is well.
+fn well(host: &str, module: &str, args: &Value) -> Outcome {
+    let outcome = Outcome::unchanged(format!("{module} is done"));
+    match (module, args["state"].as_str()) {
+        ("preflight", _) => outcome.with("checks", json!([])),
+        ("link_probe", Some("listening" | "absent")) => outcome.with("listener", json!({ "node": host })),
+        ("link_probe", Some("probed")) => outcome.with("row", json!({ "node": host })),
+        ("link_probe", _) => outcome.with("report", ["the table of links"]),
+        ("cluster_join", Some("requested")) => {
+            outcome.with("join_request", json!({ "public_key": format!("key of {host}") }))
+        }
+        ("cluster_join", Some("settled")) => outcome.with("stopped", true),
+        ("cluster_member", Some("present")) => {
+            let names = args["nodes"].as_array().unwrap().iter().map(|node| node["name"].as_str().unwrap());
+            outcome.with("join_material", names.map(|name| (name, format!("for {name}"))).collect::<Value>())
+        }
+        ("join_credential", None) => outcome.with("credential", "sealed").with("id", "id1"),
+        ("cluster_validate", _) => outcome.with("view", json!({ "node": host })),
+        _ => outcome,
+    }
+}
+
+impl Run {
+    /// Over so many nodes that are in no cluster.
+    fn fresh(count: usize) -> Self {
+        let mut one = facts(&Fake::standalone("pve1", "10.88.0.11"));
+        one["host_keys"] = json!([]);
+        let host = |number| {
+            let name = format!("pve{number}");
+            let text = one
+                .to_string()
+                .replace("10.88.0.11", &address(&name))
+                .replace("\"pve1", &format!("\"{name}"));
+            (name, (serde_json::from_str(&text).unwrap(), variables()))
+        };
+        Self {
+            hosts: (1..=count).map(host).collect(),
+            is_check: false,
+            script_mark: None,
+            answer: Box::new(|_, _, _| None),
+            calls: Vec::new(),
+            results: Fields::new(),
+            plan: Value::Null,
+        }
+    }
+
+    /// The same where pve1 is a cluster of one.
+    fn grown(count: usize) -> Self {
+        let mut run = Self::fresh(count);
+        let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
+        run.host("pve1").0 = facts(&Fake::member("pve1", "10.88.0.11", &conf));
+        run
+    }
+
+    fn host(&mut self, name: &str) -> &mut (Value, Value) {
+        self.hosts.get_mut(name).unwrap()
+    }
+
+    /// Gives every host a variable of the role `cluster`.
+    fn with(mut self, name: &str, value: Value) -> Self {
+        self.hosts.values_mut().for_each(|(_, variables)| variables["cluster"][name] = value.clone());
+        self
+    }
+
+    /// One step on one host.
+    fn on(&mut self, host: &str, step: &str, more: Value) -> Value {
+        let (facts, variables) = self.hosts[host].clone();
+        let mut args = json!({
+            "step": step, "host": host, "plan": self.plan["document"], "results": self.results, "variables": variables,
+            "script_mark": self.script_mark, "run_id": "this-run", "key": "k".repeat(43),
+        });
+        args.as_object_mut().unwrap().extend(step::fields(more));
+        let mut call = invocation(&MODULE, step::fields(args).into());
+        call.check_mode = self.is_check;
+        let mut caller = |module: &'static Module, args: Fields, is_check: bool| {
+            let (name, args) = (module.spec.name.trim_start_matches("pve_"), Value::from(args));
+            let mut call = invocation(module, args.clone());
+            call.check_mode = is_check;
+            match name {
+                "inventory" | "cluster_plan" => return (module.run)(&call),
+                "cluster_info" => return Ok(Outcome::unchanged("facts").with("info", &facts)),
+                _ => self.calls.push((host.to_owned(), name, args.clone())),
+            }
+            (self.answer)(host, name, &args).unwrap_or_else(|| Ok(well(host, name, &args)))
+        };
+        fields(run(&Fake::standalone(host, "10.88.0.1").node(), &call, &mut caller)).into()
+    }
+
+    /// One step on all hosts that answer, which register its result.
+    fn everywhere(&mut self, step: &str, more: Value) -> Value {
+        let answering = self.hosts.iter().filter(|(_, (facts, _))| !facts.is_null());
+        let hosts: Vec<String> = answering.map(|(host, _)| host.clone()).collect();
+        self.results =
+            hosts.into_iter().map(|host| (host.clone(), self.on(&host, step, more.clone()))).collect();
+        self.results.clone().into()
+    }
+
+    /// A step on the first host that returns the plan.
+    fn once(&mut self, step: &str, more: Value) -> Value {
+        let result = self.on("pve1", step, more);
+        if result["document"].is_string() {
+            self.plan = result.clone();
+        }
+        result
+    }
+
+    fn plan_after(&mut self, look: &str) -> Value {
+        self.everywhere(look, json!({}));
+        let host = |(host, (facts, _)): (&String, &(Value, Value))| json!({ "host": host, "reached_at": address(host), "info": facts });
+        let hosts: Vec<Value> = self.hosts.iter().map(host).collect();
+        self.once("plan", json!({ "hosts": hosts }))
+    }
+
+    fn judged(&mut self) -> Value {
+        self.plan_after("look");
+        self.everywhere("check", json!({}));
+        self.once("judge", json!({}))
+    }
+
+    /// All steps up to the plan under the claim.
+    fn confirmed(&mut self) -> Value {
+        self.judged();
+        self.everywhere("claim", json!({}));
+        self.everywhere("measure", json!({}));
+        self.plan_after("recheck")
+    }
+
+    /// The arguments of the calls of a module in this state, each with its host.
+    fn called(&self, module: &str, state: Option<&str>) -> Vec<(&str, &Value)> {
+        let calls =
+            self.calls.iter().filter(|(_, name, args)| *name == module && args["state"].as_str() == state);
+        calls.map(|(host, _, args)| (host.as_str(), args)).collect()
+    }
+}
+
+/// A preflight in which this check fails.
+fn failing(id: &str) -> Option<Result<Outcome, Failure>> {
+    let check = json!({ "id": id, "severity": "error", "status": "failed", "finding": "it is wrong", "hint": "correct it" });
+    Some(Err(Failure::new("not ready").with("checks", [check])))
+}
