@@ -62,6 +62,17 @@ class ActionModule(BinaryAction):
                 latest = {"failed": True, "msg": f"{failure}\n  {error}"}
         return latest if latest.get("failed") else first
 
+    def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
+        """Pass on the user's `module_defaults`, which are meant for the modules that a step calls."""
+        super()._update_module_args(module_name, module_args, task_vars, **options)
+        found: dict[str, dict[str, Any]] = {}
+        for defaults in self._task.module_defaults or []:
+            for name in defaults:
+                if name.removeprefix("group/").startswith("sddc.pve."):
+                    module = "*" if name.startswith("group/") else name.rpartition(".")[2]
+                    found[module] = self._templar.template(defaults[name])
+        module_args["_ansible_defaults_of_modules"] = found
+
     def _variables(self, roles: list[str], task_vars: dict[str, Any]) -> dict[str, Any]:
         """Return the variables of each role, checked and converted, or all mistakes in them.
 

@@ -50,6 +50,8 @@ pub struct Invocation {
     pub(crate) target_log_info: Option<String>,
     /// Options that `module_defaults` sets for whole groups of modules.
     pub(crate) defaults_of_groups: Vec<String>,
+    /// What `module_defaults` sets for the modules that this one calls: by their names, and under `*` for all that have the option.
+    pub(crate) defaults_of_modules: Value,
 }
 
 impl Invocation {
@@ -78,7 +80,7 @@ impl Invocation {
         check_mode: bool,
     ) -> Result<Outcome, Failure> {
         let spec = module.spec;
-        let checked = validate(spec.options, &spec.relations, args);
+        let checked = validate(spec.options, &spec.relations, self.with_defaults(spec, args));
         checked.secrets.iter().for_each(|secret| redact::add(secret));
         if let Some(problem) = checked.problems.first() {
             return Err(Failure::new(format!("{}: {}", spec.name, problem.msg)));
@@ -88,6 +90,15 @@ impl Invocation {
         let call = Invocation { module_name, params: checked.params, check_mode, ..self.clone() };
         let warnings = journal::log_invocation(&call, spec.options, &call.params);
         (module.run)(&call).map(|outcome| warnings.into_iter().fold(outcome, Outcome::warn))
+    }
+
+    fn with_defaults(&self, spec: &Spec, args: Map<String, Value>) -> Map<String, Value> {
+        let defaults = |name: &str| self.defaults_of_modules[name].as_object().cloned().unwrap_or_default();
+        let mut all = defaults("*");
+        all.retain(|name, _| spec.options.iter().any(|option| option.name == name));
+        all.extend(defaults(spec.name));
+        all.extend(args);
+        all
     }
 
     /// Takes `_ansible_*` out of the arguments.
@@ -127,6 +138,47 @@ impl Invocation {
             syslog_facility: text("syslog_facility").unwrap_or_else(|| "LOG_USER".to_owned()),
             target_log_info: text("target_log_info"),
             defaults_of_groups: defaults_of_groups.map(str::to_owned).collect(),
+            defaults_of_modules: internal.get("defaults_of_modules").cloned().unwrap_or_default(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::spec::{Kind, Opt};
+
+    const OPTIONS: &[Opt] = &[
+        Opt::new("timeout", Kind::Int, &[]).default("10"),
+        Opt::new("name", Kind::Str, &[]),
+        Opt::new("size", Kind::Int, &[]),
+    ];
+    static SPEC: Spec = Spec { options: OPTIONS, ..Spec::new("inner", "", &[]) };
+    static INNER: Module = Module {
+        spec: &SPEC,
+        run: |call| Ok(Outcome::new(call.check_mode, &call.module_name).with_fields(&call.params)),
+    };
+
+    fn call(internal: Value, args: Value) -> Result<Outcome, Failure> {
+        let outer = Invocation::from_raw(&mut internal.as_object().cloned().unwrap()).unwrap();
+        Invocation { no_log: true, ..outer }.call(&INNER, args.as_object().cloned().unwrap(), true)
+    }
+
+    #[test]
+    fn a_module_that_another_calls_gets_the_users_defaults_below_its_arguments() {
+        let defaults = json!({ "*": { "timeout": "30", "size": 1, "of_others": 1 }, "inner": { "size": 2, "name": "default" } });
+        let internal =
+            json!({ "_ansible_module_name": "a.b.outer", "_ansible_defaults_of_modules": defaults });
+        let outcome = call(internal, json!({ "name": "given" })).unwrap();
+        assert_eq!((outcome.changed, outcome.msg.as_str()), (true, "a.b.inner"));
+        assert_eq!(Value::from(outcome.data), json!({ "timeout": 30, "size": 2, "name": "given" }));
+    }
+
+    #[test]
+    fn its_arguments_are_checked_by_its_own_table() {
+        let msg = call(json!({}), json!({ "size": "large" })).unwrap_err().msg;
+        assert!(msg.starts_with("inner: argument 'size' is of type str"), "{msg}");
     }
 }

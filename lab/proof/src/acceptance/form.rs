@@ -9,10 +9,16 @@ use super::scene::{Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, second_opinion};
 
+/// What a first run over three nodes may print.
+const MOST_TASKS: usize = 20;
+
 /// Fresh nodes become one cluster; the second run changes nothing.
 pub fn fresh(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let first = scene.site("first", &[])?;
+    // As with Ansible's defaults, which print the tasks that are skipped too.
+    let first = scene.play("site.yml", "first").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "true").succeed()?;
+    let tasks = first.output.matches("\nTASK [").count();
+    ensure!(tasks <= MOST_TASKS, "a first run prints {tasks} tasks, more than {MOST_TASKS}");
     scene.healthy(&nodes)?;
     let versions: Vec<u64> = nodes.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
     same("config_version on each node", &vec![2; 3], &versions)?;
@@ -78,8 +84,9 @@ pub fn fourth(scene: &Scene<'_>) -> Result<()> {
     quorum_watch::proven(&scene.lab, &members).context("while pve4 joined")?;
     // Every node learns the new one's name and host keys, and lets its corosync in: node_prepare, not the cluster.
     let joining = |line: &&String| !line.starts_with("pve4:") && !line.contains("node_prepare");
-    let strangers: Vec<&String> = run.changed.iter().filter(joining).collect();
-    same("changes of nodes that were members", &Vec::new(), &strangers)?;
+    let strangers: Vec<&str> = run.changed.iter().filter(joining).map(String::as_str).collect();
+    let admission = "pve1: sddc.pve.cluster : Admit the nodes to the cluster";
+    same("changes of nodes that were members", &vec![admission], &strangers)?;
     let again = scene.site("fourth-again", &[])?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)
 }

@@ -274,7 +274,7 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         true,
         &["[ERROR links-pass] link 1: nothing from pve1, pve2 reaches pve3", "nothing was changed"],
     )?;
-    ensure!(ignored.is_success && !ignored.output.contains("Measure every link"), "check mode probes");
+    ensure!(ignored.is_success && !ignored.output.contains("JITTER"), "check mode probes");
     for node in nodes {
         let conf = "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true";
         same("corosync's configuration", &String::new(), &scene.sh(*node, conf)?)?;
@@ -294,7 +294,7 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         run.changed
     );
     let again = scene.site("site-again", &[])?;
-    ensure!(!again.output.contains("Measure every link"), "a cluster that stays as it is is probed");
+    ensure!(!again.output.contains("JITTER"), "a cluster that stays as it is is probed");
     same("changes of the second run", &Vec::<String>::new(), &again.changed)
 }
 

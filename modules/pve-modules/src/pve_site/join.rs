@@ -124,7 +124,7 @@ pub(super) fn join(step: &mut Step<'_>) -> Result<Fields, Failure> {
         return Ok(fields(json!({ "share": Joined { key: make_key(step, part), ..Joined::default() } })));
     };
     let mut args = admission.args.clone();
-    args.extend(fields(json!({ "password": step.args.password })));
+    args.extend(fields(json!({ "password": step.args.password.as_ref().filter(|_| part.needs_password) })));
     let joined = match &admission.failure {
         // Where it was refused, another controller may have made it a member meanwhile.
         Some(reason) if !admission.is_refused => Err(Failure::new(reason)),
