@@ -128,7 +128,7 @@ fn without_waiting_for_the_api_its_restart_is_begun() {
     let steps: Vec<&str> =
         result["steps"].as_array().unwrap().iter().filter_map(|step| step["name"].as_str()).collect();
     assert!(steps.contains(&"begin to restart the API") && !steps.contains(&"wait for the API"), "{steps:?}");
-    assert!(fake.calls().contains(&"systemctl reload-or-restart --no-block pveproxy".to_owned()));
+    assert!(fake.calls().contains(&"systemctl kill --signal=HUP --kill-who=main pveproxy".to_owned()));
 }
 
 #[test]

@@ -77,8 +77,7 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Resul
     let known_hosts = linked_known_hosts(run.node)?;
     // It shows no certificate, so it need not wait for one. Refused, it is asked again with the proxy.
     run.mark("api", "restarted")?;
-    let is_begun =
-        services::systemctl(run.node, &["reload-or-restart", "--no-block", "pvedaemon"], QUEUED).is_ok();
+    let is_begun = begin_reload(run.node, "pvedaemon").is_ok();
     run.step("pvecm updatecerts --force", |run| {
         let mut last = String::new();
         for attempt in 1..=CERTIFICATE_TRIES {
@@ -111,14 +110,22 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Resul
 
 fn begin_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
     run.step("begin to restart the API", |run| {
-        let args: Vec<&str> =
-            ["reload-or-restart", "--no-block"].into_iter().chain(units.iter().copied()).collect();
         // The node is a member, and validation looks at what the API serves.
-        if let Err(error) = services::systemctl(run.node, &args, QUEUED) {
+        for error in units.iter().filter_map(|unit| begin_reload(run.node, unit).err()) {
             run.warn(format!("the API may not have been restarted: {error:#}"));
         }
         Ok(((), units.join(", ")))
     })
+}
+
+/// Has a daemon of the API restart, and does not wait for it. To reload one that runs, systemd would load all of the API's Perl once
+/// more only to send this signal (PVE/Daemon.pm, `$reload_daemon`), and for pveproxy only after pvedaemon.
+fn begin_reload(node: &Node, unit: &str) -> anyhow::Result<()> {
+    match services::query(node, &[unit], QUEUED)?[unit].is_active() {
+        // systemd 247 of PVE 7 has no `--kill-whom`; later ones take this as short for it.
+        true => services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], QUEUED),
+        false => services::systemctl(node, &["reload-or-restart", "--no-block", unit], QUEUED),
+    }
 }
 
 /// Restarts the API and waits until it serves the certificate that is in /etc/pve.
