@@ -1,0 +1,3 @@
+---
+minor_changes:
+  - site.yml, roles cluster and node_prepare - fewer and larger tasks, with other names. A wrong variable is reported once, with its hosts.

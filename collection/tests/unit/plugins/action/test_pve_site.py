@@ -1,0 +1,99 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the controller brings to a step. The run of the binary is replaced by a list of its answers."""
+
+from types import SimpleNamespace
+
+import pytest
+from ansible.errors import AnsibleConnectionFailure, AnsibleError
+from ansible.plugins.action import ActionBase
+from ansible_collections.sddc.pve.plugins.action import pve_site
+from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
+
+
+def template(value):
+    if value == "{{ missing }}":
+        raise AnsibleError("'missing' is undefined")
+    return value
+
+
+@pytest.fixture
+def step(monkeypatch):
+    """Run a step; return its result, and the arguments of each call and the resets in their order."""
+
+    def run(args, answers=({},), **task_vars):
+        events, answers = [], list(answers)
+
+        def answer(action, _task_vars):
+            events.append(dict(action._task.args))
+            if isinstance(answers[0], Exception):
+                raise answers[0]
+            return answers.pop(0)
+
+        monkeypatch.setattr(BinaryAction, "_run_module", answer)
+        action = object.__new__(pve_site.ActionModule)
+        action._task = SimpleNamespace(args=args)
+        action._templar = SimpleNamespace(template=template)
+        action._connection = SimpleNamespace(reset=lambda: events.append("reset"))
+        return action._run_module({"inventory_hostname": "a", **task_vars}), events
+
+    return run
+
+
+def test_variables_are_converted_and_a_secret_stays_here(step):
+    given = {"pve_probe": "no", "pve_ports": "22,8006", "pve_join_password": "hush"}
+    _, [sent] = step({"roles": ["cluster"]}, **given)
+    variables = sent["variables"]["cluster"]
+    assert (variables["pve_probe"], variables["pve_ports"]) == (False, [22, 8006])
+    assert (variables["pve_join_timeout"], variables["pve_primary"]) == (180, None)
+    assert variables["pve_join_password"] is True
+    assert "hush" not in str(sent)
+
+
+def test_every_wrong_variable_is_named(step):
+    _, [sent] = step(
+        {"roles": ["inventory", "cluster"]}, pve_join_method="mail", cluster_name="{{ missing }}"
+    )
+    undefined, wrong = sent["variables"]["invalid"]
+    assert undefined == "cluster_name: 'missing' is undefined"
+    assert wrong.startswith("value of pve_join_method must be one of: brokered,")
+
+
+def test_only_hosts_of_the_play_share_their_results(step):
+    hostvars = {
+        "a": {"last": {"share": 1, "info": "large"}},
+        "b": {"last": {"msg": "killed"}},
+        "lost": {"last": {"share": 2}},
+    }
+    _, [sent] = step({"after": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
+    assert sent["results"] == {"a": {"share": 1}, "b": {"msg": "killed"}}
+
+
+def test_a_step_gets_the_new_connection_that_it_asks_for(step):
+    answers = [{"changed": True, "unless_reconnected": "blocked"}, {"changed": False}]
+    result, [first, reset, second] = step({}, answers)
+    assert result == {"changed": True}
+    assert (first.get("connection"), reset, second["connection"]) == (None, "reset", 1)
+
+
+def test_without_that_connection_it_fails_in_its_own_words(step):
+    result, _ = step({}, [{"unless_reconnected": "blocked"}, AnsibleConnectionFailure("timed out")])
+    assert result == {"failed": True, "msg": "blocked\n  timed out"}
+
+
+def test_a_step_may_begin_with_a_new_connection(step):
+    assert step({"reconnect": True})[1][0] == "reset"
+
+
+def test_defaults_of_our_modules_are_passed_on(monkeypatch):
+    monkeypatch.setattr(ActionBase, "_update_module_args", lambda *_: None)
+    action = object.__new__(pve_site.ActionModule)
+    defaults = {
+        "group/sddc.pve.pve": {"timeout": 30},
+        "sddc.pve.pve_preflight": {"timeout": 5},
+        "ansible.builtin.uri": {"password": "hush"},
+    }
+    action._task = SimpleNamespace(module_defaults=[defaults])
+    action._templar = SimpleNamespace(template=template)
+    sent = {}
+    action._update_module_args("sddc.pve.pve_site", sent, {})
+    assert sent["_ansible_defaults_of_modules"] == {"*": {"timeout": 30}, "pve_preflight": {"timeout": 5}}
