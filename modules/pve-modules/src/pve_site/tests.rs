@@ -34,7 +34,7 @@ struct Run {
 }
 
 fn address(name: &str) -> String {
-    format!("10.88.0.1{}", name.trim_start_matches("pve"))
+    format!("10.88.0.{}", 10 + name.trim_start_matches("pve").parse::<u8>().unwrap())
 }
 
 /// The defaults of the roles.

@@ -215,3 +215,14 @@ fn host_keys_are_written_and_views_compared_only_with_all_hosts() {
         "not compared: some members are not in this run"
     );
 }
+
+#[test]
+fn the_plan_grows_with_the_nodes_and_its_waves_with_their_logarithm() {
+    let plan = |count| Run::fresh(count).plan_after("look");
+    let bytes = |plan: &Value| plan["document"].as_str().unwrap().len();
+    let (few, many) = (plan(5), plan(50));
+    assert!(bytes(&many) < 11 * bytes(&few), "{} and {}", bytes(&few), bytes(&many));
+    let waves: Vec<usize> =
+        many["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
+    assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
+}

@@ -30,7 +30,7 @@ pub fn checks() -> Vec<Check> {
 
 /// Ids of the checks of Ceph and high availability.
 pub fn upper_checks() -> impl Iterator<Item = &'static str> {
-    all_checks().skip(CHECKS.len()).map(|(id, ..)| *id)
+    checks().into_iter().skip(CHECKS.len()).map(|check| check.id)
 }
 
 /// What is expected of the cluster.
