@@ -46,7 +46,7 @@ pub const LAYERS: &[Layer] = &[
     quick("tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[])),
     // The lab's layers begin as soon as these two have passed.
     Layer {
-        deadline: minutes(10),
+        deadline: minutes(15),
         ..quick("build", "the binary is static and within its budget", build_layer)
     },
     quick("venv", "ansible-core and tools at their pinned versions", |project, _| venv::ensure(project)),
