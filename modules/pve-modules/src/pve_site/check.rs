@@ -77,7 +77,7 @@ pub(super) fn judge(step: &mut Step<'_>) -> Result<Fields, Failure> {
     if let Some(first) = plan.first().filter(|_| plan.phase == Phase::Form) {
         step.ask(first, Job::Claim, json!({}))?;
     }
-    step.say("no check speaks against the plan");
+    step.say("every node has passed");
     Ok(plan.into_fields())
 }
 
