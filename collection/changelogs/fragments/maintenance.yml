@@ -8,6 +8,7 @@ minor_changes:
   - pve_update - names packages that apt keeps at an old version, and refuses a new kernel for which there is no room.
   - update.yml - shuts the guests of ``pve_maintenance_shutdown`` down only for a reboot, unless high availability manages them.
   - pve_update_plan - the new module decides the order of a rolling update.
+  - pve_leave_plan, pve_reset_plan - the new modules decide who does what when nodes leave, and when a cluster is taken apart.
   - recover.yml - with ``pve_recover=apply`` restores the quorum that a join with a duplicate node id has cost.
 bugfixes:
   - pve_maintenance - high availability no longer moves a container of ``shutdown`` to a node where it can't start.

@@ -1,4 +1,10 @@
 ---
+- name: Complete the inventory with the facts of the nodes
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: read
+  when: __pve_inventory.nodes is not defined
+
 - name: Repair host keys and certificates
   sddc.pve.pve_cluster_trust:
     cluster_name: "{{ cluster_name }}"
