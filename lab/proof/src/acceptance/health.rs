@@ -117,7 +117,8 @@ pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
         let run = scene.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();
         (fault.mend_it)(scene, patient)?;
         let run = run?;
-        let seen_by = if fault.is_own { format!("seen by {patient}]") } else { "seen by".to_owned() };
+        // What all nodes that answer see is shown without their names.
+        let seen_by = if fault.is_own { format!("seen by {patient}]") } else { format!("[{}", fault.id) };
         one_cause(&run, fault.id, &[&patient.name(), &seen_by])?;
         println!("  {}: {}", fault.what, fault.id);
         whole(&format!("mended-{}", fault.id))?;
