@@ -47,6 +47,7 @@ const RULES: &[Rule] = &[
     Rule { name: "locked-dependencies", check: shape::locked_dependencies },
     Rule { name: "roles-orchestrate", check: ansible::roles_orchestrate },
     Rule { name: "plays-in-step", check: ansible::plays_in_step },
+    Rule { name: "few-template-programs", check: ansible::few_template_programs },
     Rule { name: "role-variables-declared", check: ansible::role_variables_declared },
     Rule { name: "links-lead-somewhere", check: documents::links_lead_somewhere },
     Rule { name: "values-escaped", check: templates::values_escaped },

@@ -6,6 +6,8 @@ use super::Finding;
 use super::sources::Source;
 
 const ROLES: &str = "collection/roles/";
+/// How many values of roles and playbooks may have statements of the template language.
+const MOST_PROGRAMS: usize = 10;
 
 /// A decision or a change belongs in a module: no shell, and the PVE tools only through modules.
 pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
@@ -50,6 +52,49 @@ pub fn plays_in_step(sources: &[Source]) -> Vec<Finding> {
                     format!("{:?} is not followed by \"strategy: ansible.builtin.linear\"", text.trim());
                 found.push(Finding { path: source.path.clone(), line: *line, what });
             }
+        }
+    }
+    found
+}
+
+/// Few values are template programs: nobody can test what one decides. Beyond the limit, each of them is named.
+pub fn few_template_programs(sources: &[Source]) -> Vec<Finding> {
+    let is_played = |source: &&Source| {
+        let is_of_role = source.path.starts_with(ROLES) && !source.path.contains("/files/");
+        source.is("yml") && (is_of_role || source.path.starts_with("playbooks/"))
+    };
+    let all = sources
+        .iter()
+        .filter(is_played)
+        .flat_map(|source| programs(source).into_iter().map(move |at| (source, at)));
+    let all: Vec<(&Source, usize)> = all.collect();
+    let what = format!(
+        "is one of {} template programs, {MOST_PROGRAMS} at most: decide in a module, and pick values with sddc.pve.collect",
+        all.len()
+    );
+    let found = all.iter().map(|(source, line)| Finding {
+        path: source.path.clone(),
+        line: *line,
+        what: what.clone(),
+    });
+    found.filter(|_| all.len() > MOST_PROGRAMS).collect()
+}
+
+/// The first line of each value with a statement. The lines of a block of text are indented below its key.
+fn programs(source: &Source) -> BTreeSet<usize> {
+    let mut found = BTreeSet::new();
+    let mut block: Option<(usize, usize)> = None;
+    for (line, text) in source.lines().filter(|(_, text)| !text.trim().is_empty()) {
+        let indent = text.len() - text.trim_start().len();
+        block = block.filter(|(_, of_key)| indent > *of_key);
+        if block.is_none() && text.trim_start().starts_with('#') {
+            continue;
+        }
+        if text.contains("{%") {
+            found.insert(block.map_or(line, |(first, _)| first));
+        }
+        if block.is_none() && text.trim_end_matches('-').ends_with(['>', '|']) {
+            block = Some((line, indent));
         }
     }
     found
@@ -120,6 +165,18 @@ mod tests {
         let play = |text: &str| plays_in_step(&[source("playbooks/a.yml", text)]).len();
         assert_eq!(play("- name: A\n  hosts: all\n  strategy: ansible.builtin.linear\n"), 0);
         assert_eq!(play("- name: A\n  hosts: all\n  tasks: []\n"), 1);
+    }
+
+    #[test]
+    fn template_programs_are_counted_by_value_and_found_beyond_the_limit() {
+        let two = "# {% no %}\na: >-\n  {% for x in y %}\n\n  {% endfor %}\nb: >-\n  {{ c }}\nd: \"{% if e %}{% endif %}\"\n";
+        let lines = |last: &str| -> Vec<usize> {
+            let mut sources: Vec<Source> = (0..5).map(|_| source("playbooks/vars/a.yml", two)).collect();
+            sources.push(source(last, "a: \"{% if b %}{% endif %}\"\n"));
+            few_template_programs(&sources).iter().map(|found| found.line).collect()
+        };
+        assert_eq!(lines("collection/roles/a/tasks/main.yml"), [2, 8, 2, 8, 2, 8, 2, 8, 2, 8, 1]);
+        assert!(lines("collection/roles/a/files/rules.yml").is_empty());
     }
 
     #[test]
