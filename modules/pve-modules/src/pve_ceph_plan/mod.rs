@@ -119,8 +119,8 @@ mod tests {
             call(json!({"nodes": [node], "default_pool": "vm", "fail_on_refuse": false}))["pools"].clone()
         };
         for there in [json!([]), json!(["own", "vm"])] {
-            let pools = pools(there);
-            assert_eq!((&pools[0]["name"], &pools[0]["storage"]), (&json!("vm"), &json!(true)));
+            // Without nulls, which an option with choices refuses.
+            assert_eq!(pools(there), json!([{"name": "vm", "storage": true}]));
         }
         assert_eq!(pools(json!(["own"])), json!([]));
     }

@@ -146,16 +146,22 @@ pub struct WantedPool {
     /// Its name.
     pub name: String,
     /// Copies of each object.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<u32>,
     /// Copies without which nothing is written.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_size: Option<u32>,
     /// `on`, `warn` or `off`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscale: Option<String>,
     /// Placement groups to begin with.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub pg_num: Option<u32>,
     /// CRUSH rule.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
     /// Share of the whole that it is expected to take.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub target_ratio: Option<f64>,
     /// Whether Proxmox VE has a storage of it.
     pub storage: bool,
