@@ -7,7 +7,6 @@ mod yaml;
 
 use serde_json::{Map, Value, json};
 
-use crate::argspec::argument_spec;
 use crate::manual::{Ret, SeeAlso, Spec, Support};
 use crate::spec::Opt;
 use crate::validate::{in_type, preset};
@@ -38,12 +37,6 @@ pub fn module_py(spec: &Spec) -> String {
         text.push_str(&format!("\n{name} = r{quote}\n---\n{}{quote}\n", body.trim_start_matches("---\n")));
     }
     text
-}
-
-/// The table as `AnsibleModule` would be given it, as JSON text.
-#[must_use]
-pub fn argspec_json(spec: &Spec) -> String {
-    format!("{:#}\n", argument_spec(spec))
 }
 
 /// The fields of `DOCUMENTATION`.

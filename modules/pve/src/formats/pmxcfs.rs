@@ -1,4 +1,4 @@
-//! The status files of pmxcfs: `.members`, `.version`, `.vmlist` (pve-cluster `src/pmxcfs/status.c` writes
+//! The status files of pmxcfs: `.members`, `.vmlist` (pve-cluster `src/pmxcfs/status.c` writes
 //! them). Parsing only; whether /etc/pve is mounted is seen from `.members` being there.
 
 use std::collections::BTreeMap;
@@ -59,13 +59,6 @@ impl Members {
     pub fn is_quorate(&self) -> Option<bool> {
         self.cluster.as_ref().map(|cluster| cluster.quorate == 1)
     }
-}
-
-/// Versions of the files pmxcfs watches, from `/etc/pve/.version`; `clinfo` grows with each change of members.
-pub fn parse_versions(text: &str) -> anyhow::Result<BTreeMap<String, u64>> {
-    let all: BTreeMap<String, serde_json::Value> = serde_json::from_str(text)
-        .map_err(|error| anyhow::anyhow!("/etc/pve/.version is not as expected: {error}"))?;
-    Ok(all.into_iter().filter_map(|(key, value)| Some((key, value.as_u64()?))).collect())
 }
 
 /// Guests of one node from `/etc/pve/.vmlist`, which lists those of the whole cluster.
@@ -134,13 +127,6 @@ mod tests {
             "100": { "node": "pve1", "type": "qemu", "version": 2 },
             "101": { "node": "pve2", "type": "lxc", "version": 2 }}}"#;
         assert_eq!(parse_guests(text, "pve1").unwrap(), [Guest { vmid: 100, kind: "qemu".into() }]);
-    }
-
-    #[test]
-    fn versions_are_the_numbers_only() {
-        let versions = parse_versions(&golden::stdout("05-single-node/files/version")).unwrap();
-        assert_eq!((versions["clinfo"], versions["corosync.conf"]), (3, 1));
-        assert!(!versions.contains_key("kvstore"));
     }
 
     #[test]

@@ -101,9 +101,4 @@ impl Wanted {
         }
         Ok(())
     }
-
-    /// Whether nothing is wanted.
-    pub fn is_nothing(&self) -> bool {
-        self.resources.is_empty() && self.rules.is_empty() && self.shutdown_policy.is_none()
-    }
 }

@@ -1,4 +1,4 @@
-//! `corosync-cfgtool -s` and `-n`: links as this node sees them.
+//! `corosync-cfgtool -s`: links as this node sees them.
 
 use std::time::Duration;
 
@@ -15,23 +15,6 @@ pub struct LinkStatus {
     /// Verdicts for whole links, of tools that name no peers (corosync 2, or `status = OK` of early 3.0):
     /// number and whether it is up.
     pub verdicts: Vec<(u8, bool)>,
-}
-
-/// What `corosync-cfgtool -n` says of one path to a reachable node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LinkPath {
-    /// The other node.
-    pub nodeid: u32,
-    /// Link number.
-    pub number: u8,
-    /// This node's address.
-    pub from: String,
-    /// The other node's.
-    pub to: String,
-    /// Whether it is connected.
-    pub connected: bool,
-    /// Path MTU in bytes; 0 while it is not known.
-    pub mtu: u32,
 }
 
 /// Asks corosync for its links; `None` when it is not running.
@@ -97,36 +80,6 @@ fn is_up(verdict: &str) -> bool {
     verdict == "OK" || verdict.ends_with("active with no faults")
 }
 
-/// Reads the text of `-n`. It lists only nodes that are reachable; a path that is down lacks `connected`.
-pub fn parse_nodes(text: &str) -> Vec<LinkPath> {
-    let (mut paths, mut nodeid) = (Vec::new(), 0);
-    for line in text.lines().map(str::trim) {
-        if let Some(rest) = line.strip_prefix("nodeid:") {
-            nodeid = rest.split_whitespace().next().and_then(|id| id.parse().ok()).unwrap_or(0);
-        } else if let Some(path) = line.strip_prefix("LINK:").and_then(path) {
-            paths.push(LinkPath { nodeid, ..path });
-        }
-    }
-    paths
-}
-
-/// ` 0 udp (10.88.0.12->10.88.0.11) enabled connected mtu: 1397`
-fn path(rest: &str) -> Option<LinkPath> {
-    let (head, tail) = rest.split_once('(')?;
-    let (addresses, state) = tail.split_once(')')?;
-    let (from, to) = addresses.split_once("->").unwrap_or((addresses, ""));
-    let words: Vec<&str> = state.split_whitespace().collect();
-    let mtu = words.iter().position(|word| *word == "mtu:").and_then(|at| words.get(at + 1)?.parse().ok());
-    Some(LinkPath {
-        nodeid: 0,
-        number: head.split_whitespace().next()?.parse().ok()?,
-        from: without_zone(from).to_owned(),
-        to: without_zone(to).to_owned(),
-        connected: words.contains(&"connected"),
-        mtu: mtu.unwrap_or(0),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -152,18 +105,6 @@ mod tests {
         );
         assert_eq!(peers(&status("14-one-down/cfgtool-s"), 0), [(2, true), (3, false)]);
         assert_eq!(peers(&status("15-no-quorum/cfgtool-s"), 0), [(2, false), (3, false)]);
-    }
-
-    #[test]
-    fn reads_the_paths_to_reachable_nodes() {
-        let paths = parse_nodes(&golden::stdout("30-dual-link/11-link1-of-pve3-down-pve1/cfgtool-n"));
-        let observed: Vec<_> = paths.iter().map(|path| (path.nodeid, path.number, path.connected)).collect();
-        assert_eq!(observed, [(2, 0, true), (2, 1, true), (7, 0, true), (7, 1, false)]);
-        assert_eq!(
-            (paths[3].from.as_str(), paths[3].to.as_str(), paths[3].mtu),
-            ("10.89.0.11", "10.89.0.13", 1397)
-        );
-        assert!(parse_nodes(&golden::stdout("15-no-quorum/cfgtool-n")).is_empty());
     }
 
     #[test]
@@ -195,12 +136,5 @@ mod tests {
                     1:\tconnected\n\t\tnodeid:          2:\tlocalhost\n";
         let status = parse_status(text).unwrap();
         assert_eq!((status.links[0].address.as_str(), peers(&status, 0)), ("fd00:9:1::12", vec![(1, true)]));
-        let text = "Local node ID 2, transport knet\nnodeid: 1 reachable\n   LINK: 0 udp \
-                    (fd00:9:1::12%2->fd00:9:1::11%2) enabled connected mtu: 1365\n";
-        let path = &parse_nodes(text)[0];
-        assert_eq!(
-            (path.from.as_str(), path.to.as_str(), path.connected),
-            ("fd00:9:1::12", "fd00:9:1::11", true)
-        );
     }
 }
