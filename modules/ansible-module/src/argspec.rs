@@ -21,6 +21,19 @@ fn options(options: &[Opt]) -> Value {
 }
 
 fn option(opt: &Opt) -> Value {
+    let mut map = type_and_values(opt);
+    let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
+    if let Some(no_log) = opt.no_log {
+        set("no_log", no_log.into());
+    }
+    if !opt.options.is_empty() {
+        set("options", options(opt.options));
+    }
+    Value::Object(map)
+}
+
+/// What an argument spec and the documentation both say of an option.
+pub(crate) fn type_and_values(opt: &Opt) -> Map<String, Value> {
     let mut map = Map::new();
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     set("type", opt.kind.word().into());
@@ -37,13 +50,7 @@ fn option(opt: &Opt) -> Value {
         let kind = opt.elements.unwrap_or(opt.kind);
         set("choices", opt.choices.iter().map(|choice| in_type(kind, choice)).collect());
     }
-    if let Some(no_log) = opt.no_log {
-        set("no_log", no_log.into());
-    }
-    if !opt.options.is_empty() {
-        set("options", options(opt.options));
-    }
-    Value::Object(map)
+    map
 }
 
 fn relations(map: &mut Map<String, Value>, relations: &Relations, options: &[Opt]) {

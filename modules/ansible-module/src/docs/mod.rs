@@ -7,9 +7,9 @@ mod yaml;
 
 use serde_json::{Map, Value, json};
 
+use crate::argspec::type_and_values;
 use crate::manual::{Ret, SeeAlso, Spec, Support};
 use crate::spec::Opt;
-use crate::validate::{in_type, preset};
 
 const HEADER: &str = "\
 #!/usr/bin/python
@@ -110,23 +110,9 @@ fn options(options: &[Opt]) -> Value {
 }
 
 fn option(opt: &Opt) -> Value {
-    let mut map = Map::new();
+    let mut map = Map::from_iter([("description".to_owned(), opt.description.into())]);
+    map.extend(type_and_values(opt));
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
-    set("description", opt.description.into());
-    set("type", opt.kind.word().into());
-    if let Some(kind) = opt.elements {
-        set("elements", kind.word().into());
-    }
-    if opt.required {
-        set("required", true.into());
-    }
-    if let Some(default) = opt.default {
-        set("default", preset(default));
-    }
-    if !opt.choices.is_empty() {
-        let kind = opt.elements.unwrap_or(opt.kind);
-        set("choices", opt.choices.iter().map(|choice| in_type(kind, choice)).collect());
-    }
     if let Some(version) = opt.version_added {
         set("version_added", version.into());
     }

@@ -1,12 +1,11 @@
 //! Takes a node off corosync.conf, by PVE's own program where that is safe. What may be taken off is decided by
 //! `withdrawal` and `removal`, and whether it is off is theirs to see.
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
-use crate::formats::corosync_conf::SHARED_CONF;
 use crate::operation::Run;
 use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
-use crate::{Cmd, FileMode, observe};
+use crate::{Cmd, observe};
 
 /// Takes a node off the list; returns what was said, which proves nothing.
 ///
@@ -21,10 +20,7 @@ pub(crate) fn ask(run: &Run<'_>, name: &str) -> anyhow::Result<String> {
         let mut conf = shared()?;
         let known = conf.findings();
         conf.remove_node(name);
-        conf.increase_version();
-        let new: Vec<String> = conf.findings().into_iter().filter(|found| !known.contains(found)).collect();
-        ensure!(new.is_empty(), "corosync.conf would be wrong, and was not changed: {}", new.join("; "));
-        node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public)?;
+        super::reload::write_next(node, conf, &known)?;
         return Ok(
             "removed from corosync.conf directly, because another node has the same node id".to_owned()
         );

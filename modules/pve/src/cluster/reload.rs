@@ -1,4 +1,4 @@
-//! Whether the corosync of every member runs with the corosync.conf that was written last.
+//! A new corosync.conf on its way: it is written, and the corosync of every member must run with it.
 //!
 //! pmxcfs has them read it once, a second after the write, and only on the node that wrote it (pve-cluster
 //! `src/pmxcfs/dcdb.c`). Where the file was not there yet, or the ring was about to change, nobody asks again: that
@@ -7,17 +7,26 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
-use crate::formats::corosync_conf::ConfNode;
+use crate::formats::corosync_conf::{ConfNode, CorosyncConf, SHARED_CONF};
 use crate::formats::pmxcfs::certificate;
 use crate::tools::{cmapctl, quorumtool};
-use crate::{Cmd, Deadline, Node, Progress, observe};
+use crate::{Cmd, Deadline, FileMode, Node, Progress, observe};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(100);
 /// What pmxcfs itself asks for comes a second after the write.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
+
+/// Writes pmxcfs' corosync.conf with the next config version, unless it has a defect other than the `known` ones. The caller
+/// holds PVE's lock on it.
+pub(crate) fn write_next(node: &Node, mut conf: CorosyncConf, known: &[String]) -> anyhow::Result<()> {
+    conf.increase_version();
+    let new: Vec<String> = conf.findings().into_iter().filter(|found| !known.contains(found)).collect();
+    ensure!(new.is_empty(), "corosync.conf would be wrong, and was not changed: {}", new.join("; "));
+    node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)
+}
 
 /// Has every corosync read the file again, and waits until all run with the config version of pmxcfs' file.
 pub fn reload(node: &Node, deadline: Deadline) -> anyhow::Result<u64> {

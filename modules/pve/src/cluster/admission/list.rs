@@ -13,7 +13,7 @@ use crate::credential::seal::{AuthKey, Material};
 use crate::formats::corosync_conf::{AUTHKEY, ConfNode, CorosyncConf, SHARED_CONF};
 use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
 use crate::operation::{Journal, Run};
-use crate::{Deadline, FileMode, Node, observe};
+use crate::{Deadline, Node, observe};
 
 /// The ring may have to form anew meanwhile.
 pub(super) const RELOAD_TIME: Duration = Duration::from_secs(30);
@@ -108,11 +108,7 @@ fn put(run: &Run<'_>, newcomers: &[Newcomer]) -> anyhow::Result<()> {
         });
         node.create_public_dir(&format!("/etc/pve/nodes/{}", newcomer.name))?;
     }
-    conf.increase_version();
-    let new: Vec<String> = conf.findings().into_iter().filter(|found| !known.contains(found)).collect();
-    ensure!(new.is_empty(), "corosync.conf would be wrong, and was not changed: {}", new.join("; "));
-    node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public)?;
-    Ok(())
+    reload::write_next(node, conf, &known)
 }
 
 /// Whether this member admitted a node, the last time it did, for the owner of a key.

@@ -1,14 +1,13 @@
 //! Options of `quorum { }` that a cluster outgrows: with `two_node: 1` and a third node every part would have quorum. They go before
 //! that node is listed, and come back where it does not stay.
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 use super::list::RELOAD_TIME;
 use crate::cluster::reload;
-use crate::formats::corosync_conf::{CorosyncConf, SHARED_CONF};
+use crate::observe;
 use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
 use crate::operation::{Journal, Operation, Run};
-use crate::{FileMode, observe};
 
 /// Note of the lines that were taken out.
 const MARK: &str = "outgrown";
@@ -19,7 +18,7 @@ pub(super) fn take_out(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<S
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let lines = conf.drop_quorum_options(keys);
     run.mark(MARK, &lines.join("\n"))?;
-    write(run, conf)?;
+    reload::write_next(run.node, conf, &[])?;
     drop(lock);
     reload::wait_until_loaded(run.node, run.deadline.within(run.node, RELOAD_TIME))?;
     Ok(lines)
@@ -38,20 +37,8 @@ pub(crate) fn put_back(run: &Run<'_>) -> anyhow::Result<Option<String>> {
     if options == before || !options.outgrown(&conf.nodes()).is_empty() {
         return Ok(None);
     }
-    write(run, conf)?;
+    reload::write_next(run.node, conf, &[])?;
     drop(lock);
     reload::wait_until_loaded(run.node, run.deadline.within(run.node, RELOAD_TIME))?;
     Ok(Some(lines.join(", ")))
-}
-
-fn write(run: &Run<'_>, mut conf: CorosyncConf) -> anyhow::Result<()> {
-    conf.increase_version();
-    let findings = conf.findings();
-    ensure!(
-        findings.is_empty(),
-        "corosync.conf would be wrong, and was not changed: {}",
-        findings.join("; ")
-    );
-    run.node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public)?;
-    Ok(())
 }

@@ -15,13 +15,13 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 
 use crate::cluster::admission::LOCK;
-use crate::formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
+use crate::formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use crate::formats::facts::Service;
 use crate::observe::{self, gather};
 use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
 use crate::tools::quorumtool::{self, QuorumStatus};
 use crate::tools::{names, services};
-use crate::{Deadline, FileMode, Node, Progress};
+use crate::{Deadline, Node, Progress};
 pub use refusals::{against_removal, against_setup, offline};
 
 /// Port of QNetd (corosync-qnetd(8)).
@@ -286,14 +286,7 @@ fn change(
     let _locks = [ClusterLock::take(node, LOCK, deadline)?, ClusterLock::take(node, OF_PVE, deadline)?];
     let mut conf = shared_conf(node, request)?;
     let Some(outgrown) = edit(&mut conf, request, lines) else { return Ok(None) };
-    conf.increase_version();
-    let findings = conf.findings();
-    ensure!(
-        findings.is_empty(),
-        "corosync.conf would be wrong, and was not changed: {}",
-        findings.join("; ")
-    );
-    node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public)?;
+    super::reload::write_next(node, conf, &[])?;
     Ok(Some(outgrown))
 }
 
