@@ -287,6 +287,28 @@ fn each_check_passes_and_fails_and_names_the_remedy() {
 }
 
 #[test]
+fn a_fault_fails_its_own_check_and_no_other() {
+    for (id, finding) in [
+        ("running-as-root", "runs as user id 1000"),
+        ("pve-installed", "pve-manager is not installed"),
+        ("pve-version-supported", "version 6.4-15 is not supported: 7 to 9"),
+        ("packages-installed", "not installed: chrony"),
+        ("time-synchronised", "the clock is not synchronised, says chrony"),
+        ("links-local", "link 0 is 10.88.0.99: not on this node, which has 10.88.0.11"),
+        ("versions-match", "this node has 9.1.10, pve2 has 8.4.1"),
+        ("no-guests", "the node has guests: 100 (qemu)"),
+        ("no-remnants", "/etc/corosync/authkey: the key of a cluster this node is not in"),
+    ] {
+        let Case(_, _, applies, fault) = CASES.iter().find(|case| case.0 == id).unwrap();
+        let spoil = |fake: &Fake, wanted: &mut Wanted| {
+            applies(fake, wanted);
+            fault(fake, wanted);
+        };
+        fails(spoil, id, finding);
+    }
+}
+
+#[test]
 fn no_check_is_without_a_case() {
     let cases: Vec<&str> = CASES.iter().map(|case| case.0).collect();
     let checks: Vec<&str> = CHECKS.iter().map(|check| check.id).collect();

@@ -93,36 +93,7 @@ fn fails(spoil: impl FnOnce(&Fake, &mut Wanted), id: &str, finding: &str) {
 }
 
 #[test]
-fn each_fault_fails_its_own_check_and_no_other() {
-    fails(
-        |fake, _| fake.write("/proc/self/status", "Uid:\t1000\t1000\t1000\t1000\n"),
-        "running-as-root",
-        "runs as user id 1000",
-    );
-    fails(|fake, _| fake.write("/var/lib/dpkg/status", ""), "pve-installed", "pve-manager is not installed");
-    fails(
-        |fake, _| {
-            let status = "Package: pve-manager\nStatus: install ok installed\nVersion: 6.4-15\n";
-            fake.write("/var/lib/dpkg/status", status);
-        },
-        "pve-version-supported",
-        "version 6.4-15 is not supported: 7 to 9",
-    );
-    fails(
-        |_, wanted| wanted.packages = vec!["corosync".into(), "chrony".into()],
-        "packages-installed",
-        "not installed: chrony",
-    );
-    fails(
-        |fake, _| fake.machine().synchronised = Some(false),
-        "time-synchronised",
-        "the clock is not synchronised, says chrony",
-    );
-    fails(
-        |_, wanted| wanted.cluster_name = "a-name-that-is-too-long".into(),
-        "cluster-name-valid",
-        "cluster name \"a-name-that-is-too-long\" has 23 characters: 15 at most",
-    );
+fn nodes_with_the_same_id_are_named() {
     fails(
         |_, wanted| {
             wanted.nodes[1].nodeid = Some(4);
@@ -131,38 +102,15 @@ fn each_fault_fails_its_own_check_and_no_other() {
         "inventory-consistent",
         "nodes \"pve2\" and \"pve3\" both have node id 4",
     );
+}
+
+#[test]
+fn what_does_not_exist_or_is_too_long_is_named() {
     fails(|_, wanted| wanted.bridges.push("vmbr1".into()), "bridge-up", "there is no vmbr1");
     fails(
-        |_, wanted| {
-            let foreign = crate::formats::inventory::WantedLink {
-                number: 0,
-                address: "10.88.0.99".into(),
-                priority: None,
-            };
-            wanted.nodes[0].links = Some(vec![foreign]);
-        },
-        "links-local",
-        "link 0 is 10.88.0.99: not on this node, which has 10.88.0.11",
-    );
-    fails(
-        |_, wanted| wanted.nodes[1].version = Some("8.4.1".into()),
-        "versions-match",
-        "this node has 9.1.10, pve2 has 8.4.1",
-    );
-    fails(
-        |fake, _| {
-            fake.write(
-                "/etc/pve/.vmlist",
-                r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#,
-            );
-        },
-        "no-guests",
-        "the node has guests: 100 (qemu)",
-    );
-    fails(
-        |fake, _| fake.write("/etc/corosync/authkey", "key"),
-        "no-remnants",
-        "/etc/corosync/authkey: the key of a cluster this node is not in",
+        |_, wanted| wanted.cluster_name = "a-name-that-is-too-long".into(),
+        "cluster-name-valid",
+        "cluster name \"a-name-that-is-too-long\" has 23 characters: 15 at most",
     );
 }
 
