@@ -8,7 +8,7 @@ use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::ceph::leave::{self, Request};
 use pve::ceph::lost::{self, Remains};
 use pve::ceph::osds::Map;
-use pve::ceph::{self, Change, end};
+use pve::ceph::{self, Change, destroy};
 use pve::cluster::work::Work;
 use pve::formats::inventory::is_node_name;
 use pve::operation::Operation;
@@ -66,7 +66,7 @@ fn leave(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure>
         successor: args.successor,
         ..Request::default()
     };
-    if !session.look("look for Ceph", end::is_there)? {
+    if !session.look("look for Ceph", destroy::is_there)? {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
@@ -135,7 +135,7 @@ fn forget(node: &Node, call: &Invocation, args: Args, lost: String) -> Result<Ou
     if let Some(text) = session.unsettled.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
     }
-    let is_there = session.look("look for Ceph", end::is_there)?;
+    let is_there = session.look("look for Ceph", destroy::is_there)?;
     let look = |node: &Node| if is_there { Remains::look(node, &lost) } else { Ok(Remains::default()) };
     let remains = session.look("check what Ceph knows of it", look)?;
     if remains.is_empty() {
@@ -165,18 +165,18 @@ fn take_all(node: &Node, call: &Invocation, args: Args, fsid: String) -> Result<
         return Ok(session.outcome(true, text).with("is_done", false));
     }
     let own = session.facts.node.clone();
-    if !session.look("look for Ceph", end::is_there)? {
+    if !session.look("look for Ceph", destroy::is_there)? {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let mut request = end::Request {
+    let mut request = destroy::Request {
         cluster_name: args.cluster_name,
         own: own.clone(),
         fsid,
         only_lets_go: args.unmount,
-        ..end::Request::default()
+        ..destroy::Request::default()
     };
-    let faults = session.look("check who uses it", |node| end::faults(node, &request))?;
+    let faults = session.look("check who uses it", |node| destroy::faults(node, &request))?;
     if !faults.is_empty() {
         return Err(refuse(&mut session, &own, &faults));
     }
@@ -185,7 +185,7 @@ fn take_all(node: &Node, call: &Invocation, args: Args, fsid: String) -> Result<
         return Ok(session.outcome(true, text).with("is_done", false).with("did", json!([])));
     }
     if !args.unmount {
-        request.disks = session.look("look at the disks", |node| end::disks_of(node, &own))?;
+        request.disks = session.look("look at the disks", |node| destroy::disks_of(node, &own))?;
     }
     let result = session.perform(Work::Ceph(Change::End(request)))?;
     if args.unmount {

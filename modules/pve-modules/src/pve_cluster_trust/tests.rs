@@ -1,6 +1,6 @@
 //! Each conflict is found, mended and not found again; nothing else is touched, in check mode nothing at all.
 
-mod refusals;
+mod cloud_init;
 
 use std::fs;
 use std::os::unix::fs::symlink;

@@ -359,7 +359,7 @@ fn remove(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<
     let is_left = ceph::here(run.node)?.contains(&format!("{}.{id}", service.word()));
     ensure!(!is_left, "it is still there: {}", last_lines(&output));
     let what = format!("Ceph to forget the {} of {own}", service.title());
-    apply::wait(run, &what, |status| !apply::has(status, service, own))?;
+    apply::wait(run, &what, |status| !super::missing::has(status, service, own))?;
     Ok(String::new())
 }
 

@@ -3,11 +3,12 @@
 //! OSDs that were taken away.
 
 mod apply;
-pub mod end;
+pub mod destroy;
 mod firewall;
 pub mod leave;
 pub mod look;
 pub mod lost;
+mod missing;
 pub mod osds;
 mod place;
 pub mod plan;
@@ -25,7 +26,7 @@ use crate::operation::audit::Entry;
 use crate::operation::{Operation, Run};
 use crate::tools::ceph;
 use crate::{Cmd, Node, Output};
-pub use apply::{Step, due};
+pub use missing::{Step, due};
 
 /// The cluster's ceph.conf.
 pub const CONF: &str = "/etc/pve/ceph.conf";
@@ -45,7 +46,7 @@ pub enum Change {
     /// Takes out what a node had that is gone for good.
     Forget(lost::Request),
     /// Takes all of Ceph away, with its data.
-    End(end::Request),
+    End(destroy::Request),
 }
 
 impl Change {
@@ -118,7 +119,7 @@ fn phases(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
         Change::Make(request) => apply::phases(run, request),
         Change::Leave(request) => leave::phases(run, request),
         Change::Forget(request) => lost::phases(run, request),
-        Change::End(request) => end::phases(run, request),
+        Change::End(request) => destroy::phases(run, request),
     }
 }
 

@@ -2,6 +2,7 @@
 //! what makes a member complete, and the way back when any of it fails. Which nodes may join, and when, is
 //! decided before (`join::check`).
 
+mod after_crash;
 mod api;
 mod backup;
 mod brokered;
@@ -27,8 +28,9 @@ use crate::host::https::Fingerprint;
 use crate::operation::audit::Entry;
 use crate::operation::snapshot::{self, Snapshot};
 use crate::operation::{Journal, Operation, Run};
-use crate::tools::{names, sshd};
-use crate::{Deadline, Node, observe};
+use crate::tools::sshd;
+use crate::{Node, observe};
+pub use after_crash::may_settle;
 use finish::Api;
 pub use finish::is_complete;
 pub use ssh::{SshJoin, user_faults};
@@ -50,10 +52,6 @@ const SYSTEM_FILES: [&str; 5] = [
 ];
 /// What lets root in: brought back last, when everything else is as it was.
 const ACCESS_FILES: [&str; 3] = ["/etc/ssh/sshd_config", sshd::DROP_IN, "/root/.ssh"];
-/// How long a corosync that runs may take to find the others.
-const SETTLING: Duration = Duration::from_secs(10);
-/// How long a node that has been a member may take to see quorum again, as after it booted.
-const QUORUM_TIME: Duration = Duration::from_secs(30);
 /// PVE moves root's keys here before it even logs in to the other side.
 const PVE_KEYS: &str = "/etc/pve/priv/authorized_keys";
 
@@ -217,24 +215,8 @@ impl Operation for Request {
         conclude(run, &self.cluster_name, &self.node)
     }
 
-    /// Finishes a join whose process was killed, when corosync has made the node a quorate member meanwhile: the others
-    /// count on it already.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let Some(cluster_name) = run.marked("cluster_name").map(str::to_owned) else { return Ok(None) };
-        if run.marked("pvecm").is_some() {
-            api::stop_what_runs(run.node);
-        }
-        let soon = run.deadline.within(run.node, SETTLING);
-        if !run.node.exists(LOCAL_CONF)
-            || observe::wait_until_quorate(run.node, &cluster_name, &[], soon).is_err()
-        {
-            return Ok(None);
-        }
-        let name = names::own_name(run.node)?;
-        finish::wait_for_membership(run, &cluster_name, &name)?;
-        finish::complete(run, &name, Api::Awaited)?;
-        token::forget(run)?;
-        conclude(run, &cluster_name, &name).map(Some)
+        after_crash::finish(run)
     }
 
     fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
@@ -271,30 +253,6 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     ssh::forget_files(run.node)?;
     snapshot::discard(run.node, run.id())?;
     Ok(result)
-}
-
-/// Whether a join whose process was killed can be settled now. Without quorum it could not be finished, and undoing it would
-/// take from a member what may be the last copy of the cluster's configuration. That is what leaving the cluster is about,
-/// but for guests, whose configuration must be named.
-pub fn may_settle(node: &Node, journal: &Journal, is_to_leave: bool) -> anyhow::Result<()> {
-    let Some(cluster) = journal.marks.get(finish::MEMBER) else { return Ok(()) };
-    let is_being_undone = journal.marks.get("pmxcfs").is_some_and(|mark| mark == "restored");
-    if is_being_undone || !node.exists(LOCAL_CONF) {
-        return Ok(());
-    }
-    let name = names::own_name(node)?;
-    if is_to_leave && observe::guests(node, &name)?.is_empty() {
-        return Ok(());
-    }
-    let soon = Deadline::after(node, QUORUM_TIME);
-    observe::wait_until_quorate(node, cluster, &[], soon).map(drop).with_context(|| {
-        format!(
-            "{} was interrupted after this node became a member, and needs quorum to finish: run \"systemctl start \
-             pve-cluster\" here, start the other members, and run again\n  only if all others are off for good: \"pvecm \
-             expected 1\" here, which otherwise splits the cluster",
-            journal.title()
-        )
-    })
 }
 
 /// The address of a peer that is given as an address or a name.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 
+use super::LOOK;
+use super::look::running;
 use super::record::{Moved, Stopped};
-use super::{LOOK, running};
 use crate::formats::replication;
 use crate::operation::Run;
 use crate::tools::guests;

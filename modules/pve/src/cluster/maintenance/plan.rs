@@ -1,8 +1,8 @@
 //! What becomes of each guest of a node that goes out of service, and what speaks against it. Pure.
 
+use super::destination::{Way, take_room, way};
 use super::facts::{Facts, Guest};
 use super::record::{Moved, Stopped};
-use super::way::{Way, take_room, way};
 use super::{Request, forecast};
 use crate::formats::finding::Finding;
 use crate::tools::guests::Kind;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use super::{LOOK, has_ha};
+use super::LOOK;
+use super::look::has_ha;
 use crate::tools::{ceph, ha_manager};
 use crate::{Deadline, Node, Progress};
 

@@ -1,7 +1,7 @@
 //! What the rows of all nodes say together: which direction of a link is blocked, which loses, which is slow or
 //! narrow. One node alone can't tell a question that was dropped from an answer that was; two can.
 
-mod findings;
+mod checks;
 mod table;
 
 use super::{Limits, Listener, Path, Row};
@@ -34,25 +34,25 @@ const CHECKS: &[Check<Look>] = &[
         "links-pass",
         "What each node sends arrives at corosync's port of every other, on every link; where a running corosync has \
               that port, a blocked one beside it is a warning.",
-        findings::links_pass,
+        checks::links_pass,
     ),
-    Check::warning("link-answers", "Every node that is heard gets its answers.", findings::link_answers),
+    Check::warning("link-answers", "Every node that is heard gets its answers.", checks::link_answers),
     Check::error(
         "link-latency",
         "The shortest round trip of each pair of nodes is below O(latency_limit); a median of 5 ms and more is a warning.",
-        findings::link_latency,
+        checks::link_latency,
     ),
     Check::warning(
         "link-jitter",
         "Round trips of a pair differ by less than 5 ms from one to the next.",
-        findings::link_jitter,
+        checks::link_jitter,
     ),
     Check::error(
         "link-loss",
         "Less than O(loss_limit) percent of what is sent is lost, in each direction; any loss is a warning.",
-        findings::link_loss,
+        checks::link_loss,
     ),
-    Check::error("path-mtu", "Packets as long as the interfaces send pass.", findings::path_mtu),
+    Check::error("path-mtu", "Packets as long as the interfaces send pass.", checks::path_mtu),
 ];
 
 /// What is checked.
