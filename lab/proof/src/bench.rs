@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::calm::{self, IDLE};
 use crate::lab::{Lab, Node};
-use crate::measure::insert;
+use crate::page::insert;
 use crate::steps;
 use xtask::project::Project;
 use xtask::{command::Cmd, stage, tree, venv};

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::demo::playbook;
 use crate::lab::{Lab, Node};
+use crate::page::insert_or_append;
 use crate::{quorum_watch, second_opinion};
 use xtask::command::Cmd;
 use xtask::project::Project;
@@ -56,7 +57,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         // A machine that is too small for the next size keeps what was measured.
         let table = table(&lines, &conditions()?);
         if is_write {
-            fs::write(&path, insert(&document, &table)?)
+            fs::write(&path, insert_or_append(&document, MARKS, SECTION, &table)?)
                 .with_context(|| format!("can't write {}", path.display()))?;
         } else {
             print!("{table}");
@@ -180,16 +181,6 @@ fn seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }
 
-/// The document with the table in place of the one before, or after everything else.
-fn insert(document: &str, table: &str) -> Result<String> {
-    let [begin, end] = MARKS;
-    let Some((before, rest)) = document.split_once(begin) else {
-        return Ok(format!("{}\n{SECTION}{begin}{table}{end}", document.trim_end()));
-    };
-    let (_, after) = rest.split_once(end).with_context(|| format!("{FILE} has no mark {end:?}"))?;
-    Ok(format!("{before}{begin}{table}{end}{after}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -198,15 +189,6 @@ mod tests {
     fn waves_grow_with_the_logarithm() {
         assert_eq!([2, 3, 5, 9, 17, 33].map(waves), [1, 2, 3, 4, 5, 6]);
         assert_eq!([4, 6].map(waves), [3, 4]);
-    }
-
-    #[test]
-    fn the_table_replaces_its_own_and_nobody_elses() {
-        let first = insert("# Benchmarks\n\nother\n", "one\n").unwrap();
-        assert!(first.starts_with("# Benchmarks\n\nother\n\n## Formation"), "{first}");
-        let second = insert(&first, "two\n").unwrap();
-        assert_eq!(second, first.replace("one\n", "two\n"));
-        assert!(insert(MARKS[0], "x").is_err());
     }
 
     #[test]
@@ -220,7 +202,7 @@ mod tests {
             date: date.to_owned(),
         };
         let lines: BTreeMap<u8, String> = [3, 17].map(|nodes| (nodes, row(nodes, "then").line())).into();
-        let document = insert("", &table(&lines, "as measured")).unwrap();
+        let document = insert_or_append("", MARKS, SECTION, &table(&lines, "as measured")).unwrap();
         let mut known = lines_of(&document);
         assert_eq!(known, lines);
         known.insert(17, row(17, "now").line());

@@ -12,6 +12,7 @@ mod faults;
 mod formation;
 mod lab;
 mod measure;
+mod page;
 mod quorum_watch;
 mod second_opinion;
 mod soak;

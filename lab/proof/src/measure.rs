@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::demo::playbook;
 use crate::lab::{CLUSTER, LINKS, Lab, Node};
+use crate::page::insert;
 use crate::steps::{self, Step};
 use crate::{against, formation, second_opinion};
 use xtask::command::Cmd;
@@ -256,25 +257,9 @@ fn table(rows: &[Row], conditions: &str) -> String {
     table
 }
 
-/// The document with the table in place of the one before.
-pub fn insert(document: &str, marks: [&str; 2], table: &str) -> Result<String> {
-    let [begin, end] = marks;
-    let before = document.split_once(begin).with_context(|| format!("the document has no mark {begin:?}"))?;
-    let after = before.1.split_once(end).with_context(|| format!("the document has no mark {end:?}"))?;
-    Ok(format!("{}{begin}{table}{end}{}", before.0, after.1))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_table_replaces_the_one_before() {
-        let document = "a\n<!-- measured:begin -->\nold\n<!-- measured:end -->\nb\n";
-        let new = "a\n<!-- measured:begin -->\nnew\n<!-- measured:end -->\nb\n";
-        assert_eq!(insert(document, MARKS, "new\n").unwrap(), new);
-        assert!(insert("no marks", MARKS, "new\n").is_err());
-    }
 
     #[test]
     fn only_a_join_that_succeeded_by_the_method_counts() {

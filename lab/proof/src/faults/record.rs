@@ -1,9 +1,7 @@
-//! What was found out, a file a cell below target/faults, so that a run that was cut off goes on where it stopped; what
-//! the sums are made of is kept with the project, a line a cell in lab/proof/faults.jsonl, so that another checkout goes on too.
+//! What was found out, a file a cell below target/faults, so that a run that was cut off goes on where it stopped.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
@@ -77,46 +75,27 @@ pub fn name(row: Row, column: Column) -> String {
     format!("{}/{}", row.word(), column.word())
 }
 
-const KEPT: &str = "lab/proof/faults.jsonl";
-
 /// The files.
 pub struct Record {
     dir: PathBuf,
-    /// Cells of other checkouts, by name.
-    kept: BTreeMap<String, Cell>,
 }
 
 impl Record {
     /// The project's.
     pub fn open(project: &Project) -> Result<Record> {
-        let mut record = Record::at(project.target().join("faults"))?;
-        record.kept = kept(&project.path(KEPT))?;
-        Ok(record)
+        Record::at(project.target().join("faults"))
     }
 
     /// Those of a directory.
     pub fn at(dir: PathBuf) -> Result<Record> {
         fs::create_dir_all(&dir).with_context(|| format!("can't make {}", dir.display()))?;
-        Ok(Record { dir, kept: BTreeMap::new() })
+        Ok(Record { dir })
     }
 
     /// What is known of a cell.
     pub fn of(&self, row: Row, column: Column) -> Option<Cell> {
-        let name = name(row, column);
-        let own = fs::read_to_string(self.path(&name)).ok().and_then(|text| serde_json::from_str(&text).ok());
-        own.or_else(|| self.kept.get(&name).cloned())
-    }
-
-    /// Writes down for other checkouts how these cells ended; who wants every word plays them again.
-    pub fn keep(project: &Project, cells: &[Cell]) -> Result<()> {
-        let path = project.path(KEPT);
-        let mut text = String::new();
-        for cell in cells {
-            let brief = Cell { first: String::new(), rerun: String::new(), ..cell.clone() };
-            text.push_str(&serde_json::to_string(&brief)?);
-            text.push('\n');
-        }
-        fs::write(&path, text).with_context(|| format!("can't write {}", path.display()))
+        let text = fs::read_to_string(self.path(&name(row, column))).ok()?;
+        serde_json::from_str(&text).ok()
     }
 
     /// Notes how it ended.
@@ -133,15 +112,6 @@ impl Record {
     }
 }
 
-fn kept(path: &Path) -> Result<BTreeMap<String, Cell>> {
-    let text = if path.exists() { fs::read_to_string(path)? } else { String::new() };
-    let cells = text.lines().map(serde_json::from_str::<Cell>);
-    cells
-        .map(|cell| cell.map(|cell| (cell.name.clone(), cell)))
-        .collect::<Result<_, _>>()
-        .with_context(|| format!("{} is not as `cargo xtask faults --write` leaves it", path.display()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,13 +126,5 @@ mod tests {
         record.add(&cell).unwrap();
         assert_eq!(record.of(row, column).unwrap().outcome, Outcome::Finished);
         assert!(record.of(row, Column::ALL[5]).is_none());
-
-        let file = dir.path().join("faults.jsonl");
-        assert!(kept(&file).unwrap().is_empty());
-        fs::write(&file, format!("{}\n", serde_json::to_string(&cell).unwrap())).unwrap();
-        let other = Record { kept: kept(&file).unwrap(), ..Record::at(dir.path().join("other")).unwrap() };
-        assert_eq!(other.of(row, column).unwrap().seconds, 3.5);
-        fs::write(&file, "{").unwrap();
-        assert!(kept(&file).is_err());
     }
 }

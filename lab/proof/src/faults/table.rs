@@ -6,7 +6,7 @@ use std::fs;
 use anyhow::{Context, Result};
 
 use super::record::{Cell, Outcome, Record};
-use crate::measure::insert;
+use crate::page::insert;
 use xtask::project::Project;
 
 const FILE: &str = "docs/crash-safety.md";
@@ -26,11 +26,10 @@ pub fn word(outcome: Outcome) -> &'static str {
     }
 }
 
-/// Keeps what is known; the page gets the sums of all cells only.
+/// Puts the sums into the page, once all cells have run.
 pub fn write(project: &Project, record: &Record) -> Result<()> {
     let every = super::every();
     let known: Vec<Cell> = every.iter().filter_map(|(row, column)| record.of(*row, *column)).collect();
-    Record::keep(project, &known)?;
     if known.len() < every.len() {
         println!("{} of {} cells have been played: {FILE} has the sums of all", known.len(), every.len());
         return Ok(());

@@ -6,6 +6,7 @@ use std::fs;
 use anyhow::{Context, Result};
 
 use super::record::{END, Record, TOLERANCE};
+use crate::page::insert_or_append;
 use xtask::command::Cmd;
 use xtask::project::Project;
 
@@ -26,7 +27,8 @@ pub fn write(project: &Project, record: &Record, is_write: bool) -> Result<()> {
     }
     let path = project.path(FILE);
     let document = fs::read_to_string(&path).unwrap_or_else(|_| "# Benchmarks\n".to_owned());
-    fs::write(&path, insert(&document, &text)?).with_context(|| format!("can't write {}", path.display()))
+    fs::write(&path, insert_or_append(&document, MARKS, SECTION, &text)?)
+        .with_context(|| format!("can't write {}", path.display()))
 }
 
 fn text(record: &Record, date: &str) -> String {
@@ -80,16 +82,6 @@ fn text(record: &Record, date: &str) -> String {
     text
 }
 
-/// The document with the table in place of the one before, or after everything else.
-fn insert(document: &str, table: &str) -> Result<String> {
-    let [begin, end] = MARKS;
-    let Some((before, rest)) = document.split_once(begin) else {
-        return Ok(format!("{}\n{SECTION}{begin}{table}{end}", document.trim_end()));
-    };
-    let (_, after) = rest.split_once(end).with_context(|| format!("{FILE} has no mark {end:?}"))?;
-    Ok(format!("{before}{begin}{table}{end}{after}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::record::example;
@@ -109,13 +101,5 @@ mod tests {
         let shown = text(&record, "2026-11-30");
         assert!(shown.contains("- round 21: in no cluster: pve1: files /tmp"), "{shown}");
         assert!(text(&example([1.0]), "x").contains("too few"));
-    }
-
-    #[test]
-    fn the_table_replaces_its_own_and_nobody_elses() {
-        let first = insert("# Benchmarks\n\nother\n", "one\n").unwrap();
-        assert!(first.starts_with("# Benchmarks\n\nother\n\n## Soak"), "{first}");
-        assert_eq!(insert(&first, "two\n").unwrap(), first.replace("one\n", "two\n"));
-        assert!(insert(MARKS[0], "x").is_err());
     }
 }
