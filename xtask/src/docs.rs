@@ -1,19 +1,18 @@
-//! What follows from the modules' SPECs: in the staged collection a documentation file and an action for each module, and the action
-//! group that `module_defaults` names; in the sources the page of all checks, which `cargo xtask docs` writes.
+//! What follows from the modules' SPECs in the staged collection: a documentation file and an action for each module, the action
+//! group that `module_defaults` names, and the page of all checks.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 use crate::command::Cmd;
 use crate::project::Project;
 use crate::stage;
 use crate::venv::TESTED;
 
-/// The page that people read among the sources.
-const PAGE: &str = "collection/docs/checks.md";
+/// The page of all checks in the collection.
+const PAGE: &str = "docs/checks.md";
 
 /// The release that the oldest ansible-core of the tests belongs to.
 const REQUIRES_ANSIBLE: &str = ">=2.19.0";
@@ -26,28 +25,20 @@ struct Rendered {
     page: String,
 }
 
-/// The command: `docs [--check]`.
+/// The command: `docs` prints the page of all checks, `docs --check` only shows that everything renders.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let is_check = match args {
-        [] => false,
-        [flag] if flag == "--check" => true,
+    match args {
+        [] => print!("{}", render(project)?.page),
+        [flag] if flag == "--check" => println!("{} files render", files(project)?.len()),
         _ => bail!("usage: cargo xtask docs [--check]"),
-    };
-    let page = render(project)?.page;
-    let path = project.path(PAGE);
-    if fs::read_to_string(&path).ok().as_ref() == Some(&page) {
-        println!("{PAGE} is as the SPECs say");
-        return Ok(());
     }
-    ensure!(!is_check, "{PAGE} is not as the SPECs say: run `cargo xtask docs` and commit");
-    fs::write(&path, page).with_context(|| format!("can't write {}", path.display()))?;
-    println!("wrote {PAGE}");
     Ok(())
 }
 
 /// The files of the collection that follow from the SPECs, relative to its top.
 pub fn files(project: &Project) -> Result<BTreeMap<PathBuf, String>> {
-    Ok(files_of(&render(project)?.modules))
+    let Rendered { modules, page } = render(project)?;
+    Ok(files_of(&modules).into_iter().chain([(PAGE.into(), page)]).collect())
 }
 
 fn render(project: &Project) -> Result<Rendered> {

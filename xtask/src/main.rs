@@ -25,7 +25,7 @@ cargo xtask COMMAND
   lab COMMAND               the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
 
   build [--target TRIPLE]   the static binary `pve`, its size and linkage checked
-  docs [--check]            documentation files and action stubs from the modules' SPECs
+  docs [--check]            the page of all checks, as the staged collection has it
   stage [--quick | --target TRIPLE…]  the installable collection under target/collections
   package                   wheel and Galaxy tarball under target/packages
   venv                      ansible-core, Molecule and the linters under target/venv

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, docs, lab_number, proof, report, stage, tidy, tool, venv};
+use crate::{build, lab_number, proof, report, stage, tidy, tool, venv};
 
 /// A part of the whole test.
 pub struct Layer {
@@ -52,10 +52,6 @@ pub const LAYERS: &[Layer] = &[
     quick("venv", "ansible-core and tools at their pinned versions", |project, _| venv::ensure(project)),
     Layer { deadline: minutes(10), ..quick("clippy", "no warning in any target", clippy) },
     Layer { deadline: minutes(35), ..quick("unit", "plans, parsers, modules over a fake root", unit) },
-    Layer {
-        deadline: minutes(10),
-        ..quick("docs", "the page of all checks is as the SPECs say", docs_layer)
-    },
     Layer {
         needs: &["venv"],
         deadline: minutes(10),
@@ -211,10 +207,6 @@ fn unit(project: &Project, is_full: bool) -> Result<()> {
 fn build_layer(project: &Project, _: bool) -> Result<()> {
     build::run(project, &[])?;
     stage::run(project, &[])
-}
-
-fn docs_layer(project: &Project, _: bool) -> Result<()> {
-    docs::run(project, &["--check".to_owned()])
 }
 
 fn differential(project: &Project, is_full: bool) -> Result<()> {
