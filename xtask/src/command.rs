@@ -77,7 +77,7 @@ impl Cmd {
         self
     }
 
-    /// Runs it in sight of the user.
+    /// Runs it with its output on the terminal.
     pub fn run(mut self) -> Result<()> {
         eprintln!("$ {self}");
         let status = self.command.status().with_context(|| format!("can't start {self}"))?;
@@ -92,8 +92,8 @@ impl Cmd {
         let shown = self.to_string();
         let output = self.output()?;
         if !output.status.success() {
-            let said = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
-            bail!("{shown}: {}\n{}", output.status, tail(&String::from_utf8_lossy(&said)));
+            let printed = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
+            bail!("{shown}: {}\n{}", output.status, tail(&String::from_utf8_lossy(&printed)));
         }
         String::from_utf8(output.stdout).with_context(|| format!("{shown}: output is not UTF-8"))
     }

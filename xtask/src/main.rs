@@ -19,7 +19,7 @@ cargo xtask COMMAND
 
   demo                      three nodes on this machine, formed by playbooks/site.yml
   test [--full] [LAYER…]    everything that CI runs, a line a layer; --full the whole product, resumable
-  layer [--full] LAYER      one layer, its output in sight
+  layer [--full] LAYER      one layer, its output on the terminal
   acceptance [SCENARIO…]    what users are promised, proven on the lab
   exposure HOST…            what machines show, compared with docs/security.md
   lab COMMAND               the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)

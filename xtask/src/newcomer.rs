@@ -73,11 +73,11 @@ impl Newcomer {
         }
         cmd = self.environment.iter().fold(cmd, |cmd, (name, value)| cmd.env(name, value));
         let output = cmd.env("PATH", &self.path).env("ANSIBLE_NOCOLOR", "1").output()?;
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if !output.status.success() {
-            bail!("{line}: {}\n{}", output.status, tail(&said));
+            bail!("{line}: {}\n{}", output.status, tail(&printed));
         }
-        Ok(said)
+        Ok(printed)
     }
 
     /// Files of the collection that are still in the home; pip leaves the empty directory of the namespace.

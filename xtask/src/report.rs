@@ -22,7 +22,7 @@ const TEXTS: usize = 60;
 
 /// What the browser found of a report at a width.
 #[derive(Debug, Deserialize)]
-pub struct Sight {
+pub struct Rendering {
     name: String,
     width: u32,
     faults: Vec<String>,
@@ -62,17 +62,17 @@ pub fn report(project: &Project, is_full: bool) -> Result<()> {
 
     let mut count = 0;
     for scheme in [Scheme::Light, Scheme::Dark] {
-        let sights = browser.measure(&cases, &WIDTHS, scheme)?;
-        for sight in &sights {
-            let at = format!("{} at {} px, {}", sight.name, sight.width, scheme.name());
-            ensure!(sight.faults.is_empty(), "{at}:\n{}", sight.faults.join("\n"));
-            ensure!(sight.texts >= TEXTS, "{at}: {} texts only", sight.texts);
-            count += sight.texts;
+        let renderings = browser.measure(&cases, &WIDTHS, scheme)?;
+        for rendering in &renderings {
+            let at = format!("{} at {} px, {}", rendering.name, rendering.width, scheme.name());
+            ensure!(rendering.faults.is_empty(), "{at}:\n{}", rendering.faults.join("\n"));
+            ensure!(rendering.texts >= TEXTS, "{at}: {} texts only", rendering.texts);
+            count += rendering.texts;
         }
-        same_shape(&sights)?;
+        same_shape(&renderings)?;
         let pictured = if is_full { cases.as_slice() } else { &["sick"] };
-        for sight in sights.iter().filter(|sight| pictured.contains(&sight.name.as_str())) {
-            browser.picture(sight, scheme)?;
+        for rendering in renderings.iter().filter(|rendering| pictured.contains(&rendering.name.as_str())) {
+            browser.picture(rendering, scheme)?;
         }
     }
     faults_are_found(&browser)?;
@@ -86,25 +86,29 @@ pub fn legible(project: &Project, place: PathBuf, written: &Path) -> Result<()> 
     let browser = Browser::at(project, place)?;
     fs::copy(written, browser.place.join("written.html")).context("no report was written")?;
     for scheme in [Scheme::Light, Scheme::Dark] {
-        for sight in browser.measure(&["written"], &WIDTHS, scheme)? {
+        for rendering in browser.measure(&["written"], &WIDTHS, scheme)? {
             ensure!(
-                sight.faults.is_empty(),
+                rendering.faults.is_empty(),
                 "{} px, {}:\n{}",
-                sight.width,
+                rendering.width,
                 scheme.name(),
-                sight.faults.join("\n")
+                rendering.faults.join("\n")
             );
-            ensure!(sight.texts >= TEXTS, "{} texts only", sight.texts);
-            browser.picture(&sight, scheme)?;
+            ensure!(rendering.texts >= TEXTS, "{} texts only", rendering.texts);
+            browser.picture(&rendering, scheme)?;
         }
     }
     Ok(())
 }
 
 /// What hostile texts break out of becomes an element or an attribute: the report of harmless ones has the same of them.
-fn same_shape(sights: &[Sight]) -> Result<()> {
+fn same_shape(renderings: &[Rendering]) -> Result<()> {
     let of = |name: &str| {
-        sights.iter().find(|sight| sight.name == name).context("no sight").map(|sight| &sight.shape)
+        renderings
+            .iter()
+            .find(|rendering| rendering.name == name)
+            .context("no rendering")
+            .map(|rendering| &rendering.shape)
     };
     let (hostile, tame) = (of("hostile")?, of("tame")?);
     let differing = hostile.lines().zip(tame.lines()).enumerate().find(|(_, (a, b))| a != b);
@@ -119,8 +123,8 @@ fn same_shape(sights: &[Sight]) -> Result<()> {
 
 /// The measuring itself: a page that has every fault is told each.
 fn faults_are_found(browser: &Browser) -> Result<()> {
-    let sights = browser.measure(&["broken"], &WIDTHS[..1], Scheme::Light)?;
-    let found = sights.first().map(|sight| sight.faults.join("\n")).unwrap_or_default();
+    let renderings = browser.measure(&["broken"], &WIDTHS[..1], Scheme::Light)?;
+    let found = renderings.first().map(|rendering| rendering.faults.join("\n")).unwrap_or_default();
     for fault in [
         "px wide in 390",
         "element script",
@@ -187,7 +191,7 @@ impl Browser {
     }
 
     /// What measure.html says of these reports.
-    pub fn measure(&self, names: &[&str], widths: &[u32], scheme: Scheme) -> Result<Vec<Sight>> {
+    pub fn measure(&self, names: &[&str], widths: &[u32], scheme: Scheme) -> Result<Vec<Rendering>> {
         let widths: Vec<String> = widths.iter().map(u32::to_string).collect();
         let page = self.place.join("measure.html");
         let address =
@@ -201,8 +205,8 @@ impl Browser {
     }
 
     /// The whole of a report as a picture, for people.
-    fn picture(&self, sight: &Sight, scheme: Scheme) -> Result<()> {
-        let Sight { name, width, height, .. } = sight;
+    fn picture(&self, rendering: &Rendering, scheme: Scheme) -> Result<()> {
+        let Rendering { name, width, height, .. } = rendering;
         let file = self.place.join(format!("{name}-{width}-{}.png", scheme.name()));
         self.command(scheme)
             .arg(format!("--window-size={width},{height}"))

@@ -103,7 +103,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if failed + skipped > 0 { bail!("not everything passed: see {}", run.logs.display()) } else { Ok(()) }
 }
 
-/// The command: `layer [--full] NAME`, one layer in sight of the user.
+/// The command: `layer [--full] NAME`, one layer with its output on the terminal.
 pub fn run_one(project: &Project, args: &[String]) -> Result<()> {
     let choice = parse(args)?;
     match choice.layers.as_slice() {
@@ -154,17 +154,17 @@ impl Run<'_> {
             .envs(self.environment(layer))
             .dir(self.project.root())
             .log(&log)?;
-        let said = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
+        let printed = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
         let elapsed = start.elapsed();
         let detail = match status.code() {
             Some(124 | 137) => format!("not done after {}", clock(deadline)),
-            Some(0) => tally::summary(&said),
-            _ => Tally::read(&said).to_string(),
+            Some(0) => tally::summary(&printed),
+            _ => Tally::read(&printed).to_string(),
         };
         let verdict = if status.success() { Verdict::Passed } else { Verdict::Failed };
         report(layer, verdict, Some(elapsed), &detail);
         if verdict == Verdict::Failed {
-            println!("--- {} ---\n{}\n---", path.display(), tally::excerpt(&said));
+            println!("--- {} ---\n{}\n---", path.display(), tally::excerpt(&printed));
         }
         Ok(verdict)
     }

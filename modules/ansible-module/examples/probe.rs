@@ -1,4 +1,4 @@
-//! A module for tests of the entry: it does what its options tell it to, so that every way to end can be seen.
+//! A module for tests of the entry: it does what its options ask, so that every way to end can be seen.
 
 use std::sync::{Arc, Barrier};
 

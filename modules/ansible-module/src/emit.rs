@@ -35,7 +35,7 @@ pub fn fail(msg: String) -> ! {
 fn print_once(line: &[u8], code: i32) -> ! {
     // Never released: whoever comes second waits here for the end of the process.
     let mut out = std::io::stdout().lock();
-    // Nobody is left to tell when standard output is gone, so errors are dropped.
+    // Nobody is left to report to when standard output is gone, so errors are dropped.
     let _ = out.write_all(line).and_then(|()| out.flush());
     std::process::exit(code)
 }

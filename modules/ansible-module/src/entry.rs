@@ -79,7 +79,7 @@ fn names(modules: &[&Module]) -> String {
     format!("this program has {}", names.join(", "))
 }
 
-/// Runs one module with arguments that a program made of its own command line, or tells what is wrong with that.
+/// Runs one module with arguments that a program made of its own command line, or reports what is wrong with that.
 pub fn main_with(module: &'static Module, args: Result<Map<String, Value>, String>) -> ! {
     interrupt::install();
     let raw = args.unwrap_or_else(|msg| emit::fail(msg));

@@ -150,7 +150,7 @@ impl Opt {
         Opt { no_log: Some(true), ..self }
     }
 
-    /// The name looks like a secret's and the value is none.
+    /// The name looks like a secret's and the value is not one.
     #[must_use]
     pub const fn not_secret(self) -> Opt {
         Opt { no_log: Some(false), ..self }

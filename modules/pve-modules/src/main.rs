@@ -81,7 +81,7 @@ fn replied(reply: &question::Reply) -> ExitCode {
     ExitCode::from(u8::from(!reply.ok))
 }
 
-/// Tells pvecm what it asked for, or lets rsync do so.
+/// Gives pvecm what it asked for, or lets rsync do so.
 fn serve(served: Result<Served, impl std::fmt::Display>) -> ExitCode {
     let error = match served {
         Ok(Served::Output(text)) => {

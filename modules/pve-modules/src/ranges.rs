@@ -1,5 +1,5 @@
 //! Ranges of numbers among arguments. The argument check knows types and choices only, and what is out of range
-//! must be told as the user's mistake.
+//! must be reported as the user's mistake.
 
 use ansible_module::{Failure, Invocation};
 use serde::de::DeserializeOwned;

@@ -1,4 +1,4 @@
-//! Refusals are told by ids that playbooks and people look for: each that the first release had is still in the sources.
+//! Refusals are known by ids that playbooks and people look for: each that the first release had is still in the sources.
 
 use std::path::Path;
 

@@ -68,8 +68,8 @@ fn serves(project: &Project, user: &mut Newcomer) -> Result<()> {
     user.set("ANSIBLE_REMOTE_TMP", node.display().to_string());
     user.set("ANSIBLE_ASYNC_DIR", node.display().to_string());
     for task in TASKS {
-        let said = user.types(task)?;
-        ensure!(said.contains("\"state\": "), "{task} says {said}");
+        let printed = user.types(task)?;
+        ensure!(printed.contains("\"state\": "), "{task} says {printed}");
     }
     user.types("rm -r node")?;
     Ok(())

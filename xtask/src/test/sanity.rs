@@ -44,14 +44,14 @@ pub fn sanity(project: &Project, _: bool) -> Result<()> {
     let script = "import sys; print('%d.%d' % sys.version_info[:2])";
     let python = program(project, "python").args(["-c", script]).read()?;
     let output = ansible_test().args(["--color", "no", "--venv", "--python", python.trim()]).output()?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    println!("{said}");
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    println!("{printed}");
     ensure!(output.status.success(), "ansible-test sanity: {}", output.status);
     let mut run = 0;
     for test in listed.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let reason = LEFT_OUT.iter().find(|(name, _)| *name == test).map(|(_, reason)| *reason);
-        let is_run = said.contains(&format!("Running sanity test \"{test}\""))
-            && !said.contains(&format!("Skipping sanity test \"{test}\""));
+        let is_run = printed.contains(&format!("Running sanity test \"{test}\""))
+            && !printed.contains(&format!("Skipping sanity test \"{test}\""));
         match (is_run, reason) {
             (true, _) => run += 1,
             (false, Some(reason)) => println!("left out: {test}: {reason}"),

@@ -138,7 +138,7 @@ fn all_of_it_is_made_once() {
 }
 
 #[test]
-fn a_pool_that_was_not_made_is_told_whatever_pveceph_says() {
+fn a_pool_that_was_not_made_is_reported_whatever_pveceph_says() {
     let (fake, ceph) = node();
     let mut args = all();
     args["pools"] = json!([]);

@@ -39,7 +39,7 @@ mod tests {
     use crate::calling::{fields, invocation, tree};
 
     #[test]
-    fn a_node_without_ceph_tells_its_disks() {
+    fn a_node_without_ceph_reports_its_disks() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let disks = r#"[{"devpath":"/dev/sda","size":100,"type":"ssd","used":"partitions","osdid":-1}]"#;
         fake.answer("pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json", 0, disks);

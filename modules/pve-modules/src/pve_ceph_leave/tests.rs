@@ -245,7 +245,7 @@ fn an_osd_goes_when_its_data_is_elsewhere_and_leaves_an_empty_disk() {
 }
 
 #[test]
-fn data_that_takes_long_is_told_and_the_next_call_goes_on() {
+fn data_that_takes_long_is_reported_and_the_next_call_goes_on() {
     let (fake, ceph) = node(Ceph::new(4, 3));
     (ceph.lock().unwrap().objects, ceph.lock().unwrap().speed) = (1800, 10);
     let first = call(&fake, json!({"timeout": 60}));
@@ -262,7 +262,7 @@ fn data_that_takes_long_is_told_and_the_next_call_goes_on() {
 }
 
 #[test]
-fn a_flag_that_keeps_data_where_it_is_is_told_first() {
+fn a_flag_that_keeps_data_where_it_is_is_reported_first() {
     let (fake, _) = node(Ceph { flags: "noout,norebalance", ..Ceph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, json!({}));

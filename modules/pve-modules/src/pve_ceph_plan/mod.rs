@@ -1,4 +1,4 @@
-//! `pve_ceph_plan`: what is to be done for the Ceph that is wanted, and what speaks against it. Pure.
+//! `pve_ceph_plan`: what is to be done for the Ceph that is wanted, and what prevents it. Pure.
 
 mod spec;
 mod turns;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_and_its_refusals_are_told() {
+    fn a_plan_and_its_refusals_are_reported() {
         let pool = json!({"name": "vm", "size": 1, "min_size": 1});
         let good = call(json!({"nodes": [node("/dev/disk/by-id/a")], "pools": [pool]}));
         assert_eq!(good["msg"], "pve1 gets a monitor, a manager, an OSD on /dev/disk/by-id/a (8.0 GB)");

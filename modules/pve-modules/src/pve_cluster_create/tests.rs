@@ -85,7 +85,7 @@ fn a_node_that_another_controller_has_claimed_creates_nothing() {
         let refused = call(&fake, args);
         assert_eq!(refused["claimed_by_another"], true, "{refused:?}");
     }
-    // Given free by who has it only; and a claim that is over is none.
+    // Given free by who has it only; and a claim that is over does not count.
     claim("b", "released");
     assert_eq!(call(&fake, args())["failed"], true);
     claim("a", "released");

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
     use crate::calling::{fields, invocation};
 
-    fn play(others: Value, more: Value) -> Map<String, Value> {
+    fn findings(others: Value, more: Value) -> Map<String, Value> {
         let fake =
             Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
         let _ = pve::observe::gather::gather(&fake.node(), Duration::from_secs(1));
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_healthy_cluster_is_one_line() {
-        let result = play(json!({}), json!({}));
+        let result = findings(json!({}), json!({}));
         assert_eq!(result["shown"], "oracle is healthy: 1 node, 1 of 1 votes");
         assert_eq!((&result["ok"], &result["findings"]), (&json!(true), &json!([])));
         assert_eq!(result["host_of"], json!({"pve1": "pve1"}));
@@ -166,16 +166,16 @@ mod tests {
     #[test]
     fn a_node_that_does_not_answer_fails_the_task_with_one_problem_and_no_other_field() {
         let off = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
-        let result = play(off.clone(), json!({}));
+        let result = findings(off.clone(), json!({}));
         assert_eq!(result["msg"], "oracle is not healthy: 1 problem, see above");
         assert!(
             result["shown"].as_str().unwrap().starts_with("ERROR pve2 is in the inventory"),
             "{result:?}"
         );
         assert_eq!(result.len(), 3, "{result:?}");
-        let report = play(off.clone(), json!({"report_only": true}));
+        let report = findings(off.clone(), json!({"report_only": true}));
         assert_eq!(report["findings"][0]["follows"][0]["id"], "members-complete");
         assert_eq!(report["passed"], json!([]));
-        assert_eq!(play(off, json!({"ignore": ["node-off"]}))["ok"], true);
+        assert_eq!(findings(off, json!({"ignore": ["node-off"]}))["ok"], true);
     }
 }

@@ -53,7 +53,7 @@ mod tests {
     use crate::calling::{fields, invocation};
 
     #[test]
-    fn tells_of_a_standalone_node_and_of_a_member() {
+    fn reports_a_standalone_node_and_of_a_member() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let result = fields(run(&fake.node(), &invocation(&MODULE, json!({}))));
         assert_eq!(result["msg"], "node \"pve1\" is not in a cluster");
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_are_told_of_links_that_are_up() {
+    fn round_trips_are_reported_for_links_that_are_up() {
         let dual = "30-dual-link/11-link1-of-pve3-down-pve1";
         let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("30-dual-link/10-conf"));
         for (tool, leaf) in [
@@ -107,7 +107,7 @@ mod tests {
                 |link: usize, peer: usize| result["info"]["links"][link]["peers"][peer]["latency"].clone();
             [of(0, 0), of(1, 0), of(0, 1), of(1, 1)]
         };
-        // The last path is down; knet goes on telling what it measured while it was up.
+        // The last path is down; knet goes on reporting what it measured while it was up.
         assert_eq!(
             fields_of(json!({"link_latency": true})),
             [json!(389), json!(257), json!(343), json!(null)]

@@ -173,7 +173,7 @@ fn killed_at_any_program_a_rerun_converges_and_the_controller_is_never_locked_ou
                     || fake.machine().read("/etc/pve/priv/authorized_keys").contains(CONTROLLER_KEY)
             };
             assert!(may_log_in(&fake), "killed at program {number}");
-            // A play that is run again asks for a key and for material anew.
+            // A play that is run again asks for a key and for material again.
             let args = if is_api { api() } else { brokered(&fake) };
             let rerun = call(&fake, args.clone());
             assert_eq!(rerun["cluster"], "oracle", "api {is_api}, killed at program {number}: {rerun:?}");

@@ -120,7 +120,7 @@ struct Observed {
 }
 
 /// A node that was switched off a moment ago is still a member, and its HA resources are still there: what ends by itself is
-/// waited for. Whatever else speaks against it is told at once.
+/// waited for. Whatever else prevents it is reported at once.
 fn look_patiently(node: &Node, args: &Args, own: &str, deadline: Deadline) -> anyhow::Result<Observed> {
     let mut services = BTreeMap::new();
     for asked in args.nodes.iter().filter(|_| !args.only_pending) {

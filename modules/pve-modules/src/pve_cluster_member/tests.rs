@@ -69,7 +69,7 @@ fn a_node_is_admitted_once_and_gets_material_whenever_it_makes_a_key() {
     fake.machine().online = None;
     let third = call(&fake, json!([asked("pve2", 12, &key)]));
     assert_eq!((&third["changed"], &third["online"]), (&json!(false), &json!(["pve2"])), "{third:?}");
-    // It may have been cut off with its corosync up, and begin anew.
+    // It may have been cut off with its corosync up, and begin again.
     assert!(Material::open(&joiner.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap()).is_ok());
     let without = call(&fake, json!([{"name": "pve2", "address": "10.88.0.12"}]));
     assert_eq!(
@@ -114,7 +114,7 @@ fn killed_at_any_program_a_rerun_converges() {
 }
 
 #[test]
-fn cut_off_while_it_is_said_how_it_ended_it_is_said_once_more_and_nothing_else() {
+fn cut_off_while_it_is_reported_how_it_ended_it_is_reported_once_more_and_nothing_else() {
     let nodes = json!([asked("pve4", 14, &sample_key())]);
     let args = || invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
     let killed = |number| {
@@ -148,7 +148,7 @@ fn the_lock_of_pves_own_tools_is_respected() {
 }
 
 #[test]
-fn two_nodes_join_a_cluster_of_one_together_and_can_be_taken_back() {
+fn two_nodes_join_a_cluster_of_one_together_and_can_be_undone() {
     let fake = single();
     let key = sample_key();
     let result = call(&fake, json!([asked("pve2", 12, &key), asked("pve3", 13, &key)]));

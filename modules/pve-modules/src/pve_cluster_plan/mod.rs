@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plan_of_fresh_nodes_is_told_in_fields_and_words() {
+    fn the_plan_of_fresh_nodes_is_reported_in_fields_and_words() {
         let (call, node, fake) =
             call(json!({"cluster_name": "oracle", "nodes": [fresh("pve1"), fresh("pve2")]}));
         let result = calling::fields(run(&node, &call));

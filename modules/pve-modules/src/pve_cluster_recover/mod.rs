@@ -56,7 +56,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
                 duration: steps.elapsed(node),
                 ..Entry::default()
             };
-            // What was mended stays so, and the next remedy is not kept from the node.
+            // What was repaired stays so, and the next remedy is not kept from the node.
             match Audit::BestEffort.close(node, entry, done, &mut steps.warnings) {
                 Ok(text) => applied.push(format!("{own} [{}]: {text}", found.id)),
                 Err(error) => failed.push(format!("{own} [{}]: {error:#}", found.id)),

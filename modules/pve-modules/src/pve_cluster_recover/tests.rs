@@ -49,7 +49,7 @@ fn finds_the_others(fake: &Fake) {
 }
 
 #[test]
-fn without_apply_it_only_tells_and_check_mode_foretells() {
+fn without_apply_it_only_reports_and_check_mode_foretells() {
     let (fake, newest) = stuck();
     let asked = args(&fake, &newest, true);
     let before = state(&fake);
@@ -102,7 +102,7 @@ fn a_remedy_that_the_audit_trail_lacks_is_applied_with_a_warning() {
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_mends_it() {
+fn killed_at_any_program_the_next_run_repairs_it() {
     for number in 1.. {
         let (fake, newest) = stuck();
         finds_the_others(&fake);

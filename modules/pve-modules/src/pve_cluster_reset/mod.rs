@@ -35,7 +35,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         dependents::look(node, &session.facts, others_stay).map_err(|error| session.failure(error))?;
     let plan =
         plan::plan(&session.facts, &dependents, &args).map_err(|faults| session.refusal(&what, &faults))?;
-    // Without the cluster's configuration only the journal of a reset that failed tells who the others were.
+    // Without the cluster's configuration only the journal of a reset that failed shows who the others were.
     let earlier = match session.facts.cluster {
         Some(_) => None,
         None => session.look("look for a reset that failed", |node| reset::failed(node, &target(&name)))?,

@@ -181,7 +181,7 @@ fn a_rerun_without_the_configuration_still_knows_who_the_others_were() {
 }
 
 #[test]
-fn a_reset_that_is_told_to_end_is_the_next_runs_to_go_on_with() {
+fn a_reset_that_is_asked_to_end_is_the_next_runs_to_go_on_with() {
     let fake = member();
     let mut is_first = true;
     fake.on(move |machine, cmd| {
@@ -350,7 +350,7 @@ fn guests_of_a_node_that_is_off_must_be_named_where_the_cluster_ends() {
 }
 
 #[test]
-fn what_depends_on_a_node_is_told_before_it_leaves() {
+fn what_depends_on_a_node_is_reported_before_it_leaves() {
     let with_dependents = || {
         let fake = member();
         fake.write(

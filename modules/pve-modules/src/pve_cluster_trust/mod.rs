@@ -1,4 +1,4 @@
-//! `pve_cluster_trust`: mends by what a member is trusted: host keys in lists of known hosts, root's shared keys, the
+//! `pve_cluster_trust`: repairs by what a member is trusted: host keys in lists of known hosts, root's shared keys, the
 //! node's own certificate.
 
 mod spec;

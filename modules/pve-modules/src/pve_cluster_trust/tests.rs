@@ -1,4 +1,4 @@
-//! Each conflict is found, mended and not found again; nothing else is touched, in check mode nothing at all.
+//! Each conflict is found, repaired and not found again; nothing else is touched, in check mode nothing at all.
 
 mod cloud_init;
 
@@ -103,7 +103,7 @@ fn call(fake: &Fake, is_check: bool) -> Map<String, Value> {
     fields
 }
 
-/// Check mode tells it and touches nothing; the run mends exactly it; the next run has nothing to do.
+/// Check mode shows it and touches nothing; the run repairs exactly it; the next run has nothing to do.
 fn repairs(spoil: impl FnOnce(&Fake), expected: &[&str]) -> Fake {
     let fake = member();
     assert_eq!(call(&fake, false)["changed"], false, "a good member has nothing to be mended");
@@ -156,7 +156,7 @@ fn a_members_published_key_is_corrected_for_all() {
 }
 
 #[test]
-fn the_own_certificate_is_made_anew_for_each_fault_and_no_other() {
+fn the_own_certificate_is_renewed_for_each_fault_and_no_other() {
     let authority = "the certificate is not signed by this cluster's authority: error 20 at 0 depth lookup";
     for (what, expected) in [
         ("garbage", "openssl can't read /etc/pve/nodes/pve1/pve-ssl.pem: Could not find certificate"),
@@ -188,7 +188,7 @@ fn the_own_certificate_is_made_anew_for_each_fault_and_no_other() {
 }
 
 #[test]
-fn a_missing_certificate_and_a_key_of_no_use_are_mended() {
+fn a_missing_certificate_and_a_key_of_no_use_are_repaired() {
     let gone = |path: &'static str| move |fake: &Fake| fs::remove_file(fake.path(path)).unwrap();
     repairs(gone(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
     repairs(gone(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
@@ -267,7 +267,7 @@ fn roots_keys_become_what_pve_makes_them_and_nobody_is_locked_out() {
 }
 
 #[test]
-fn keys_of_nodes_that_left_and_of_an_earlier_installation_are_told_and_stay() {
+fn keys_of_nodes_that_left_and_of_an_earlier_installation_are_reported_and_stay() {
     let fake = member();
     let keys = "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAold root@pve1\nssh-rsa AAAAnine root@pve9\n";
     fake.write(SHARED_KEYS, keys);
@@ -324,7 +324,7 @@ fn a_member_whose_facts_are_not_given_is_left_as_it_is() {
 }
 
 #[test]
-fn what_pve_does_not_mend_is_a_failure_that_says_so() {
+fn what_pve_does_not_repair_is_a_failure_that_says_so() {
     let fake = member();
     fake.write(OWN_PEM, pem("ended"));
     fake.answer("pvecm updatecerts --force", 0, "(re)generate node files\n");
@@ -392,12 +392,12 @@ fn killed_at_any_program_the_next_run_ends_well() {
 }
 
 #[test]
-fn a_line_that_could_not_be_written_is_told() {
+fn a_line_that_could_not_be_written_is_reported() {
     for (audit, is_failed) in [("required", true), ("best_effort", false)] {
         let fake = member();
         fs::remove_file(fake.path(OWN_PEM)).unwrap();
         fake.write(pve::operation::audit::LOG, "");
-        // The trail can be written when the mending begins, and no longer when it ends.
+        // The trail can be written when the repair begins, and no longer when it ends.
         fake.on(|machine, cmd| {
             let log = machine.path(pve::operation::audit::LOG);
             let is_time = cmd.program == "pvecm" && log.is_file();

@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::ranges;
 use crate::steps::Steps;
 
-/// For the one small program that tells of them.
+/// For the one small program that reports them.
 const LATENCIES: Duration = Duration::from_secs(10);
 
 /// The module.

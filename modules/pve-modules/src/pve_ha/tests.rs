@@ -145,7 +145,7 @@ fn a_plan_that_would_not_work_changes_nothing() {
 }
 
 #[test]
-fn what_makes_no_sense_is_told_before_anything_is_looked_at() {
+fn what_makes_no_sense_is_reported_before_anything_is_looked_at() {
     let (fake, _) = member();
     for (key, value, text) in [
         ("resources", json!(["100"]), "\"100\" is not a resource"),
@@ -177,7 +177,7 @@ fn a_check_that_is_ignored_is_a_warning_and_taking_away_needs_none() {
 }
 
 #[test]
-fn what_was_not_written_is_told_whatever_ha_manager_ends_with() {
+fn what_was_not_written_is_reported_whatever_ha_manager_ends_with() {
     let (fake, refuses) = member();
     refuses.store(true, Ordering::SeqCst);
     let msg = call(&fake, json!({"cluster_name": "oracle", "resources": ["vm:100"]}))["msg"].to_string();

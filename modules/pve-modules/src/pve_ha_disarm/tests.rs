@@ -127,7 +127,7 @@ fn without_a_cluster_or_resources_nothing_is_done() {
 }
 
 #[test]
-fn a_manager_that_does_not_disarm_is_named_and_the_command_is_taken_back() {
+fn a_manager_that_does_not_disarm_is_named_and_the_command_is_undone() {
     let fake = member();
     fake.on(|_, cmd| {
         (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))

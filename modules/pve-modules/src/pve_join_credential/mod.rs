@@ -62,7 +62,7 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     steps.close(node, outcome)
 }
 
-/// Takes tokens away that a killed run was issuing on this member, and tells whether there were any. One that can't be
+/// Takes tokens away that a killed run was issuing on this member, and returns whether there were any. One that can't be
 /// taken away keeps nothing else from being done.
 fn revoke_left_over(node: &Node, args: &Args, steps: &mut Steps) -> bool {
     let mut is_any = false;

@@ -53,7 +53,7 @@ fn listening() -> Value {
 }
 
 #[test]
-fn the_responder_starts_anew_each_time_and_stopping_tells_what_it_heard() {
+fn the_responder_starts_again_each_time_and_stopping_reports_what_it_heard() {
     let heard = json!([{"node": "pve2", "link": 0, "count": 20}]);
     let fake = node(json!({"node": "pve1", "links": ears(), "heard": heard}));
     let first = call(&fake, listening(), false);

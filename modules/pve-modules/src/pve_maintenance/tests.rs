@@ -88,7 +88,7 @@ fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
 }
 
 #[test]
-fn a_migration_that_fails_is_told_and_the_next_run_goes_on() {
+fn a_migration_that_fails_is_reported_and_the_next_run_goes_on() {
     let fake = member();
     fake.machine().guests.stuck = vec![101];
     let failed = call(&fake, args("present"));
@@ -97,7 +97,7 @@ fn a_migration_that_fails_is_told_and_the_next_run_goes_on() {
     assert_eq!(fake.machine().guests.running, [101]);
     fake.machine().guests.stuck.clear();
     assert_eq!(call(&fake, args("present"))["changed"], true);
-    // Those of both runs come home.
+    // Those of both runs move back.
     assert_eq!(call(&fake, args("absent"))["moved"].as_array().map(Vec::len), Some(2));
 }
 
@@ -147,7 +147,7 @@ fn a_guest_that_can_t_move_runs_for_as_long_as_its_node_stays_on() {
 }
 
 #[test]
-fn a_container_that_starts_nowhere_else_runs_at_home_again() {
+fn a_container_that_starts_nowhere_else_runs_on_its_own_node_again() {
     let fake = member();
     fake.machine().guests.homebound = vec![101];
     let failed = call(&fake, args("present"));

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_that_is_none_is_refused() {
+    fn an_interval_that_is_invalid_is_refused() {
         let fake = with_exporter();
         for interval in [0, 9, 121, -60] {
             let refused = fields(run(&fake.node(), &invocation(&MODULE, json!({"interval": interval}))));
@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    /// Ceph's own store and its module, as `ceph` tells of them.
+    /// Ceph's own store and its module, as `ceph` reports them.
     #[derive(Default)]
     struct Store {
         is_on: bool,

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_does_not_come_up_is_taken_back() {
+    fn a_network_that_does_not_come_up_is_undone() {
         let fake = node(false);
         let msg = call(&fake)["msg"].to_string();
         assert!(

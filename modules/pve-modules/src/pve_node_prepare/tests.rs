@@ -1,4 +1,4 @@
-//! The module over a fake node: what it tells, writes and leaves alone.
+//! The module over a fake node: what it reports, writes and leaves alone.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
 }
 
 #[test]
-fn check_mode_tells_all_and_touches_nothing_then_the_first_run_changes_and_the_second_does_not() {
+fn check_mode_reports_all_and_touches_nothing_then_the_first_run_changes_and_the_second_does_not() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/hosts", "127.0.1.1 pve1\n");
     let before = tree(&fake.path("/"));

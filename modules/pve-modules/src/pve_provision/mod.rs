@@ -201,7 +201,7 @@ struct Made {
     remarks: BTreeMap<String, Vec<String>>,
 }
 
-/// The orders of all nodes that are armed; an error with everything that speaks against any of them.
+/// The orders of all nodes that are armed; an error with everything that prevents any of them.
 fn orders(
     node: &Node,
     args: &Args,

@@ -1,4 +1,4 @@
-//! Nodes are armed over a fake host, which runs the service as far as systemd tells.
+//! Nodes are armed over a fake host, which runs the service as far as systemd reports.
 
 use pve::Output;
 use pve::fake::{Fake, Port};
@@ -116,7 +116,7 @@ fn the_machine_of_another_node_is_not_installed_by_a_copied_line() {
 }
 
 #[test]
-fn everything_that_speaks_against_it_is_told_at_once_and_changes_nothing() {
+fn everything_that_prevents_it_is_reported_at_once_and_changes_nothing() {
     let fake = host();
     fake.machine().ports.insert("10.10.1.22:22".parse().unwrap(), Port::Open);
     let before = state(&fake);

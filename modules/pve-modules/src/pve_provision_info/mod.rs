@@ -1,4 +1,4 @@
-//! `pve_provision_info`: tells how far the nodes are that are being installed, and waits for a change of it.
+//! `pve_provision_info`: reports how far the nodes are that are being installed, and waits for a change of it.
 
 mod spec;
 

@@ -204,7 +204,7 @@ fn killed_at_any_program_a_rerun_removes() {
 }
 
 #[test]
-fn a_host_that_was_killed_while_it_made_its_authority_makes_it_anew() {
+fn a_host_that_was_killed_while_it_made_its_authority_makes_it_again() {
     for number in 1.. {
         let host = qnetd();
         let args = || invocation(&MODULE, with_cluster(json!({"state": "serving"})));
@@ -226,7 +226,7 @@ fn a_host_that_was_killed_while_it_made_its_authority_makes_it_anew() {
 }
 
 #[test]
-fn a_device_that_gives_no_vote_is_taken_back() {
+fn a_device_that_gives_no_vote_is_undone() {
     let (fake, host) = (member(), qnetd());
     let before = conf(&fake);
     fake.machine().qnetd_votes = false;
@@ -269,7 +269,7 @@ fn a_host_with_another_authority_gets_new_certificates() {
 }
 
 #[test]
-fn every_reason_against_it_is_told_before_anything_changes() {
+fn every_reason_against_it_is_reported_before_anything_changes() {
     let refused = |change: &dyn Fn(&Fake), args: Value, id: &str| {
         let fake = member();
         change(&fake);
@@ -322,7 +322,7 @@ fn every_reason_against_it_is_told_before_anything_changes() {
 }
 
 #[test]
-fn where_the_audit_trail_takes_no_line_nothing_is_done_or_it_is_said() {
+fn where_the_audit_trail_takes_no_line_nothing_is_done_or_it_is_reported() {
     let without_trail = |fake: Fake| {
         std::fs::create_dir_all(fake.path(pve::operation::audit::LOG)).unwrap();
         fake
@@ -371,7 +371,7 @@ fn set_up_quietly(fake: &Fake, host: &Fake) -> Option<()> {
         .map(drop)
 }
 
-/// Kills the process of the member at its `number`th program; tells whether it got that far not.
+/// Kills the process of the member at its `number`th program; returns whether it got that far not.
 fn killed_while(fake: &Fake, number: usize, work: impl FnOnce()) -> bool {
     killed_at(fake, number, |_| {
         work();

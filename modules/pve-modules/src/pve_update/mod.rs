@@ -1,4 +1,4 @@
-//! `pve_update`: updates the packages of this node, and tells whether it has to be rebooted.
+//! `pve_update`: updates the packages of this node, and returns whether it has to be rebooted.
 
 mod spec;
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::Node;
 use pve::cluster::maintenance::upgrade::{self, Due, Request};
-use pve::cluster::maintenance::{self, reboots, rest};
+use pve::cluster::maintenance::{self, idle, reboots};
 use pve::cluster::work::Work;
 use pve::operation::Operation;
 use pve::tools::ceph;
@@ -29,7 +29,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     session.about(&args.cluster_name, None, vec![own.clone()]);
     if args.state == State::Settled {
         let deadline = session.deadline();
-        session.look("wait until all has settled", |node| rest::wait_until_idle(node, deadline))?;
+        session.look("wait until all has settled", |node| idle::wait_until_idle(node, deadline))?;
         return Ok(session.outcome(false, "high availability and Ceph have settled"));
     }
     let limit = Duration::from_secs(args.timeout);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn packages_are_updated_once_and_a_reboot_is_told() {
+    fn packages_are_updated_once_and_a_reboot_is_reported() {
         let fake = member();
         let looked = call(&fake, "looked");
         assert_eq!((&looked["changed"], &looked["is_due"]), (&json!(false), &json!(true)), "{looked:?}");

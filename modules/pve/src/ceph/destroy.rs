@@ -1,4 +1,4 @@
-//! Takes all of Ceph away, with its data: storages, file systems and pools, then everything of it on this node. Played on one node
+//! Takes all of Ceph away, with its data: storages, file systems and pools, then everything of it on this node. Run on one node
 //! after the other, until the last one has forgotten it.
 
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ const LISTS: Duration = Duration::from_secs(60);
 const STORAGES: &str = "/etc/pve/storage.cfg";
 /// By it a node makes OSDs; `pveceph` fetches it only where there is none, so the next Ceph's would not be taken.
 const BOOTSTRAP: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
-/// The manager's own pool, which it makes anew while it runs.
+/// The manager's own pool, which it makes again while it runs.
 const OF_MANAGER: &str = ".mgr";
 
 /// What is wanted.
@@ -47,7 +47,7 @@ pub fn is_there(node: &Node) -> anyhow::Result<bool> {
     Ok(conf(node)?.is_some() || !ceph::here(node)?.is_empty())
 }
 
-/// What speaks against it.
+/// What prevents it.
 pub fn faults(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     let mut faults = Vec::new();
     if let Some(conf) = conf(node)?.filter(|conf| conf.fsid != request.fsid) {

@@ -84,7 +84,7 @@ pub fn freed(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     Ok(all.iter().filter(leaves).map(|disk| disk.path.clone()).collect())
 }
 
-/// What speaks against it, each with the id of the reason. `moving` is what still keeps the OSDs; `is_foretold` says that their successors may
+/// What prevents it, each with the id of the reason. `moving` is what still keeps the OSDs; `is_foretold` says that their successors may
 /// not be there yet.
 pub fn faults(map: &Map, request: &Request, moving: &Moving, is_foretold: bool) -> Vec<String> {
     let leaving = request.present(map);
@@ -368,7 +368,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_that_keep_data_where_it_is_are_told() {
+    fn flags_that_keep_data_where_it_is_are_reported() {
         let flags = |text: &str| {
             Moving::of(&json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": text}}}}}))
                 .stopped_by
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_is_told_with_an_estimate() {
+    fn what_is_left_is_reported_with_an_estimate() {
         let line = |objects, rate| Moving { objects, rate, ..Moving::default() }.line();
         assert_eq!(line(90_000, 100), "90000 copies are still to be moved, 100 a second: about 15 min");
         assert_eq!(line(5, 100), "5 copies are still to be moved, 100 a second: about 1 min");

@@ -83,7 +83,7 @@ impl Remains {
     }
 }
 
-/// What speaks against it, each with the id of the reason. Ceph needs half a minute to notice that a node is off.
+/// What prevents it, each with the id of the reason. Ceph needs half a minute to notice that a node is off.
 pub fn faults(node: &Node, lost: &str) -> anyhow::Result<Vec<String>> {
     let mut faults = Vec::new();
     let ended = Deadline::after(node, NOTICE).wait(node, "Ceph to notice that the node is off", LOOK, || {

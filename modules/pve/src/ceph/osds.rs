@@ -41,7 +41,7 @@ pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<Str
 }
 
 /// Those of these OSDs whose disks Proxmox VE does not list, wherever they are (PVE/Diskmanage.pm, `get_disks`): on several devices, as by
-/// multipath and RAID, over iSCSI, or of another kind. Ceph keeps what an OSD has told of itself when it began.
+/// multipath and RAID, over iSCSI, or of another kind. Ceph keeps what an OSD has reported about itself when it began.
 pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
     if osds.is_empty() {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! What Ceph's own store remembers for the next run: OSDs whose successors are in Ceph already, since once both are there nothing else tells
+//! What Ceph's own store remembers for the next run: OSDs whose successors are in Ceph already, since once both are there nothing else shows
 //! which one is to go; and what was taken away for good, to tell it from a name that was mistyped.
 
 use serde_json::Value;

@@ -26,7 +26,7 @@ pub struct Observed {
     pub silence: String,
 }
 
-/// Something that is wrong, told once.
+/// Something that is wrong, reported once.
 #[derive(Clone, Debug, Serialize, PartialEq, Eq)]
 pub struct Problem {
     /// The check that found it, or one of [`CHECKS`].
@@ -96,7 +96,7 @@ const OF_QUORUM: [&str; 7] = [
     "ha-links",
 ];
 
-/// What stops guests, and is told whatever was accepted before: more may have failed since.
+/// What stops guests, and is reported whatever was accepted before: more may have failed since.
 const GRAVE: [&str; 2] = ["quorate", "ceph-data"];
 
 /// What is wrong, causes only, the gravest first. Checks with these ids are accepted, with what follows from them unless that is grave.
@@ -212,7 +212,7 @@ fn silent(observed: &[Observed]) -> Vec<Problem> {
     found
 }
 
-/// Whether members tell who is in their cluster, and none of them lists this node.
+/// Whether members report who is in their cluster, and none of them lists this node.
 fn is_left_out(observed: &[Observed], name: &str) -> bool {
     let clusters = || observed.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
     clusters().next().is_some() && !clusters().any(|one| one.nodes.iter().any(|listed| listed.name == name))
@@ -232,7 +232,7 @@ fn witnesses(observed: &[Observed], name: &str, is_online: bool) -> Vec<String> 
 fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
     let of = |names: &[String]| names.iter().all(|name| cause.seen_by.contains(name));
     let is_there = of(&effect.seen_by);
-    // Of several nodes that are off, each is a cause of its own; what comes from all of them is told with the first.
+    // Of several nodes that are off, each is a cause of its own; what comes from all of them is reported with the first.
     let blames = |is_guilty: &dyn Fn(&String) -> bool| {
         effect.about.iter().any(|name| cause.about.contains(name) || cause.seen_by.contains(name))
             && effect.about.iter().all(is_guilty)

@@ -1,5 +1,5 @@
 //! A claim on a node by a controller that is about to form a cluster. From its last look at the nodes until the cluster is
-//! there, nothing is shared between them that could tell another controller: whoever claims every node first is the only one
+//! there, nothing is shared between them that could warn another controller: whoever claims every node first is the only one
 //! who begins. One line below /run, with the second at which the claim ends by itself, and whose it is.
 
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub fn take(node: &Node, owner: &str, lifetime: u64) -> anyhow::Result<()> {
 pub fn give_back(node: &Node, owner: &str) -> anyhow::Result<()> {
     match is_held(node, owner) {
         Ok(true) => node.remove(PATH).map(drop),
-        // Somebody else's is none of ours.
+        // Somebody else's is not ours.
         _ => Ok(()),
     }
 }

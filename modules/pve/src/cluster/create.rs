@@ -78,7 +78,7 @@ pub fn link_value(link: &LinkAddress) -> String {
     }
 }
 
-/// Why a name is none for a cluster: PVE wants 1 to 15 characters of node-name syntax.
+/// Why a name is not valid for a cluster: PVE wants 1 to 15 characters of node-name syntax.
 pub fn name_fault(name: &str) -> Option<String> {
     let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let (first, last) = (name.bytes().next(), name.bytes().next_back());
@@ -135,7 +135,7 @@ impl Operation for Request {
         run.step("wait for corosync", |run| {
             observe::wait_until_votes_suffice(run.node, deadline)?;
             // PVE starts pmxcfs before corosync (the units' order). One that found no corosync looks again only seconds
-            // later (pmxcfs: loop.c); started anew it finds it at once.
+            // later (pmxcfs: loop.c); started again it finds it at once.
             if observe::is_pmxcfs_quorate(run.node)? {
                 return Ok(((), "quorate, and so is pmxcfs".to_owned()));
             }

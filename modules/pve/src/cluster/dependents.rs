@@ -1,4 +1,4 @@
-//! What depends on a node that leaves its cluster, and would be lost, or harmed, without anybody having been told: guests whose
+//! What depends on a node that leaves its cluster, and would be lost, or harmed, without anybody having been warned: guests whose
 //! configuration no other node keeps, Ceph's daemons, shared storages. Reads only.
 
 use std::collections::BTreeMap;

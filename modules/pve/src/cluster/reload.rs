@@ -35,7 +35,7 @@ pub fn reload(node: &Node, deadline: Deadline) -> anyhow::Result<u64> {
 }
 
 /// Waits until every corosync runs with the config version of pmxcfs' file, and asks for it where one does not; returns it.
-/// Without quorum that can't be told of the others, but in a cluster of one whose first new nodes are listed and not up.
+/// Without quorum that is not known of the others, but in a cluster of one whose first new nodes are listed and not up.
 pub fn wait_until_loaded(node: &Node, deadline: Deadline) -> anyhow::Result<u64> {
     let asked = Cell::new(node.monotonic());
     deadline.wait(
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn without_quorum_it_is_not_told_but_of_one_that_admits_its_first_others() {
+    fn without_quorum_it_is_not_reported_but_of_one_that_admits_its_first_others() {
         let fake = member();
         fake.machine().online = Some(["pve1".to_owned()].into());
         // Nobody has been a member yet but this node.

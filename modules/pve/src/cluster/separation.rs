@@ -24,7 +24,7 @@ pub fn separate(run: &mut Run<'_>, also: impl FnOnce(&Node) -> anyhow::Result<()
         // An earlier attempt was cut off: this pmxcfs is no unit's.
         end_local(run)?;
     }
-    // It goes on in the background and may keep the streams: its mount tells when it is ready.
+    // It goes on in the background and may keep the streams: its mount shows when it is ready.
     node.run_ok(&Cmd::new("pmxcfs", ["-l"], Duration::from_secs(3)))?;
     run.deadline.wait(node, "pmxcfs in local mode", LOOK, || {
         Ok(match node.exists(MEMBERS) {

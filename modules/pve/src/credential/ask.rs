@@ -55,7 +55,7 @@ impl Door {
     }
 }
 
-/// What speaks against a token before anybody is asked.
+/// What prevents a token before anybody is asked.
 pub fn faults(node: &Node, token: &Token, cluster_name: &str, name: &str) -> Vec<String> {
     let context = &token.context;
     let mut faults = Vec::new();

@@ -25,7 +25,7 @@ const LONGEST: usize = 4000;
 /// Where the host keys of all nodes may be, of every type (the role `node_prepare`).
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts2";
 
-/// What a new token shall be.
+/// What a new token must be.
 #[derive(Clone, Debug, Default)]
 pub struct Order {
     /// Cluster name.
@@ -59,7 +59,7 @@ impl Issued<'_> {
         self.issuing.end()
     }
 
-    /// What came after its issue failed: it goes again, since nobody gets its text. Tells whether it went, and the error
+    /// What came after its issue failed: it goes again, since nobody gets its text. Returns whether it went, and the error
     /// with what became of it.
     pub fn revoke(self, node: &Node, error: anyhow::Error) -> (bool, anyhow::Error) {
         revoked(node, self.issuing, error)
@@ -230,7 +230,7 @@ pub fn list(node: &Node) -> anyhow::Result<Vec<Listed>> {
     Ok(tokens)
 }
 
-/// Revokes tokens: sshd refuses their keys first, then they are forgotten. Tells which there were.
+/// Revokes tokens: sshd refuses their keys first, then they are forgotten. Returns which there were.
 pub fn revoke(node: &Node, ids: &[String]) -> anyhow::Result<Vec<String>> {
     let authorised = authorized_keys::listed(node)?;
     authorized_keys::remove(node, ids)?;

@@ -1,6 +1,6 @@
 //! A token from before it is registered until whoever asked for it gets its text. Only the process that issues it ever has
 //! that text: should it be killed meanwhile, the next run on this member takes away what nobody can use. Whether it still
-//! runs, a lock tells that ends with it.
+//! runs, a lock that ends with it shows.
 
 use std::time::Duration;
 

@@ -133,7 +133,7 @@ pub fn seconds(node: &Node) -> u64 {
     node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// Whether two texts are the same, in a time that tells nothing of where they differ.
+/// Whether two texts are the same, in a time that reveals nothing of where they differ.
 pub(crate) fn is_same_secret(a: &[u8], b: &[u8]) -> bool {
     a.ct_eq(b).into()
 }

@@ -17,7 +17,7 @@ pub struct Question {
     pub cluster_name: String,
     /// Its node name.
     pub node: String,
-    /// The key that material shall be sealed to.
+    /// The key that material must be sealed to.
     pub public_key: String,
     /// Its links.
     pub links: Vec<LinkAddress>,
@@ -38,7 +38,7 @@ pub enum Action {
     Look,
     /// Admission and material.
     Join,
-    /// Take back an admission whose join failed.
+    /// Undo an admission whose join failed.
     Withdraw,
 }
 

@@ -141,7 +141,7 @@ pub fn ensure_spent_by(node: &Node, id: &str, name: &str, public_key: &str) -> a
     }
 }
 
-/// Forgets a token; tells whether there was one.
+/// Forgets a token; returns whether there was one.
 pub fn forget(node: &Node, id: &str) -> anyhow::Result<bool> {
     let dir = dir(id)?;
     node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))

@@ -19,7 +19,7 @@ use crate::host::paths::{RUNTIME_DIR, STATE_DIR};
 
 const KEY_PATH: &str = "/run/sddc-pve/join-key.json";
 /// The key of a join that asks a member itself: it outlives a boot, since only its owner may fetch the same material again,
-/// or have its admission taken back.
+/// or have its admission undone.
 const LASTING_KEY_PATH: &str = "/var/lib/sddc-pve/token-key.json";
 /// The same of one that asks as the dedicated user, with no token that would end.
 const ASKER_KEY_PATH: &str = "/var/lib/sddc-pve/asker-key.json";
@@ -32,7 +32,7 @@ const CLOCK_LEEWAY: u64 = 300;
 /// Size of corosync's authkey as corosync-keygen makes it.
 const AUTHKEY_LENGTH: std::ops::RangeInclusive<usize> = 128..=4096;
 
-/// What a joiner tells a member to get join material.
+/// What a joiner sends a member to get join material.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
 pub struct JoinRequest {
     /// The joiner's node name.
@@ -220,7 +220,7 @@ pub enum Asker<'a> {
 }
 
 /// The key that this node made to ask with, or a new one. In a run that must not change anything, a key that was not made
-/// yet is only played.
+/// yet is only simulated.
 pub fn lasting_request(
     node: &Node,
     name: &str,

@@ -47,7 +47,7 @@ pub struct Machine {
     pub booted: SystemTime,
     /// Whether this program was sent SIGTERM.
     pub is_terminating: bool,
-    /// Whether it heard that, and is told nothing more.
+    /// Whether it heard that, and hears nothing more.
     pub(super) has_heard_end: bool,
     /// Every command line run so far.
     pub calls: Vec<String>,
@@ -59,7 +59,7 @@ pub struct Machine {
     pub devices: BTreeSet<String>,
     /// Whether the QNetd host takes this member's certificate and gives its vote.
     pub qnetd_votes: bool,
-    /// What was told to `pvecm add` as root's password.
+    /// What was passed to `pvecm add` as root's password.
     pub passwords: Vec<String>,
     /// Guests and high availability.
     pub guests: super::Guests,
@@ -242,7 +242,7 @@ impl Machine {
         }
     }
 
-    /// Starts a unit as systemd would; tells whether it is then up.
+    /// Starts a unit as systemd would; returns whether it is then up.
     pub fn start(&mut self, unit: &str) -> bool {
         let is_fit = match unit {
             "corosync.service" if self.path("/etc/corosync/corosync.conf").exists() => {

@@ -46,7 +46,7 @@ pub struct NodeFacts {
     pub fingerprint: Option<String>,
     /// SHA-256 of `/etc/pve/pve-root-ca.pem`.
     pub ca_fingerprint: Option<String>,
-    /// The certificates of this node and of the cluster's authority. Told, and compared with nobody's: not read back.
+    /// The certificates of this node and of the cluster's authority. Reported, and compared with nobody's: not read back.
     #[serde(skip_deserializing)]
     pub certificates: Vec<Certificate>,
     /// Public ssh host keys.
@@ -56,17 +56,17 @@ pub struct NodeFacts {
     pub forced_keys: BTreeMap<String, u32>,
     /// Guests configured on this node.
     pub guests: Vec<Guest>,
-    /// MiB of memory that guests could still take; `None` where the node does not tell.
+    /// MiB of memory that guests could still take; `None` where the node does not report.
     pub memory_available: Option<u64>,
-    /// Network interfaces that guests can be plugged into; `None` where the node does not tell.
+    /// Network interfaces that guests can be plugged into; `None` where the node does not report.
     pub interfaces: Option<Vec<String>>,
-    /// Hook scripts on storages of its own, as in `local:snippets/start.sh`; `None` where the node does not tell.
+    /// Hook scripts on storages of its own, as in `local:snippets/start.sh`; `None` where the node does not report.
     pub hook_scripts: Option<Vec<String>>,
-    /// The processor's maker and the sets of instructions that programs use; `None` where the node does not tell.
+    /// The processor's maker and the sets of instructions that programs use; `None` where the node does not report.
     pub processor: Option<Vec<String>>,
-    /// How many CPUs it has; `None` where the node does not tell.
+    /// How many CPUs it has; `None` where the node does not report.
     pub cpus: Option<u32>,
-    /// Ids that root may give to containers, as in `u:100000:65536`; `None` where the node does not tell.
+    /// Ids that root may give to containers, as in `u:100000:65536`; `None` where the node does not report.
     pub id_ranges: Option<Vec<String>>,
     /// High availability.
     pub ha: Ha,
@@ -80,7 +80,7 @@ pub struct NodeFacts {
     pub operation: Option<UnendedOperation>,
     /// What could not be read, each with its reason; empty on a healthy node.
     pub problems: Vec<String>,
-    /// Facts among these that a program was to tell and did not, as on a busy node: nothing follows from what is missing.
+    /// Facts among these that a program was to report and did not, as on a busy node: nothing follows from what is missing.
     pub unknown: BTreeMap<String, String>,
 }
 
@@ -144,7 +144,7 @@ pub struct ClusterConfig {
     pub qdevice: bool,
     /// The host that it asks.
     pub qdevice_host: Option<String>,
-    /// Votes that it casts for this node's part of the cluster; `None` where corosync tells of none.
+    /// Votes that it casts for this node's part of the cluster; `None` where corosync reports none.
     pub qdevice_votes: Option<u32>,
     /// The file itself. It holds no secret: that is corosync's authkey.
     pub text: String,
@@ -219,7 +219,7 @@ pub struct Pmxcfs {
     pub quorate: Option<bool>,
     /// Nodes that `.members` shows online.
     pub online: Vec<String>,
-    /// The address that it tells the other nodes for this one; `None` on a node in no cluster.
+    /// The address that it gives the other nodes for this one; `None` on a node in no cluster.
     #[serde(default)]
     pub address: Option<String>,
 }

@@ -73,9 +73,9 @@ pub enum Action {
     Reload,
     /// Start services of the node.
     Start,
-    /// Start the node's pmxcfs anew, which looks up its own address then.
+    /// Start the node's pmxcfs again, which looks up its own address then.
     Restart,
-    /// Mend the node's certificate and keys, as `pve_cluster_trust` does.
+    /// Repair the node's certificate and keys, as `pve_cluster_trust` does.
     #[serde(rename = "mend")]
     Repair,
     /// Take the node off the list if it never came up, as `pve_cluster_member` does on a member.

@@ -61,8 +61,8 @@ pub struct Volume {
     pub storage: String,
     /// Where it stands.
     pub part: Part,
-    /// Whether it is made anew where it is missing, as the drive of cloud-init is at each start.
-    pub is_made_anew: bool,
+    /// Whether it is made again where it is missing, as the drive of cloud-init is at each start.
+    pub is_renewed: bool,
     /// Whether it is a CD image.
     pub is_image: bool,
     /// Whether it lacks what it has in common with the template that it was made of.
@@ -108,8 +108,8 @@ const EVERYWHERE: [&str; 12] = [
     "/etc/localtime",
 ];
 
-/// What QEMU makes anew where it starts, such as its sockets.
-const MADE_ANEW: [&str; 3] = ["/run", "/var/run", "/tmp"];
+/// What QEMU makes again where it starts, such as its sockets.
+const RENEWED: [&str; 3] = ["/run", "/var/run", "/tmp"];
 /// Devices of QEMU that stay on their node.
 const DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "ivshmem"];
 
@@ -229,8 +229,8 @@ fn addresses(card: &str) -> impl Iterator<Item = String> {
 fn of_args(args: &str) -> impl Iterator<Item = &str> {
     args.split([' ', '\t', ',', '=', ':', '"', '\'']).filter(|word| {
         let is_file = word.starts_with('/') && !word.starts_with("//") && word.len() > 1;
-        let is_made_anew = || MADE_ANEW.iter().any(|place| Path::new(word).starts_with(place));
-        (is_file && !is_everywhere(word) && !is_made_anew())
+        let is_renewed = || RENEWED.iter().any(|place| Path::new(word).starts_with(place));
+        (is_file && !is_everywhere(word) && !is_renewed())
             || DEVICES.iter().any(|device| word.starts_with(device))
     })
 }
@@ -252,7 +252,7 @@ pub fn has_disk_on(text: &str, storage: &str) -> bool {
     });
     disks
         .filter_map(|(key, value)| volume(key, value.trim()))
-        .any(|volume| volume.storage == storage && !volume.is_image && !volume.is_made_anew)
+        .any(|volume| volume.storage == storage && !volume.is_image && !volume.is_renewed)
 }
 
 fn option<'v>(value: &'v str, name: &str) -> Option<&'v str> {
@@ -268,13 +268,13 @@ fn path(value: &str) -> &str {
 fn volume(key: &str, value: &str) -> Option<Volume> {
     let path = path(value);
     let (storage, _) = path.split_once(':').filter(|_| !path.starts_with('/'))?;
-    let (is_cd, is_made_anew) = (option(value, "media") == Some("cdrom"), path.contains("cloudinit"));
+    let (is_cd, is_renewed) = (option(value, "media") == Some("cdrom"), path.contains("cloudinit"));
     Some(Volume {
         key: key.to_owned(),
         storage: storage.to_owned(),
         part: Part::Present,
-        is_made_anew,
-        is_image: is_cd && !is_made_anew,
+        is_renewed,
+        is_image: is_cd && !is_renewed,
         is_clone: is_clone(path),
         owner: owner(path),
         is_replicated: !is_cd && option(value, "replicate") != Some("0"),
@@ -348,7 +348,7 @@ mod tests {
         let volumes: Vec<_> = config
             .volumes
             .iter()
-            .map(|one| (one.key.as_str(), one.storage.as_str(), one.is_made_anew))
+            .map(|one| (one.key.as_str(), one.storage.as_str(), one.is_renewed))
             .collect();
         assert_eq!(
             volumes,

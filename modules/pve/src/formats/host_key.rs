@@ -37,7 +37,7 @@ pub fn fingerprint(blob: &[u8]) -> String {
     format!("SHA256:{}", base64::encode(&Sha256::digest(blob)).trim_end_matches('='))
 }
 
-/// Reads what another node tells. What is no key is left out.
+/// Reads what another node reports. What is no key is left out.
 pub fn deserialize_valid<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HostKey>, D::Error> {
     let host_keys = Vec::<HostKey>::deserialize(from)?;
     let parsed = host_keys.into_iter().filter_map(|host_keys| {
@@ -54,7 +54,7 @@ mod tests {
     use crate::formats::facts::NodeFacts;
 
     #[test]
-    fn a_node_can_tell_keys_only_and_one_of_them_is_one_line() {
+    fn a_node_can_report_keys_only_and_one_of_them_is_one_line() {
         const KEY: &str = "AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF";
         let host_key =
             |algorithm: &str, key: &str| json!({"algorithm": algorithm, "key": key, "fingerprint": "?"});

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use crate::formats::network::is_same;
 
-/// A node's name, and the address that it shall resolve to.
+/// A node's name, and the address that it must resolve to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
     /// Node name.

@@ -39,7 +39,7 @@ pub struct Member {
     pub id: u32,
     /// 1 when pmxcfs on it takes part.
     pub online: u8,
-    /// Its address, once it has told it.
+    /// Its address, once it has reported it.
     pub ip: Option<String>,
 }
 
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_has_not_told_its_address_reads_too() {
+    fn a_member_that_has_not_reported_its_address_reads_too() {
         let text = r#"{"nodename": "a", "version": 4, "cluster": {"name": "c", "version": 2, "nodes": 2, "quorate": 0},
                       "nodelist": {"a": {"id": 1, "online": 1, "ip": "10.0.0.1"}, "b": {"id": 2, "online": 0}}}"#;
         assert_eq!(Members::parse(text).unwrap().nodelist["b"].ip, None);

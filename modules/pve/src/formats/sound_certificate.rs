@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn any_doubt_is_told() {
+    fn any_doubt_is_reported() {
         let (other, later) = (file!("other.key"), 4_000_000_000);
         let not_sound = [
             ("of another name", end_of_sound(NODE, KEY, AUTHORITY, "pve2", NOW, NOW)),

@@ -82,7 +82,7 @@ pub struct Subject<'a> {
     pub cluster: &'a ClusterConfig,
     /// High availability as it is, or as it is to be.
     pub config: &'a Config,
-    /// MiB of memory that guests could still take on each node; empty where nobody told.
+    /// MiB of memory that guests could still take on each node; empty where that is not known.
     pub memory: BTreeMap<String, u64>,
     /// Time for each small program.
     pub timeout: Duration,
@@ -211,7 +211,7 @@ fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
     let (rules, mut placed) = (subject.config.placement(), Vec::new());
     for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
         let sid = resource.sid();
-        // One that does not exist is told by the check of rules.
+        // One that does not exist is reported by the check of rules.
         let Some(home) = known.guests.get(&sid) else { continue };
         let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
         let path = format!("/etc/pve/nodes/{home}/{}/{}.conf", kind.directory(), resource.id);

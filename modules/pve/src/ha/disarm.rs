@@ -1,6 +1,6 @@
 //! Has high availability rest while quorum is at stake: all watchdogs of the cluster are released, and nothing is started elsewhere. It is
 //! armed again when the work is over, when the time is up, at the next boot or when anybody asks. The node has set that up before anything
-//! is disarmed, and a mark in /etc/pve tells every member that it was this product.
+//! is disarmed, and a mark in /etc/pve shows every member that it was this product.
 
 use std::time::Duration;
 
@@ -159,7 +159,7 @@ pub fn is_due(node: &Node) -> bool {
     ARM.is_due(node) || node.exists(HA_DISARMED)
 }
 
-/// Arms it, where this product has disarmed it. Tells whether there was anything to do. Where it fails, this node goes on trying.
+/// Arms it, where this product has disarmed it. Returns whether there was anything to do. Where it fails, this node goes on trying.
 pub fn arm(node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
     if !is_due(node) {
         return Ok(false);
@@ -216,7 +216,7 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
         result: "succeeded".to_owned(),
         ..Entry::default()
     };
-    // Nobody asked for it, so nobody is told where no line can be written.
+    // Nobody asked for it, so nobody is informed where no line can be written.
     let _ = audit::append(node, entry);
     Ok("high availability is armed again".to_owned())
 }

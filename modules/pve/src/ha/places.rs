@@ -42,7 +42,7 @@ pub(super) fn missing(
     let volumes = config.volumes.iter().filter(|volume| {
         let storage = there.iter().find(|(id, _)| *id == volume.storage);
         !storage.is_some_and(|(_, is_shared)| {
-            *is_shared || (is_replicated && volume.is_replicated) || volume.is_made_anew
+            *is_shared || (is_replicated && volume.is_replicated) || volume.is_renewed
         })
     });
     let mut missing: Vec<String> = volumes.map(|one| format!("{} on {}", one.key, one.storage)).collect();
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_the_home_has_is_missing() {
+    fn what_only_its_own_node_has_is_missing() {
         assert!(
             describe(
                 "scsi0: nas:100/a.qcow2\nscsi1: tank:vm-100-disk-1\nide2: nas:iso/a.iso,media=cdrom\nide3: local:100/vm-100-cloudinit\n\

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_named_or_not_said_stays() {
+    fn what_is_not_named_or_not_set_stays() {
         let near = json!({"name": "near", "resources": ["vm:100"], "nodes": ["pve2:0", "pve1:2"]});
         let named = wanted(
             &json!(["vm:100", {"name": "ct:101", "state": "started", "failback": true}]),

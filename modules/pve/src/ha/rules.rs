@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_proxmox_would_ignore_is_told() {
+    fn what_proxmox_would_ignore_is_reported() {
         let apart = "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n\n";
         let on_one = "node-affinity: on\n\tnodes pve1\n\tresources vm:100,vm:101\n\n";
         let cases = [

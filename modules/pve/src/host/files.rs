@@ -54,7 +54,7 @@ pub(crate) const BROKEN_PMXCFS: &str = "pmxcfs could not write its database and 
                                         that /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\"";
 
 /// Why nothing can be written there. pmxcfs refuses every change after a write of its own database that failed, until it
-/// is started anew (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).
+/// is started again (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).
 pub(crate) fn unwritten(error: io::Error, path: &str) -> anyhow::Error {
     let is_broken = path.starts_with("/etc/pve/") && error.raw_os_error() == Some(nix::libc::EIO);
     let error = anyhow::Error::from(error);
@@ -192,7 +192,7 @@ impl Node {
             .with_context(|| format!("cannot create directory {path:?}"))
     }
 
-    /// Removes a file or link; tells whether there was one.
+    /// Removes a file or link; returns whether there was one.
     pub fn remove(&self, path: &str) -> anyhow::Result<bool> {
         match fs::remove_file(self.path(path)) {
             Ok(()) => Ok(true),
@@ -201,7 +201,7 @@ impl Node {
         }
     }
 
-    /// Removes a directory with all that is in it, or a file or link; tells whether there was one. What could not be removed is for
+    /// Removes a directory with all that is in it, or a file or link; returns whether there was one. What could not be removed is for
     /// the caller to say.
     pub fn remove_tree(&self, path: &str) -> io::Result<bool> {
         let place = self.path(path);
@@ -255,7 +255,7 @@ pub(crate) fn replace(
 ) -> io::Result<()> {
     let dir = target.parent().unwrap_or(Path::new("/"));
     let name = target.file_name().unwrap_or_default().to_string_lossy();
-    // Opened and written by the standard library: errors of tempfile's own calls lack the number that tells a broken pmxcfs.
+    // Opened and written by the standard library: errors of tempfile's own calls lack the number that shows a broken pmxcfs.
     let mut file = tempfile::Builder::new()
         .prefix(&draft(&name))
         .make_in(dir, |path| OpenOptions::new().write(true).create_new(true).mode(mode).open(path))?;
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pmxcfs_that_changes_nothing_any_more_is_told_from_another_disk_error() {
+    fn a_pmxcfs_that_changes_nothing_any_more_is_distinguished_from_another_disk_error() {
         let of = |path| unwritten(io::Error::from_raw_os_error(nix::libc::EIO), path);
         let text = format!("{:#}", of("/etc/pve/priv/lock/a"));
         assert!(text.contains("\"systemctl restart pve-cluster\"") && text.contains("os error 5"), "{text}");

@@ -228,7 +228,7 @@ impl Node {
         self.host.converse(cmd, partner)
     }
 
-    /// Runs a program whose failure is an error: that of a tool that tells the truth about it.
+    /// Runs a program whose failure is an error: that of a tool that is reliable about it.
     pub fn run_ok(&self, cmd: &Cmd) -> anyhow::Result<Output> {
         let output = self.run(cmd)?;
         anyhow::ensure!(

@@ -4,7 +4,7 @@
 pub const RUNTIME_DIR: &str = "/run/sddc-pve";
 /// What outlives a boot: journals, snapshots, copies, keys.
 pub const STATE_DIR: &str = "/var/lib/sddc-pve";
-/// What members write for each other to read; it tells when each was last validated, and nothing else.
+/// What members write for each other to read; it reports when each was last validated, and nothing else.
 pub const NONCES: &str = "/etc/pve/priv/sddc-pve-seen";
 /// Nodes that are in maintenance, and where their guests went.
 pub const MAINTENANCE: &str = "/etc/pve/priv/sddc-pve/maintenance";

@@ -228,7 +228,7 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
     receiver
 }
 
-/// Everything received until the stream ended or the deadline passed; tells which.
+/// Everything received until the stream ended or the deadline passed; returns which.
 fn receive(stream: &mpsc::Receiver<Vec<u8>>, deadline: Instant) -> (String, bool) {
     let mut bytes = Vec::new();
     loop {

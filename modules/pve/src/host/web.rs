@@ -29,7 +29,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 use super::https::Fingerprint;
 use crate::formats::base64;
 
-/// Of a request's body. A machine with a hundred disks tells of them in half of it.
+/// Of a request's body. A machine with a hundred disks reports them in half of it.
 const BODY_LIMIT: usize = 1 << 20;
 /// So much more is read and thrown away, so that the refusal arrives: a connection with unread data is reset.
 const DISCARDED: usize = 16 << 20;
@@ -213,7 +213,7 @@ where
         let answer = answer.clone();
         async move { Ok::<_, Infallible>(respond(request, peer, is_private, &answer).await) }
     });
-    // Whoever hangs up is not told anything.
+    // Whoever hangs up gets no answer.
     let _ = http1::Builder::new()
         .keep_alive(false)
         .max_buf_size(16 << 10)

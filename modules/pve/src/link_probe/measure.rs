@@ -122,13 +122,13 @@ fn ask(node: &Node, key: &Key, ways: &mut [Way], sockets: &[Socket], deadline: D
     }
 }
 
-/// Sends a question; tells why it could not. One that is longer than the kernel would send in one piece stays here:
+/// Sends a question; returns why it could not. One that is longer than the kernel would send in one piece stays here:
 /// in pieces it would pass.
 fn send(socket: &Socket, due: &Due) -> Option<Silence> {
     if due.length.zip(socket.path_mtu()).is_some_and(|(length, mtu)| length > mtu) {
         return None;
     }
-    // What an earlier datagram met is told at the next, which is then not sent.
+    // What an earlier datagram met is reported at the next, which is then not sent.
     match socket.send(&due.bytes) {
         Ok(()) => None,
         Err(first) => match socket.send(&due.bytes) {

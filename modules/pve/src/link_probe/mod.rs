@@ -207,7 +207,7 @@ impl Grade {
 }
 
 impl Path {
-    /// What the rule says of it. Only the fastest round trip tells that the network is slow: a machine that has much
+    /// What the rule says of it. Only the fastest round trip shows that the network is slow: a machine that has much
     /// to do makes the others slow, too.
     pub fn graded(&self, limits: Limits) -> Grade {
         let Some(trip) = self.round_trip else { return Grade::Silent };

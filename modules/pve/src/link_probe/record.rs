@@ -76,7 +76,7 @@ impl Path {
         })
     }
 
-    /// The grade is judged anew by who reads it.
+    /// The grade is judged again by who reads it.
     fn of_json(value: &Value) -> Self {
         let trip = &value["round_trip"];
         let millis = |key: &str| trip[key].as_f64().unwrap_or(0.0);

@@ -155,7 +155,7 @@ fn forged_and_replayed_datagrams_get_no_answer() {
 }
 
 #[test]
-fn nobody_who_listens_is_a_refusal_and_no_address_of_its_own_is_said() {
+fn nobody_who_listens_is_a_refusal_and_no_address_of_its_own_is_reported() {
     let silent = |address: &str| {
         let ear = Ear { number: 0, address: address.to_owned(), port: 5405, is_beside: false };
         Listener { node: "pve2".into(), links: vec![ear], ..Listener::default() }

@@ -18,16 +18,16 @@ use crate::{Cmd, Deadline, Node, Progress, operation};
 pub const NAME: &str = "sddc-pve-link-probe.service";
 /// The program's word for being the responder.
 pub const COMMAND: &str = "__link-responder";
-/// What it is told.
+/// Its settings.
 const ORDER: &str = "/run/sddc-pve/link-probe.order";
-/// What it tells; stays when it has ended.
+/// What it reports; stays when it has ended.
 const STATE: &str = "/run/sddc-pve/link-probe.json";
 /// There as long as systemd knows the unit.
 const TRANSIENT: &str = "/run/systemd/transient/sddc-pve-link-probe.service";
 /// How often the state is looked for: it is there within a few milliseconds.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// What the responder is told: a line each for key, node and seconds, and for each link its number and address.
+/// The responder's settings: a line each for key, node and seconds, and for each link its number and address.
 struct Order {
     key: Key,
     node: String,

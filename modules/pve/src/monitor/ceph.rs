@@ -1,4 +1,4 @@
-//! Ceph tells of itself: its managers have an exporter, a module that is off at first (Ceph's manual, "Prometheus Module"). It can't
+//! Ceph reports on itself: its managers have an exporter, a module that is off at first (Ceph's manual, "Prometheus Module"). It can't
 //! choose who may ask. So it answers to its own host only, on whichever node a manager is now or later, and a gate at the node's address
 //! lets the monitoring hosts in.
 

@@ -1,4 +1,4 @@
-//! Has a node tell how it is, again and again, to whoever asks its node exporter: a timer runs this program, which writes a file that the
+//! Has a node report its metrics, again and again, to whoever asks its node exporter: a timer runs this program, which writes a file that the
 //! exporter reads. No user, no secret, no port of its own.
 
 pub mod ceph;
@@ -35,7 +35,7 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
     let conf = crate::observe::shared_conf(node)?;
     let expected = Expected {
         cluster_name: conf.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned(),
-        // Ceph's own exporter tells more of Ceph.
+        // Ceph's own exporter reports more about Ceph.
         skip: validate::checks()
             .iter()
             .map(|check| check.id.to_owned())

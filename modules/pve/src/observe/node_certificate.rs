@@ -71,7 +71,7 @@ fn find_fault(
 ) -> anyhow::Result<Option<Finding>> {
     let bad = |text: String| Ok(Some(Finding::error(INVALID, text)));
     let look = |args: &[&str], input: &str| openssl(node, args, input, timeout);
-    // A key of no use comes first: with it no certificate that is made anew is good.
+    // A key of no use comes first: with it no certificate that is made again is good.
     let public = match node.read(&format!("/etc/pve/nodes/{own}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
         None => None,
         Some(key) => {

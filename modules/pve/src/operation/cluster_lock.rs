@@ -12,7 +12,7 @@ use crate::operation::{Journal, Run, State};
 use crate::{Deadline, Node, Progress};
 
 const DIR: &str = "/etc/pve/priv/lock";
-/// The mark of an operation's journal that tells which lock it holds, and the times it gave it.
+/// The mark of an operation's journal that returns which lock it holds, and the times it gave it.
 pub const MARK: &str = "cluster_lock";
 
 /// PVE's own, under which its tools change corosync.conf (PVE/API2/ClusterConfig.pm, `config_change_lock`).
@@ -53,7 +53,7 @@ impl<'a> ClusterLock<'a> {
     pub fn take_for(run: &mut Run<'a>, name: &str, deadline: Deadline) -> anyhow::Result<Self> {
         release_ended(run.node)?;
         // A journal that can't be written is found out before: nobody would know whose the lock is, nor give it back. What a
-        // broken pmxcfs kept of this operation's own is given back once it is mended, so that note stays until then.
+        // broken pmxcfs kept of this operation's own is given back once it is repaired, so that note stays until then.
         let noted = run.marked(MARK).unwrap_or(name).to_owned();
         run.mark(MARK, &noted)?;
         let lock = Self::take(run.node, name, deadline)?;
@@ -80,7 +80,7 @@ impl<'a> ClusterLock<'a> {
 }
 
 /// Gives back the lock that a killed operation held, as its mark says, if it is still that one: who takes it for abandoned
-/// does so 120 s later at the earliest, and then it has another time. Tells whether it did.
+/// does so 120 s later at the earliest, and then it has another time. Returns whether it did.
 pub fn release(node: &Node, mark: &str) -> bool {
     held(node, mark).is_some_and(|path| fs::remove_dir(node.path(&path)).is_ok())
 }

@@ -30,7 +30,7 @@ pub struct Journal {
     pub version: u32,
     /// Name of this file without its ending.
     pub id: String,
-    /// Which one of this node it is: what came last is asked for, and no clock tells that which may be set back.
+    /// Which one of this node it is: what came last is asked for, and no clock shows that which may be set back.
     pub number: u64,
     /// What is done: [`super::Operation::KIND`], which may be of another version of this program.
     pub kind: String,
@@ -187,7 +187,7 @@ mod tests {
     use crate::fake::Fake;
 
     #[test]
-    fn a_journal_of_a_later_version_still_tells_what_is_known() {
+    fn a_journal_of_a_later_version_still_reports_what_is_known() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let text = r#"{"version": 9, "id": "1-merge", "kind": "merge", "state": "paused", "new": [1], "target": "x"}"#;
         fake.write(&path("1-merge"), text);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_journal_is_none_and_hides_no_other() {
+    fn a_torn_journal_is_skipped_and_hides_no_other() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         Journal { id: "2-join".into(), ..Journal::default() }.save(&node).unwrap();

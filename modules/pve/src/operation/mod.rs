@@ -123,7 +123,7 @@ pub fn settle_earlier<T: Task>(
             journal.title()
         )));
     }
-    // The state may have changed between the two looks: it is read anew under the lock. After a loss of
+    // The state may have changed between the two looks: it is read again under the lock. After a loss of
     // power the directory of the lock is gone.
     node.create_private_dir(crate::host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
@@ -206,7 +206,7 @@ fn wait_for_end(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Repo
             return Ok(Progress::Done(journal));
         }
         // A unit that is gone while its journal still says running was killed. It may also have ended just
-        // between the two looks, so one look is not enough; asking systemd each time would cost more than it tells.
+        // between the two looks, so one look is not enough; asking systemd each time would cost more than it is worth.
         looks_without_unit += 1;
         if looks_without_unit % 20 == 0 && unit::is_known_to_be_gone(node)? {
             let journal = Journal::of_begun(node, id)?;

@@ -115,7 +115,7 @@ impl<'a> Snapshot<'a> {
             self.node.write(&format!("{}/{name}", self.dir), &bytes, FileMode::Private)?;
             Content::File(name)
         } else {
-            // A socket or a pipe is its program's to make anew.
+            // A socket or a pipe is its program's to make again.
             return Ok(());
         };
         let is_directory = content == Content::Directory;

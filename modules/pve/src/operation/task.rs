@@ -1,4 +1,4 @@
-//! What an operation does, as far as running it needs to know. What kinds there are is told by who implements it.
+//! What an operation does, as far as running it needs to know. What kinds there are is up to its implementation.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -59,7 +59,7 @@ pub trait Task: DeserializeOwned + Serialize {
     /// [`Operation::run`] of the kind.
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
 
-    /// Has it undone elsewhere; tells what came of it.
+    /// Has it undone elsewhere; returns what came of it.
     fn withdraw(run: &mut Run<'_>, what: &Self::Withdrawal) -> Option<String>;
 
     /// [`Operation::undo`] of the kind.

@@ -17,7 +17,7 @@ use crate::{Output, RunError};
 
 const PASSWORD: &str = "Very-Secret-9!";
 
-/// A node on which operations run in units: starting one runs `start`, asking for its state tells `state`.
+/// A node on which operations run in units: starting one runs `start`, asking for its state reports `state`.
 fn with_units(
     start: impl FnMut(&str) + Send + 'static,
     state: &'static str,
@@ -198,7 +198,7 @@ fn beside_another_operation_that_runs_nothing_is_begun() {
 }
 
 #[test]
-fn what_a_killed_unit_left_is_undone_by_a_unit_first_and_in_check_mode_only_said() {
+fn what_a_killed_unit_left_is_undone_by_a_unit_first_and_in_check_mode_only_reported() {
     let (fake, lines) = with_units(|_| {}, "inactive");
     unended_join(&fake);
     let node = fake.node();
@@ -304,7 +304,7 @@ fn a_unit_that_systemd_still_has_is_waited_for() {
 }
 
 #[test]
-fn no_lock_is_taken_that_the_journal_can_not_tell_of() {
+fn no_lock_is_taken_that_the_journal_cannot_record() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     let soon = || Deadline::after(&node, Duration::from_secs(2));

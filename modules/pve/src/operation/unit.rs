@@ -22,7 +22,7 @@ const PROGRAM_DIR: &str = concat!("/usr/local/lib/sddc-pve/", env!("CARGO_PKG_VE
 /// The program for hosts that install others.
 pub const INSTALLER: &str = "pve-provision";
 
-/// What the unit is told.
+/// The unit's request.
 #[derive(Deserialize, Serialize)]
 struct Assignment<T> {
     /// What to do; nothing: undo what the journal says.
@@ -113,7 +113,7 @@ pub fn run_unit<T: Task>(node: &Node, id: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Reads what the unit is told, once: the file is gone before the work begins.
+/// Reads the unit's request, once: the file is gone before the work begins.
 fn read_assignment<T: Task>(node: &Node, id: &str) -> anyhow::Result<Assignment<T>> {
     let path = assignment_path(id);
     let text = node.read_bytes(&path)?.map(Zeroizing::new);
@@ -135,7 +135,7 @@ pub(super) fn is_alive(node: &Node) -> anyhow::Result<bool> {
     Ok(matches!(output.stdout.trim(), "active" | "activating" | "deactivating" | "reloading"))
 }
 
-/// Whether the unit has ended, as far as systemd tells: on a node that is short of processor time it may not answer for a while, which
+/// Whether the unit has ended, as far as systemd reports: on a node that is short of processor time it may not answer for a while, which
 /// says nothing of the unit.
 pub(super) fn is_known_to_be_gone(node: &Node) -> anyhow::Result<bool> {
     match is_alive(node) {
@@ -164,7 +164,7 @@ pub fn program() -> String {
     format!("{PROGRAM_DIR}/pve")
 }
 
-/// Puts this program where it stays, for what shall run it later; returns its path.
+/// Puts this program where it stays, for what must run it later; returns its path.
 pub fn install(node: &Node) -> anyhow::Result<String> {
     install_as(node, "pve")
 }

@@ -212,7 +212,7 @@ fn holder<'p>(parts: &'p [Part<'_>], wanted: &Wanted, card: &str) -> Option<&'p 
     holders.next().and_then(|part| part.words().get(1).copied())
 }
 
-/// Has the node use the new file. One with which an interface does not come up is taken back.
+/// Has the node use the new file. One with which an interface does not come up is undone.
 pub fn apply(node: &Node, before: &str, after: &str, wanted: &[Wanted]) -> anyhow::Result<()> {
     let reload = |text: &str| {
         node.write(FILE, text.as_bytes(), FileMode::Public)?;

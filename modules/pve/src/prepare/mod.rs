@@ -1,5 +1,5 @@
 //! What a node lacks to be part of a cluster, and supplying it: package sources, packages, names, time, open ports, host keys, the
-//! rotation of the audit trail. One look tells all that would change; nothing is written by a look, nor anywhere before the nodes that are
+//! rotation of the audit trail. One look shows all that would change; nothing is written by a look, nor anywhere before the nodes that are
 //! asked for and what they say of themselves agree.
 
 mod files;
@@ -28,7 +28,7 @@ pub struct Change {
     pub after: String,
 }
 
-/// What a node shall have.
+/// What a node must have.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     /// The cluster that it is or will be in.
@@ -39,11 +39,11 @@ pub struct Request {
     pub repository: Repository,
     /// Packages.
     pub packages: Vec<String>,
-    /// Whether /etc/hosts shall name every node.
+    /// Whether /etc/hosts must name every node.
     pub names: bool,
     /// Seconds that a time service may take to synchronise; `None` leaves time alone.
     pub time_wait: Option<u64>,
-    /// Whether the node shall know the host keys of all.
+    /// Whether the node must know the host keys of all.
     pub host_keys: bool,
     /// How many months of the audit trail are kept; `None` leaves its rotation alone.
     pub audit_keep: Option<u32>,

@@ -1,4 +1,4 @@
-//! Packages that every node shall have: seen in dpkg's status, installed by apt-get without a question.
+//! Packages that every node must have: seen in dpkg's status, installed by apt-get without a question.
 
 use anyhow::{Context, ensure};
 
@@ -32,7 +32,7 @@ pub(super) fn install(node: &Node, names: &[String], deadline: Deadline) -> anyh
     Ok(())
 }
 
-/// Has apt read its new sources. Packages that are there can be installed without: what fails is told.
+/// Has apt read its new sources. Packages that are there can be installed without: what fails is reported.
 pub(super) fn refresh(node: &Node, deadline: Deadline) -> anyhow::Result<Option<String>> {
     // Without this a source that can't be reached is no error.
     let output = run(node, &["update", "--error-on=any"], deadline)?;

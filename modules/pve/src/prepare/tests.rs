@@ -160,7 +160,7 @@ fn a_value_never_makes_two_lines() {
 }
 
 #[test]
-fn host_keys_are_written_when_all_nodes_told_theirs() {
+fn host_keys_are_written_when_all_nodes_reported_theirs() {
     let (one, two) = (Fake::standalone("pve1", "10.88.0.11"), Fake::standalone("pve2", "10.88.0.12"));
     let mut request = request(&[&one, &two]);
     let paths = |request: &Request| -> Vec<String> {

@@ -24,7 +24,7 @@ const KEYBOARDS: [&str; 25] = [
 const HASHES: [(&str, usize); 8] =
     [("y", 43), ("gy", 43), ("7", 43), ("6", 86), ("5", 43), ("2b", 53), ("2y", 53), ("2a", 53)];
 
-/// Everything that speaks against an answer, each with what helps; nothing where it would work. `disks` is how many are meant, if that is
+/// Everything that prevents an answer, each with what helps; nothing where it would work. `disks` is how many are meant, if that is
 /// known.
 pub fn faults(answer: &Answer, disks: Option<usize>, places: &Places) -> Vec<String> {
     let mut faults = Vec::new();

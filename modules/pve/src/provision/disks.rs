@@ -87,7 +87,7 @@ fn together(ways: &[Vec<Filter>], taken: &Filter) -> Option<Filter> {
     })
 }
 
-/// All ways to tell the installer of a disk. `None` for one that has nothing but the kernel's name.
+/// All ways to name to the installer a disk. `None` for one that has nothing but the kernel's name.
 fn ways(name: &str) -> Option<Vec<Filter>> {
     let way = |pairs: &[(&str, &str)]| {
         pairs.iter().map(|(name, pattern)| ((*name).to_owned(), (*pattern).to_owned())).collect::<Filter>()
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn two_disks_are_told_by_their_serial_numbers_or_places() {
+    fn two_disks_are_reported_by_their_serial_numbers_or_places() {
         let serials = choose(&json!(["ID_SERIAL_SHORT=S1", "ID_SERIAL_SHORT=S2"]), &[]).unwrap();
         let properties = [("ID_SERIAL_SHORT", "S1"), ("ID_SERIAL", "*S2"), ("DEVLINKS", "*_S2_[0-9]*")];
         assert_eq!(serials, Choice::Filter(filter(&properties), Some(2)));

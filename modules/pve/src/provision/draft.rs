@@ -57,7 +57,7 @@ impl Draft {
         }
     }
 
-    /// Takes a whole section away; tells whether it was there.
+    /// Takes a whole section away; returns whether it was there.
     pub fn drop_section(&mut self, name: &str) -> bool {
         self.0.remove(name).is_some()
     }
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_without_what_stands_there() {
+    fn what_is_wrong_is_reported_without_what_stands_there() {
         let fault = |text: &str| match Draft::read(text) {
             Ok(draft) => draft.answer().unwrap_err().join("\n"),
             Err(fault) => fault,

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_makers_leave_on_many_boards_tell_no_machine() {
+    fn numbers_that_makers_leave_on_many_boards_identify_no_machine() {
         for text in [
             "03000200-0400-0500-0006-000700080009",
             "00020003-0004-0005-0006-000700080009",

@@ -222,7 +222,7 @@ pub fn await_again(node: &Node, name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Takes back that a node is to be installed. Its order stays, for who waits for it.
+/// Revokes that a node is to be installed. Its order stays, for who waits for it.
 pub fn disarm(node: &Node, name: &str) -> anyhow::Result<()> {
     let Some(mut order) = all(node)?.into_iter().find(|order| order.name == name) else { return Ok(()) };
     (order.answer, order.token, order.armed, order.limits.start) = (None, None, 0, 0);

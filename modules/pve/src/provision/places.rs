@@ -12,7 +12,7 @@ const TABLE: &str = "/usr/share/zoneinfo/zone.tab";
 pub struct Places {
     /// ISO 3166, in small letters.
     pub countries: BTreeSet<String>,
-    /// As in `Europe/Vienna`. Older names, as `Asia/Calcutta`, are none.
+    /// As in `Europe/Vienna`. Older names, as `Asia/Calcutta`, are not valid.
     pub zones: BTreeSet<String>,
 }
 

@@ -13,11 +13,11 @@ pub struct Plan {
     pub running: Vec<String>,
     /// Nodes that were installed by an earlier run, and are as it left them.
     pub done: Vec<String>,
-    /// What speaks against it. Where there is anything, nothing is done.
+    /// What prevents it. Where there is anything, nothing is done.
     pub refusals: Vec<String>,
 }
 
-/// Decides. `answers` tells of a node on which nobody could look whether its machine runs all the same.
+/// Decides. `answers` says of a node on which nobody could look whether its machine runs all the same.
 pub fn plan(
     nodes: &[Wanted],
     named: &[String],

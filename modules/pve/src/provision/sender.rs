@@ -1,5 +1,5 @@
 //! From which network card a request came. Whoever can read the installer's medium has its token, and a MAC address in a request is only
-//! what the request says: where others can read the medium, the kernel tells whose the address is that asks.
+//! what the request says: where others can read the medium, the kernel reports whose the address is that asks.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use crate::Node;
 /// Addresses of IPv4 with the cards that answered for them. Needs no netlink, which the service's unit keeps from it.
 const NEIGHBOURS: &str = "/proc/net/arp";
 
-/// Why a request is not taken for one of the order's machine; `None` where it is. A serial number proves it, since no machine tells that to
+/// Why a request is not taken for one of the order's machine; `None` where it is. A serial number proves it, since no machine reports that to
 /// its network. A UUID proves nothing: firmware that boots from the network sends it to everybody.
 pub fn doubt(node: &Node, order: &Order, peer: IpAddr) -> anyhow::Result<Option<String>> {
     if !order.is_open || order.serial.as_ref().is_some_and(|serial| !machine::is_uuid(serial)) {

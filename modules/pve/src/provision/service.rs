@@ -1,6 +1,6 @@
 //! What the service answers: the installer's question for its answer, the report of a machine that is installed, what a
 //! machine that boots from the network is to start, and how far all are. Orders are all that it knows, so it may be started
-//! anew at any time.
+//! again at any time.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -25,7 +25,7 @@ const KERNEL: &str = "ramdisk_size=16777216 rw quiet splash=silent proxmox-start
 /// So often may somebody ask with a wrong serial number before the order is closed: else it could be found by trying.
 const MOST_MISSES: u32 = 20;
 
-/// What the service is told when it starts.
+/// The service's settings when it starts.
 pub struct Terms {
     /// URL of the installer's ISO, with `vmlinuz` and `initrd.img` beside it.
     pub medium: Option<String>,
@@ -33,7 +33,7 @@ pub struct Terms {
     pub token: Option<SecretString>,
 }
 
-/// What the installer tells of its machine (proxmox-installer-types, `answer::fetch`).
+/// What the installer reports about its machine (proxmox-installer-types, `answer::fetch`).
 #[derive(Deserialize)]
 struct Machine {
     #[serde(default)]

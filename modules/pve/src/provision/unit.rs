@@ -48,7 +48,7 @@ pub struct Settings {
     pub is_token_needed: bool,
     /// Its certificate.
     pub identity: Identity,
-    /// SHA-256 of the program: another one is started anew.
+    /// SHA-256 of the program: another one is started again.
     #[serde(default)]
     pub program: String,
 }
@@ -80,7 +80,7 @@ fn token(node: &Node) -> anyhow::Result<SecretString> {
     Ok(token.into())
 }
 
-/// Has the service run with these settings; tells whether anything of it was changed.
+/// Has the service run with these settings; returns whether anything of it was changed.
 pub fn have(node: &Node, mut settings: Settings) -> anyhow::Result<bool> {
     let program = operation::install_as(node, operation::INSTALLER)?;
     let bytes = node.read_bytes(&program)?.unwrap_or_default();
@@ -122,7 +122,7 @@ pub fn have(node: &Node, mut settings: Settings) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Takes the service away with all that it knows; tells whether there was one.
+/// Takes the service away with all that it knows; returns whether there was one.
 pub fn remove(node: &Node) -> anyhow::Result<bool> {
     let was_there = is_there(node);
     if node.exists(UNIT) {

@@ -45,7 +45,7 @@ pub struct Wanted {
     pub dns: Option<String>,
     /// Its domain, where its name in the inventory has none.
     pub domain: Option<String>,
-    /// Names of disks, or a property that tells them.
+    /// Names of disks, or a property that identifies them.
     pub disks: Value,
     /// Text of an answer file, which the other fields go before.
     pub answer: Option<SecretString>,
@@ -98,7 +98,7 @@ pub struct Report {
 const NO_PASSWORD: &str = "$6$sddc.pve$";
 
 impl Wanted {
-    /// Its answer, or everything that speaks against it.
+    /// Its answer, or everything that prevents it.
     pub fn answer(&self, report: &Report, places: &Places) -> Result<Made, Vec<String>> {
         let read = self.answer.as_ref().map(|text| Draft::read(text.expose_secret())).transpose();
         let mut draft = read.map_err(|fault| vec![fault])?.unwrap_or_default();

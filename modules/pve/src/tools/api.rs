@@ -104,7 +104,7 @@ impl<'a> Peer<'a> {
             .collect();
         let nodes: Vec<Value> = serde_json::from_str(&self.get("/cluster/config/nodes")?.to_string())
             .context("the node list is not a list")?;
-        // It tells of certificates, and of nothing while one is missing (PVE/API2/ClusterConfig.pm, join_info).
+        // It reports certificates, and nothing while one is missing (PVE/API2/ClusterConfig.pm, join_info).
         let has_pending = online.len() < nodes.len() && self.get("/cluster/config/join").is_err();
         let device = self.get("/cluster/config/qdevice")?;
         // Only a cluster of one loses quorum by an admission.
@@ -152,7 +152,7 @@ pub fn served_certificate(
 /// `NODE (STATE, TIME)` (PVE/API2/HA/Status.pm).
 fn is_armed(entries: &[Value]) -> bool {
     let of_kind = |kind: &'static str| entries.iter().filter(move |entry| entry["type"] == kind);
-    // In maintenance it lets go when the last resource has left, which the text does not tell.
+    // In maintenance it lets go when the last resource has left, which the text does not show.
     let is_busy = |node: &Value| {
         of_kind("service").any(|service| {
             service["node"] == *node && text(service, "crm_state").is_some_and(|state| lrm::is_active(&state))
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watchdog_is_seen_in_what_the_api_tells_of_an_lrm() {
+    fn a_watchdog_is_seen_in_what_the_api_reports_an_lrm() {
         let service = json!({"type": "service", "sid": "ct:100", "node": "pve1", "crm_state": "started",
                              "status": "ct:100 (pve1, started)"});
         let cases = [

@@ -32,7 +32,7 @@ pub fn sources(node: &Node) -> anyhow::Result<Vec<Source>> {
 }
 
 /// Whether this node may read the enterprise sources: Proxmox VE keeps its key and the answer to it in one file
-/// (PVE/API2/Subscription.pm), and gives apt a login. What is in them is not told.
+/// (PVE/API2/Subscription.pm), and gives apt a login. What is in them is not reported.
 pub fn has_subscription(node: &Node) -> anyhow::Result<bool> {
     let key = node.read("/etc/subscription")?.unwrap_or_default();
     if key.lines().next().is_some_and(|key| !key.trim().is_empty()) {
@@ -87,7 +87,7 @@ fn quietly(node: &Node, args: &[&str], limit: Duration) -> anyhow::Result<Output
     Ok(output)
 }
 
-/// Reads the lists of all sources anew. One that can't be read is an error: what it has would be missing in silence.
+/// Reads the lists of all sources again. One that can't be read is an error: what it has would be missing in silence.
 pub fn refresh(node: &Node, limit: Duration) -> anyhow::Result<()> {
     quietly(node, &["update", "--error-on=any"], limit).map(|_| ())
 }
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_simulation_tells() {
+    fn what_a_simulation_reports() {
         // apt 2.6.1
         let text = "Reading package lists...\nRemv proxmox-ve [9.1.0]\nInst pve-manager [9.1.9] (9.1.10 Proxmox:9/stable [all]) []\nInst \
                     proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 Proxmox:9/stable [amd64])\nConf pve-manager (9.1.10 Proxmox:9/stable \

@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const LONGEST: Duration = Duration::from_secs(60);
 /// What the program itself needs beside the answer.
 const START: Duration = Duration::from_secs(5);
-/// Stands for OSDs that nobody can tell of.
+/// Stands for OSDs of which nothing is known.
 const UNKNOWN: &str = "OSDs that are not known, since Ceph does not answer (ceph -s)";
 
 /// Daemons on this node, as in `osd.2`: each has a directory with its data (`/var/lib/ceph/mon/ceph-pve1`).
@@ -124,7 +124,7 @@ pub fn status(node: &Node, timeout: Duration) -> anyhow::Result<Option<Value>> {
 }
 
 /// What Ceph says of lost redundancy or data that can't be reached; nothing where it is not in use. A warning of anything else, as of a
-/// version or a module of its manager, does not count: a cluster may have it for ever.
+/// version or a module of its manager, does not count: a cluster may have it forever.
 pub fn risks(node: &Node) -> anyhow::Result<Vec<String>> {
     if !is_used(node)? {
         return Ok(Vec::new());

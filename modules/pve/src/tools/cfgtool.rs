@@ -57,7 +57,7 @@ pub fn parse_status(text: &str) -> Option<LinkStatus> {
     status
 }
 
-/// corosync tells an IPv6 address with the number of its interface: `fd00::12%2`.
+/// corosync reports an IPv6 address with the number of its interface: `fd00::12%2`.
 fn without_zone(address: &str) -> &str {
     address.trim().split('%').next().unwrap_or_default()
 }
@@ -131,7 +131,7 @@ mod tests {
 
     /// Captured from corosync 3.1.10 with IPv6 addresses as links.
     #[test]
-    fn addresses_are_told_without_their_interface() {
+    fn addresses_are_reported_without_their_interface() {
         let text = "Local node ID 2, transport knet\nLINK ID 0 udp\n\taddr\t= fd00:9:1::12%2\n\tstatus:\n\t\tnodeid:          \
                     1:\tconnected\n\t\tnodeid:          2:\tlocalhost\n";
         let status = parse_status(text).unwrap();

@@ -30,7 +30,7 @@ pub fn latencies(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Latency>>
 }
 
 /// Reads lines as `stats.knet.node2.link0.latency_ave (u32) = 926`. Before the first answer it is 0, and so it is of the
-/// node itself: neither is told.
+/// node itself: neither is reported.
 pub fn parse_latencies(text: &str) -> Vec<Latency> {
     static LATENCY: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?m)^stats\.knet\.node(\d+)\.link(\d+)\.latency_ave \(u32\) = (\d+)\s*$")
@@ -54,7 +54,7 @@ pub fn config_versions(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMa
 }
 
 /// Reads lines as `runtime.members.2.config_version (u64) = 3` (cmap_keys(8)). Of a member that left, the last version stays
-/// there, and is not told.
+/// there, and is not reported.
 pub fn parse_config_versions(text: &str) -> BTreeMap<u32, u64> {
     static MEMBER: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?m)^runtime\.members\.(\d+)\.(status|config_version) \(\w+\) = (.*?)\s*$")
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_are_told_by_node_and_link_without_the_node_itself() {
+    fn round_trips_are_reported_by_node_and_link_without_the_node_itself() {
         let read = |case: &str| {
             let paths = parse_latencies(&golden::stdout(case)).into_iter();
             paths.map(|path| (path.nodeid, path.link, path.microseconds)).collect::<Vec<_>>()
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn another_transport_tells_nothing() {
+    fn another_transport_reports_nothing() {
         assert_eq!(parse_latencies("Can't get value of stats.knet.. Error CS_ERR_NOT_EXIST\n"), []);
     }
 }

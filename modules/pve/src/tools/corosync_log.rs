@@ -10,7 +10,7 @@ use crate::{Cmd, Node};
 /// Enough to hold the last change of a busy cluster.
 const LINES: &str = "500";
 
-/// How long members and links have not changed; none where the journal does not tell, or tells of other members than these,
+/// How long members and links have not changed; none where the journal does not report, or reports other members than these,
 /// as where corosync logs elsewhere.
 pub fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
     let args = ["_UID=0", "-t", "corosync", "-n", LINES, "-o", "short-unix", "--no-pager", "-q"];
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_tells_nothing() {
+    fn a_clock_that_was_set_back_reports_nothing() {
         let fake =
             Fake::member("pve2", "10.88.0.12", &golden::file_in("05-single-node/files/corosync-conf-pve"));
         let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();

@@ -213,7 +213,7 @@ fn in_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     Ok((is_held && groups.is_empty()).then(|| "it is in use".to_owned()))
 }
 
-/// Every name of a device below /dev/disk, the one first that tells most: maker, model and serial number.
+/// Every name of a device below /dev/disk, the one first that says most: maker, model and serial number.
 fn names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     for folder in FOLDERS {

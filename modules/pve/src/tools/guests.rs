@@ -88,7 +88,7 @@ pub fn machine(node: &Node, vmid: u32, timeout: Duration) -> anyhow::Result<Opti
 /// would leave the guest locked, and a container off.
 const TIDYING: Duration = Duration::from_secs(120);
 
-/// Takes a guest that runs to another node: a virtual machine runs on meanwhile, a container is started anew there.
+/// Takes a guest that runs to another node: a virtual machine runs on meanwhile, a container is started again there.
 pub fn migrate(
     node: &Node,
     kind: Kind,

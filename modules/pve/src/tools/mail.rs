@@ -1,4 +1,4 @@
-//! The mail program by which Proxmox VE tells root, as of a node that it fences. Nothing is sent here.
+//! The mail program by which Proxmox VE notifies root, as of a node that it fences. Nothing is sent here.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ mod tests {
     use crate::fake::Fake;
 
     #[test]
-    fn a_program_that_hangs_is_told_from_none() {
+    fn a_program_that_hangs_is_distinguished_from_none() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let patience = Duration::from_secs(5);
         assert_eq!(ask(&fake.node(), patience).unwrap(), Mail::Missing);

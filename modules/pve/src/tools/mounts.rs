@@ -37,7 +37,7 @@ pub fn of_ceph(node: &Node, fsid: &str, monitors: &[String]) -> anyhow::Result<V
 }
 
 /// Unmounts them, once no list has a storage that Proxmox VE would mount again: another one of the same name would be taken for mounted.
-/// Tells which were in use, or hung since their server does not answer: nobody finds these any more, and who has a file open there keeps
+/// Returns which were in use, or hung since their server does not answer: nobody finds these any more, and who has a file open there keeps
 /// it.
 pub fn unmount<'p>(node: &Node, paths: impl Iterator<Item = &'p str>) -> Vec<&'p str> {
     // It mounts what the list had when it began its round.

@@ -78,7 +78,7 @@ fn member(line: &str, status: &mut QuorumStatus) {
     } else {
         status.quorum.members.push(nodeid);
         status.votes.push((nodeid, votes));
-        // `NR` is none that is registered; a node's name has no comma.
+        // `NR` is not registered; a node's name has no comma.
         if third.contains(',') {
             status.qdevices.push((nodeid, third.to_owned()));
         }

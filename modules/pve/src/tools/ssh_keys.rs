@@ -86,7 +86,7 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
     Ok(keys)
 }
 
-/// Whether a key is there to its last byte: it consists of texts that tell their length (RFC 4253, 6.6).
+/// Whether a key is there to its last byte: it consists of texts that state their length (RFC 4253, 6.6).
 fn is_whole(key: &str) -> bool {
     let Some(blob) = base64::decode(key) else { return false };
     let mut rest = blob.as_slice();
@@ -126,7 +126,7 @@ pub fn repaired_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Ze
     Ok((repaired.as_bytes() != bytes.as_slice()).then_some(repaired))
 }
 
-/// Fingerprint of a key that is given in base64; `None` when it is none.
+/// Fingerprint of a key that is given in base64; `None` when it is not valid.
 pub fn fingerprint_of(key: &str) -> Option<String> {
     base64::decode(key).filter(|blob| !blob.is_empty()).map(|blob| fingerprint(&blob))
 }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_private_key_is_mended_where_ssh_could_not_read_it() {
+    fn a_private_key_is_repaired_where_ssh_could_not_read_it() {
         const KEY: &str = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAA\n-----END OPENSSH PRIVATE KEY-----\n";
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let repaired = |content: &[u8]| {

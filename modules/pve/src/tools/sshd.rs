@@ -109,7 +109,7 @@ fn settings_for_neighbours(node: &Node) -> anyhow::Result<Option<Settings>> {
     settings(node, &own, &own)
 }
 
-/// This node's address, as far as its name tells: a node whose name is broken has an sshd too, and must be able to leave.
+/// This node's address, as far as its name shows: a node whose name is broken has an sshd too, and must be able to leave.
 pub fn own_address(node: &Node) -> String {
     names::own_address(node).map_or_else(|_| "127.0.0.1".to_owned(), |address| address.to_string())
 }
@@ -223,7 +223,7 @@ pub fn root_key_lines(node: &Node) -> anyhow::Result<String> {
     Ok(format!("{}\n{own}", read_through_link(node, AUTHORIZED_KEYS)?))
 }
 
-/// Makes sshd read its configuration anew.
+/// Makes sshd read its configuration again.
 pub fn reload(node: &Node) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("systemctl", ["try-reload-or-restart", "ssh"], TIMEOUT)).map(|_| ())
 }
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn an_sshd_that_does_not_read_the_second_file_is_told_to() {
+    fn an_sshd_that_does_not_read_the_second_file_is_made_to() {
         let fake = joiner(".ssh/authorized_keys");
         let node = fake.node();
         keep_own_keys(&node).unwrap();

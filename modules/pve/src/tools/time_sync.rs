@@ -1,5 +1,5 @@
 //! Whether the node's clock follows a reference: chrony's word (`chronyc -c tracking`), else systemd's
-//! (`timedatectl show`), which covers timesyncd and any other service that tells the kernel.
+//! (`timedatectl show`), which covers timesyncd and any other service that informs the kernel.
 
 use std::time::Duration;
 
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_reference_is_told_apart() {
+    fn a_local_reference_is_distinguished() {
         let local = parse_tracking("7F7F0101,,8,1.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0,Normal\n").unwrap();
         assert!(local.is_synchronised && local.is_local_reference);
         // systemd 257 on the genuine node, with chrony beside it not synchronised

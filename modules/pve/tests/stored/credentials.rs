@@ -148,7 +148,7 @@ fn tokens_are_revoked_and_nobody_elses_line_goes() {
 }
 
 #[test]
-fn a_token_that_nobody_got_is_taken_back() {
+fn a_token_that_nobody_got_is_revoked() {
     let fake = member();
     let node = fake.node();
     let mut lines = Vec::new();
@@ -186,7 +186,7 @@ fn a_claim_holds_until_its_time() {
 }
 
 #[test]
-fn a_responder_tells_what_it_heard() {
+fn a_responder_reports_what_it_heard() {
     let fake = member();
     let soon = Deadline::after(&fake.node(), Duration::from_secs(5));
     let result = link_probe::unit::stop(&fake.node(), soon).unwrap().unwrap();

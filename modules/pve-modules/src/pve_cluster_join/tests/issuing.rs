@@ -31,7 +31,7 @@ fn no_trail_once(member: &Fake, is_time: impl Fn(&pve::fake::Machine, &str) -> b
 }
 
 #[test]
-fn killed_at_any_program_an_issue_leaves_nothing_that_the_next_run_does_not_take_back() {
+fn killed_at_any_program_an_issue_leaves_nothing_that_the_next_run_does_not_undo() {
     let is_killed_with_a_token = |number: usize| {
         let member = member();
         let former = issue(&member, json!({}));
@@ -87,7 +87,7 @@ fn a_rotation_that_can_not_be_audited_leaves_the_former_token_alone() {
     assert_eq!(ids(&member), [former["id"].clone()]);
     let keys = member.machine().read(KEYS);
     assert_eq!((keys.lines().count(), keys.contains(former["id"].as_str().unwrap())), (2, true), "{keys}");
-    // Who does not insist gets it, and is told.
+    // Who does not insist gets it, and is informed.
     let rotated = issue(&member, json!({"replaces": [former["id"]], "audit": "best_effort"}));
     assert!(rotated["warnings"].to_string().contains("not audited"), "{rotated:?}");
     assert_eq!(ids(&member), [rotated["id"].clone()]);

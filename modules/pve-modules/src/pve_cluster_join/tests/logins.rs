@@ -48,7 +48,7 @@ fn a_refusal_that_another_node_brings_back_goes_too() {
 }
 
 #[test]
-fn somebodys_own_command_stays_and_is_told() {
+fn somebodys_own_command_stays_and_is_reported() {
     let fake = joiner();
     let args = brokered(&fake);
     let (shared, warnings) = joined(&fake, args, "command=\"backup\" ");

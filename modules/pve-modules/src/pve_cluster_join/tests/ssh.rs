@@ -1,5 +1,5 @@
 //! Joins over ssh as the dedicated user, between two fake nodes: the joiner's ssh leads to the command that sudo lets it
-//! run on the member. What pvecm, sshd and sudo make of the rest is played in the lab.
+//! run on the member. What pvecm, sshd and sudo make of the rest runs in the lab.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ fn the_name_of_a_member_that_is_off_is_nobodys_to_take() {
 }
 
 #[test]
-fn what_the_dedicated_user_did_is_taken_back_when_the_join_fails() {
+fn what_the_dedicated_user_did_is_undone_when_the_join_fails() {
     let (member, joiner) = (member(), joiner());
     with_key(&joiner);
     connect(&joiner, &member);
@@ -162,7 +162,7 @@ fn a_key_for_pvecm_is_bound_to_its_node_and_gives_no_material() {
 }
 
 #[test]
-fn the_accounts_key_takes_back_the_admission_of_its_own_node_only() {
+fn the_accounts_key_undoes_the_admission_of_its_own_node_only() {
     let (member, joiner) = (member(), joiner());
     with_key(&joiner);
     connect(&joiner, &member);

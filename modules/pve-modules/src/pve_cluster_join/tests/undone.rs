@@ -76,7 +76,7 @@ fn with_files(fake: &Fake) {
     symlink("known_hosts", fake.path("/root/.ssh/known_hosts.old")).unwrap();
 }
 
-/// Arguments of a join by each method, of a joiner that was told nothing yet.
+/// Arguments of a join by each method, of a joiner that has no answer yet.
 fn prepared(method: &str) -> (Fake, Value) {
     let (member, joiner) = (member(), api_joiner());
     with_files(&joiner);
@@ -162,7 +162,7 @@ fn killed_at_any_program(method: &str) {
 }
 
 #[test]
-fn told_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
+fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
     for goes_down in [false, true] {
         let fake = joiner();
         let args = brokered(&fake);
@@ -181,7 +181,7 @@ fn told_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
         if goes_down {
             assert!(pve::operation::unended(&fake.node()).unwrap().is_some());
             fake.machine().online = Some(std::collections::BTreeSet::new());
-            // Told once more while it is settled: that decides nothing.
+            // Asked once more while it is settled: that decides nothing.
             let other = json!({"cluster_name": "oracle", "material": "x"});
             assert!(call(&fake, other.clone())["msg"].to_string().contains("SIGTERM"));
             assert!(pve::operation::unended(&fake.node()).unwrap().is_some());
@@ -196,7 +196,7 @@ fn told_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
 }
 
 #[test]
-fn what_is_being_undone_is_undone_whoever_tells_it_to_end() {
+fn what_is_being_undone_is_undone_whoever_asks_it_to_end() {
     let fake = joiner();
     let args = brokered(&fake);
     let before = state(&fake);

@@ -169,7 +169,7 @@ fn guests_below_the_name_of_a_node_that_is_gone_are_never_removed_unnamed() {
 }
 
 #[test]
-fn off_the_list_and_without_quorum_nobody_is_told_to_take_it_off_again() {
+fn off_the_list_and_without_quorum_nobody_is_asked_to_take_it_off_again() {
     let fake = member();
     let mut conf = CorosyncConf::parse(&fake.machine().read("/etc/pve/corosync.conf")).unwrap();
     conf.remove_node("pve3");

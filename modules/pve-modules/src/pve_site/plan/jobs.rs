@@ -124,7 +124,7 @@ fn prepare(draft: &mut Draft<'_>, variables: &Prepare) {
         "host_keys": variables.pve_host_keys_manage && situation.is_whole,
         "audit_rotate": variables.pve_audit_rotate,
         "audit_keep": variables.pve_audit_keep,
-        // On the node itself there is no connection to open anew.
+        // On the node itself there is no connection to open again.
         "trial": !host.look.is_local,
     });
     // A node without a subscription refuses the enterprise repository, and then no node changes.

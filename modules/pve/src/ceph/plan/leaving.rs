@@ -34,7 +34,7 @@ pub struct Leaving {
     pub successor: Successor,
 }
 
-/// What leaves, and what speaks against it.
+/// What leaves, and what prevents it.
 #[derive(Default)]
 pub(super) struct Farewell {
     /// What leaves each node.

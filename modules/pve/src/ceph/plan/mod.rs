@@ -1,4 +1,4 @@
-//! What is to be done for the Ceph that is wanted, and what speaks against it. Pure: takes what was gathered from the nodes.
+//! What is to be done for the Ceph that is wanted, and what prevents it. Pure: takes what was gathered from the nodes.
 
 mod checks;
 mod disks;

@@ -1,4 +1,4 @@
-//! Plans for Ceph, from what three and four nodes tell.
+//! Plans for Ceph, from what three and four nodes report.
 
 use super::*;
 use crate::formats::ceph::{Conf, Disk};
@@ -279,7 +279,7 @@ fn the_place_of_an_osd_waits_for_the_next_disk_or_gets_it_at_once() {
         },
     );
     assert!(fatal_lines(&super::plan(&wanted).checks).is_empty());
-    // Played again when all is done, it must not take out the new disk.
+    // Run again when all is done, it must not take out the new disk.
     wanted.replace = vec!["2".to_owned()];
     wanted.hosts[2].osds[0].device = "/dev/disk/by-id/a".to_owned();
     assert!(fatal_lines(&super::plan(&wanted).checks)[0].contains("all is done"));
@@ -491,7 +491,7 @@ fn nodes_that_lack_one_package_keep_their_release() {
 }
 
 #[test]
-fn nobody_is_told_to_wipe_a_disk_that_was_moved_with_its_data() {
+fn nobody_is_asked_to_wipe_a_disk_that_was_moved_with_its_data() {
     let mut wanted = running();
     facts(&mut wanted, 0).disks[1].osds = vec![2];
     wanted.hosts[0].osds[0].device = "/dev/disk/by-id/b".to_owned();

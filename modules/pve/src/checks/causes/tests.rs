@@ -1,4 +1,4 @@
-//! What three members say of each other, and what is told of it.
+//! What three members say of each other, and what is reported about it.
 
 use super::*;
 use crate::formats::facts::{ClusterConfig, ClusterNode, Link, LinkPeer, Quorum};
@@ -126,7 +126,7 @@ fn what_else_is_wrong_stays_a_problem_of_its_own() {
 }
 
 #[test]
-fn without_quorum_the_missing_nodes_are_told_and_not_what_needs_it() {
+fn without_quorum_the_missing_nodes_are_reported_and_not_what_needs_it() {
     let mut observed = without_last();
     (observed[1].facts, observed[1].silence, observed[1].checks) =
         (None, "x: No route to host".into(), Vec::new());
@@ -141,7 +141,7 @@ fn without_quorum_the_missing_nodes_are_told_and_not_what_needs_it() {
 }
 
 #[test]
-fn a_link_that_is_cut_is_told_once_with_the_node_at_its_end() {
+fn a_link_that_is_cut_is_reported_once_with_the_node_at_its_end() {
     let mut observed = cluster();
     for (node, peers) in [(0, vec![3]), (1, vec![3]), (2, vec![1, 2])] {
         let names: Vec<&str> = peers.iter().map(|id| NODES[*id as usize - 1]).collect();
@@ -201,7 +201,7 @@ fn what_is_accepted_is_silent_with_all_that_follows_from_it() {
 }
 
 #[test]
-fn what_each_node_was_told_to_accept_still_explains_the_rest_but_nothing_grave() {
+fn what_each_node_was_asked_to_accept_still_explains_the_rest_but_nothing_grave() {
     let mut observed = cluster();
     fails(&mut observed[0], "ceph-osds", "OSD_DOWN: 1 osds down", &[]);
     observed[0].checks[0].status = Status::Ignored;
@@ -227,7 +227,7 @@ fn a_node_that_was_removed_is_not_to_be_switched_on() {
 }
 
 #[test]
-fn of_a_page_that_ssh_writes_the_last_line_is_told() {
+fn of_a_page_that_ssh_writes_the_last_line_is_reported() {
     let mut observed = cluster();
     let page = "Failed to connect to the host via ssh: @@@@@\r\nOffending key in /root/.ssh/known_hosts: 7\r\nremove it\r\n\
                 Host key verification failed.\r\n";

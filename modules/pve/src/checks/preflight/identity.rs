@@ -63,7 +63,7 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-/// pmxcfs tells the others the address that the name had when it started (pve-cluster, `.members`).
+/// pmxcfs gives the others the address that the name had when it started (pve-cluster, `.members`).
 pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> {
     let facts = context.facts;
     let Some(listed) =

@@ -69,7 +69,7 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
             let is_same_address = is_same(&other.address, &own.address);
             if is_same_address && other.interface != own.interface {
                 wrong.push(format!("{} of link {} is on {} too", own.address, link.number, other.interface));
-            // Of IPv6 an interface has several by itself. Another link there is told by link-networks.
+            // Of IPv6 an interface has several by itself. Another link there is reported by link-networks.
             } else if !is_same_address
                 && network.contains(&other.address)
                 && !other.address.contains(':')

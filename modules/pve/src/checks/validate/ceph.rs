@@ -38,7 +38,7 @@ pub(super) const CHECKS: &[Check<Look>] = &[
 const DETAIL: &str = "\"ceph health detail\" says more";
 const SILENT: &str = "Ceph does not answer";
 
-/// Checks of Ceph's own (its manual, "Health checks") by how they begin, each with the check here that tells of it.
+/// Checks of Ceph's own (its manual, "Health checks") by how they begin, each with the check here that reports it.
 const OWN: [(&str, &str); 21] = [
     ("MON_DOWN", "ceph-monitors"),
     ("MON_CLOCK_SKEW", "ceph-monitors"),

@@ -126,7 +126,7 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     )
 }
 
-/// pmxcfs looks up its own name when it starts, and tells the others that address for as long as it runs.
+/// pmxcfs looks up its own name when it starts, and gives the others that address for as long as it runs.
 pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["addresses"])?;
     let is_address = |candidate: &&String| candidate.parse::<IpAddr>().is_ok();

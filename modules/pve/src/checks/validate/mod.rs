@@ -147,7 +147,7 @@ pub struct Waited {
 }
 
 /// Looks until all is good, and members and links have not changed for `stable_for`, or the deadline passes; the last look in
-/// any case. Time before the first look counts where corosync's log tells of it.
+/// any case. Time before the first look counts where corosync's log reports it.
 pub fn wait_until_good(
     node: &Node,
     expected: &Expected,

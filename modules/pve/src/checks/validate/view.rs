@@ -114,7 +114,7 @@ fn nonce_path(name: &str) -> String {
     format!("{NONCES}/{name}")
 }
 
-/// Writes something new for the others to read; `None` where /etc/pve takes no writes, which a check of its own tells.
+/// Writes something new for the others to read; `None` where /etc/pve takes no writes, which a check of its own reports.
 pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
     let since = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let nonce = format!("{}-{}", since.as_nanos(), std::process::id());
@@ -123,7 +123,7 @@ pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
     // Of a few runs: who validates at the same moment still reads what was written for him.
     let before = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
     let lines: Vec<&str> = std::iter::once(nonce.as_str()).chain(before.lines()).take(NONCES_KEPT).collect();
-    // Not by a rename: one small file, written anew each time, by its own node only.
+    // Not by a rename: one small file, written again each time, by its own node only.
     fs::write(path, format!("{}\n", lines.join("\n"))).ok()?;
     Some(nonce)
 }

@@ -15,7 +15,7 @@ use crate::operation::cluster_lock::{ClusterLock, OF_PVE};
 use crate::operation::{Journal, Run};
 use crate::{Deadline, Node, observe};
 
-/// The ring may have to form anew meanwhile.
+/// The ring may have to form again meanwhile.
 pub(super) const RELOAD_TIME: Duration = Duration::from_secs(30);
 /// Keeps PVE's tools on this node from the same change (PVE/API2/ClusterConfig.pm, `local_cluster_lock`).
 const PVECM_LOCK: &str = "/var/lock/pvecm.lock";

@@ -28,7 +28,7 @@ pub struct Request {
     pub cluster_name: String,
     /// The nodes.
     pub nodes: Vec<Newcomer>,
-    /// Public key of the node that asks for itself, which it may have this taken back with.
+    /// Public key of the node that asks for itself, which it may have this undone with.
     #[serde(default)]
     pub asked_by: Option<String>,
     /// They are admitted by `pvecm add` on their side: only corosync.conf is made ready for them.
@@ -138,7 +138,7 @@ pub fn decide(standing: &Standing, newcomers: &[Newcomer]) -> Result<Decision, V
     if faults.is_empty() { Ok(decision) } else { Err(faults) }
 }
 
-/// What speaks against a node that is not listed yet.
+/// What rules out a node that is not listed yet.
 pub fn newcomer_faults(taken: &[ConfNode], cluster: &[ConfNode], newcomer: &Newcomer) -> Vec<String> {
     let mut faults = Vec::new();
     let name = &newcomer.name;

@@ -1,4 +1,4 @@
-//! What a token's key can ask of a member: sshd runs this and nothing else for it. Everything is checked anew here,
+//! What a token's key can ask of a member: sshd runs this and nothing else for it. Everything is checked again here,
 //! expiry included; the token is spent before the node is admitted, and whoever spent it may ask again for the same
 //! material, which writes nothing, so that a lost answer strands nobody.
 

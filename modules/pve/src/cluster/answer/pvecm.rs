@@ -12,7 +12,7 @@ use crate::credential::registry::{self, Standing};
 use crate::formats::corosync_conf::{AUTHKEY, SHARED_CONF};
 use crate::{Cmd, Node, observe};
 
-/// Where sshd tells what was asked of a key that may do one thing only (sshd(8)).
+/// Where sshd reports what was asked of a key that may do one thing only (sshd(8)).
 const ASKED: &str = "SSH_ORIGINAL_COMMAND";
 /// What the joiner asks in its own words, on standard input.
 const QUESTION: &str = "join";
@@ -21,7 +21,7 @@ const TOOL_TIME: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// What is done about what was asked.
 pub enum Served {
-    /// It was done, and this is told.
+    /// It was done, and this is reported.
     Output(String),
     /// This program goes on in place of this one, with its standard input and output.
     Becomes(Cmd),

@@ -130,7 +130,7 @@ pub(super) fn command(
 }
 
 /// Copies database and write-ahead log between two writes of pmxcfs: as it runs, a copy counts only when
-/// neither file changed meanwhile. The shared-memory index is left out: SQLite makes it anew.
+/// neither file changed meanwhile. The shared-memory index is left out: SQLite makes it again.
 fn copy_quiet_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Result<()> {
     let files = &DATABASE[..2];
     let stamp = || -> Vec<Option<(u64, std::time::SystemTime)>> {

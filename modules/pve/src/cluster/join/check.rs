@@ -86,7 +86,7 @@ pub fn link_faults(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
     faults
 }
 
-/// What speaks against the material for this node.
+/// What rules out the material for this node.
 pub fn material_faults(material: &Material, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
     let conf = CorosyncConf::parse(&material.corosync_conf).context("corosync.conf in the join material")?;
     ensure!(
@@ -109,7 +109,7 @@ pub fn material_faults(material: &Material, cluster_name: &str, links: &[LinkAdd
     Ok(())
 }
 
-/// What speaks against joining the cluster that a peer's API shows.
+/// What prevents joining the cluster that a peer's API shows.
 pub fn peer_faults(
     peer: IpAddr,
     cluster: Option<&PeerCluster>,

@@ -1,5 +1,5 @@
 //! Root's way in on a node that has become a member: sshd reads the cluster's keys before the node's own now, and takes the first
-//! line of a key. Taken out of the cluster's are only refusals of cloud-init; other commands are somebody's decision, and told.
+//! line of a key. Taken out of the cluster's are only refusals of cloud-init; other commands are somebody's decision, and reported.
 
 use crate::credential::authorized_keys::{self, PATH};
 use crate::operation::Run;
@@ -22,7 +22,7 @@ pub(super) fn let_in(run: &mut Run<'_>) -> anyhow::Result<()> {
     })
 }
 
-/// Tells of keys that let root in before and only run a command now.
+/// Reports keys that let root in before and only run a command now.
 pub(super) fn report_commands(run: &mut Run<'_>) -> anyhow::Result<()> {
     for shadow in authorized_keys::shadows(run.node)? {
         run.warn(format!(

@@ -226,7 +226,7 @@ impl Operation for Request {
 
 /// Looks once more, and clears away what only the join needed.
 fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<Value> {
-    // PVE writes the shared keys anew for each node that joins, and may have brought back what was taken out.
+    // PVE writes the shared keys again for each node that joins, and may have brought back what was taken out.
     logins::let_in(run)?;
     logins::report_commands(run)?;
     let result = run.step("look from this side", |run| {

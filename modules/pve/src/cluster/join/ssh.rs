@@ -68,7 +68,7 @@ impl SshJoin {
         })
     }
 
-    /// What is asked, but for the action. In a run that must not change anything the key for material is only played.
+    /// What is asked, but for the action. In a run that must not change anything the key for material is only simulated.
     pub fn question(
         &self,
         node: &Node,
@@ -225,7 +225,7 @@ mod tests {
         let wanted =
             format!("{BEGIN}\nHost 10.88.0.11\nIdentityFile=/run/x\nHost *\n{END}\nCiphers aes128-ctr\n");
         assert_eq!(text, wanted);
-        // Killed in between, the next one makes it anew rather than twice.
+        // Killed in between, the next one makes it again rather than twice.
         std::mem::forget(section);
         let section = Section::write(&node, peer, &["IdentityFile=/run/x".to_owned()]).unwrap();
         assert_eq!(node.read(CONFIG).unwrap().unwrap(), wanted);

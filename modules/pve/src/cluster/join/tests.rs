@@ -1,4 +1,4 @@
-//! What speaks against a node or its material, on plain facts; whole joins are tested where the module is.
+//! What prevents a node or its material, on plain facts; whole joins are tested where the module is.
 
 use super::*;
 use crate::credential::seal::{AuthKey, Material};
@@ -27,7 +27,7 @@ fn link(number: u8, address: &str) -> LinkAddress {
 }
 
 #[test]
-fn a_healthy_node_may_join_and_each_fault_is_told() {
+fn a_healthy_node_may_join_and_each_fault_is_reported() {
     let links = [link(0, "10.88.0.12")];
     assert_eq!(check::node_faults(&facts(), &links, false), Vec::<String>::new());
     let mut broken = facts();

@@ -34,7 +34,7 @@ pub struct TokenJoin {
 }
 
 /// The question that a node asks with a token. In a run that must not change anything, a key that was not made yet
-/// is only played.
+/// is only simulated.
 pub fn question(
     node: &Node,
     token: &Token,
@@ -85,7 +85,7 @@ pub(super) fn forget(run: &mut Run<'_>) -> anyhow::Result<()> {
     })
 }
 
-/// After everything was undone here: has the admission taken back, and tells what came of it.
+/// After everything was undone here: has the admission undone, and returns what came of it.
 pub(crate) fn withdraw(run: &mut Run<'_>, request: &Withdrawal) -> Option<String> {
     run.marked(ASKED)?;
     let withdrawn = run.step("undo the admission", |run| {
@@ -121,7 +121,7 @@ pub(crate) fn withdraw(run: &mut Run<'_>, request: &Withdrawal) -> Option<String
     })
 }
 
-/// What taking back needs to know.
+/// What undoing needs to know.
 pub struct Withdrawal {
     pub(crate) cluster_name: String,
     pub(crate) node: String,

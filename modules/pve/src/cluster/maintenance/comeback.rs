@@ -29,7 +29,7 @@ pub(super) fn come_back(run: &mut Run<'_>, request: &Request, with_guests: bool)
     Ok(json!({ "moved": moved, "stopped": [] }))
 }
 
-/// Gives the node back, and returns the guests that are to come home. High availability brings its own back by itself: who is patient
+/// Gives the node back, and returns the guests that are to move back. High availability brings its own back by itself: who is patient
 /// waits for that.
 pub(super) fn return_to_service(
     run: &mut Run<'_>,
@@ -51,7 +51,7 @@ pub(super) fn return_to_service(
         run.step("give the node back to high availability", |run| {
             ha_manager::set_maintenance(run.node, own, false, TOOL_TIMEOUT)?;
             let what = format!("high availability to use {own} again, and to bring its guests back");
-            // It decides a round later who goes home: who is at rest in two looks that are further apart is at rest.
+            // It decides a round later who moves back: who is idle in two looks that are further apart is idle.
             let mut rests_since = None;
             run.deadline.wait(run.node, &what, LOOK, || {
                 let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
@@ -82,7 +82,7 @@ pub(super) fn return_to_service(
     failed.extend(start_all(run, own, &managed));
     record.stopped.clear();
     let places = observe::all_guests(run.node)?;
-    // A guest that somebody has moved since is where it shall be.
+    // A guest that somebody has moved since is where it must be.
     let is_there = |guest: &Moved| {
         places.get(&guest.to).is_some_and(|there| there.iter().any(|found| found.vmid == guest.vmid))
     };

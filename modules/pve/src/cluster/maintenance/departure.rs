@@ -84,7 +84,7 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
     Ok(json!({ "moved": request.moves, "stopped": request.stops }))
 }
 
-/// High availability tries for ever, and a container is off meanwhile.
+/// High availability tries forever, and a container is off meanwhile.
 fn ensure_moving(
     node: &Node,
     own: &str,

@@ -68,7 +68,7 @@ pub(super) fn way<'a>(
     if !why.is_empty() {
         return Err(why);
     }
-    // Who does not tell is only asked where nobody does.
+    // Who does not report is only asked where nobody does.
     let best = fitting.iter().max_by_key(|name| (memory.get(**name), std::cmp::Reverse(**name)));
     let best = best.map_or("", |name| *name);
     let too_little = take_room(&mut memory.clone(), &fitting, guest.config.memory);
@@ -93,7 +93,7 @@ fn choice_of<'a>(facts: &Facts, guest: &Guest, others: &[&'a str]) -> Vec<&'a st
     nodes
 }
 
-/// What speaks against any of these nodes. High availability looks at none of it: it sends a guest again and again to one that can't
+/// What rules out any of these nodes. High availability looks at none of it: it sends a guest again and again to one that can't
 /// have it, and a container is off meanwhile (PVE/HA/Manager.pm, `select_service_node`).
 fn unfit_choice(case: &Case<'_>, request: &Request, nodes: &[&str]) -> Vec<String> {
     if nodes.is_empty() {
@@ -123,7 +123,7 @@ fn missing(lacking: &[(&str, Vec<String>)]) -> String {
     if lacking.is_empty() { "there is none".to_owned() } else { lacking.join("; ") }
 }
 
-/// Takes the memory of a guest from the node that has the most left; says so where that is not enough. A node that did not tell has none
+/// Takes the memory of a guest from the node that has the most left; says so where that is not enough. A node that did not report has none
 /// where another one did.
 pub(super) fn take_room(memory: &mut BTreeMap<String, u64>, nodes: &[&str], needed: u64) -> Option<String> {
     if !nodes.iter().any(|name| memory.contains_key(*name)) {

@@ -1,4 +1,4 @@
-//! What speaks against a node's absence, whatever runs on it: quorum, other nodes that are out of service, Ceph. Pure.
+//! What prevents a node's absence, whatever runs on it: quorum, other nodes that are out of service, Ceph. Pure.
 
 use super::Request;
 use super::facts::Facts;

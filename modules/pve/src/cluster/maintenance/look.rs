@@ -24,7 +24,7 @@ pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// Looks at this node. `nodes` tell how much memory the others have left.
+/// Looks at this node. `nodes` report how much memory the others have left.
 pub fn look(node: &Node, nodes: &[WantedNode]) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let conf = observe::shared_conf(node)?

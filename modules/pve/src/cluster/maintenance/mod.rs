@@ -1,4 +1,4 @@
-//! Takes a member out of service and back: its guests leave before somebody switches it off, and come home afterwards. High
+//! Takes a member out of service and back: its guests leave before somebody switches it off, and move back afterwards. High
 //! availability moves its own guests, by its maintenance mode; the others migrate.
 //!
 //! Every phase may be repeated, and none is undone: a guest that has moved runs well where it is. What was cut off goes on.
@@ -8,13 +8,13 @@ mod departure;
 mod destination;
 mod facts;
 mod forecast;
+pub mod idle;
 mod look;
 mod movement;
 mod obstacles;
 mod plan;
 pub mod reboots;
 mod record;
-pub mod rest;
 #[cfg(test)]
 mod tests;
 pub mod upgrade;
@@ -72,9 +72,9 @@ pub enum Action {
     /// All guests leave this node.
     #[default]
     Leave,
-    /// This node takes guests again. They come home, or stay where they are.
+    /// This node takes guests again. They move back, or stay where they are.
     Return {
-        /// Whether they come home.
+        /// Whether they move back.
         with_guests: bool,
     },
     /// Guests of another node, which is in service again, go home from here.

@@ -155,7 +155,7 @@ impl<'a> Case<'a> {
 
     /// Whether a local disk is named after another guest, as where somebody has changed a guest's number by hand.
     fn is_foreign(&self, disk: &Volume) -> bool {
-        let is_copied = !disk.is_image && !disk.is_made_anew && self.is_local(&disk.storage);
+        let is_copied = !disk.is_image && !disk.is_renewed && self.is_local(&disk.storage);
         is_copied && disk.owner.is_some_and(|owner| owner != self.guest.vmid)
     }
 
@@ -182,13 +182,13 @@ impl<'a> Case<'a> {
         match self.is_machine() {
             // Its state travels beside it, and so does the drive of cloud-init.
             true => {
-                !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_made_anew
+                !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_renewed
             }
             false => !storages::moves_snapshots(&self.facts.storages, &disk.storage),
         }
     }
 
-    /// What a node lacks for it. What nobody tells of any node is not asked.
+    /// What a node lacks for it. What nobody reports for any node is not asked.
     pub(super) fn lacks(&self, node: &str) -> Vec<String> {
         let config = &self.guest.config;
         let there: Vec<String> =
@@ -258,10 +258,10 @@ impl<'a> Case<'a> {
         let config = &self.guest.config;
         let has_replica = self.has_replica(node);
         let others = config.others.iter().filter(|one| one.part != Part::Snapshot);
-        // The drive of cloud-init is made anew.
+        // The drive of cloud-init is made again.
         let is_copied = |volume: &&Volume| {
             // That of a TPM has 4 MiB, and travels beside the machine (`scan_local_volumes`).
-            let is_small = volume.is_made_anew || volume.key.starts_with("tpmstate");
+            let is_small = volume.is_renewed || volume.key.starts_with("tpmstate");
             let stays = volume.is_image || is_small || (has_replica && volume.is_replicated);
             !stays && self.is_local(&volume.storage)
         };

@@ -1,4 +1,4 @@
-//! What becomes of each guest of a node that goes out of service, and what speaks against it. Pure.
+//! What becomes of each guest of a node that goes out of service, and what prevents it. Pure.
 
 use super::destination::{Way, take_room, way};
 use super::facts::{Facts, Guest};
@@ -25,7 +25,7 @@ pub struct Plan {
     pub report: Vec<String>,
 }
 
-/// The plan; or everything that speaks against it.
+/// The plan; or everything that prevents it.
 pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let mut faults = forecast::faults(facts, request);
     if !facts.standing.is_quorate {

@@ -1,4 +1,4 @@
-//! Reasons for a reboot that a reboot has not changed, as where the boot loader starts another kernel: told, and no reason for a further
+//! Reasons for a reboot that a reboot has not changed, as where the boot loader starts another kernel: reported, and no reason for a further
 //! one.
 
 use std::time::{Duration, UNIX_EPOCH};
@@ -9,7 +9,7 @@ use crate::host::paths::STATE_DIR;
 use crate::tools::restarts;
 use crate::{FileMode, Node};
 
-/// dpkg writes it anew with each change.
+/// dpkg writes it again with each change.
 const DPKG: &str = "/var/lib/dpkg/status";
 
 /// What was to be changed by a reboot.

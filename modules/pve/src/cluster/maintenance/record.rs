@@ -17,9 +17,9 @@ pub struct Record {
     pub moved: Vec<Moved>,
     /// Guests that were shut down, or were about to be.
     pub stopped: Vec<Stopped>,
-    /// Whether Ceph was told for this to wait for the node, which is taken back with it.
+    /// Whether Ceph was asked for this to wait for the node, which is undone with it.
     pub is_ceph_waiting: bool,
-    /// Whether the node is back in service, and only guests are still to come home.
+    /// Whether the node is back in service, and only guests are still to move back.
     pub is_back: bool,
 }
 

@@ -55,7 +55,7 @@ fn guests_go_where_there_is_most_memory_left() {
 }
 
 #[test]
-fn whoever_can_t_move_is_named_and_shut_down_only_when_told_so() {
+fn whoever_can_t_move_is_named_and_shut_down_only_when_asked() {
     let guests = vec![
         guest(1, "hostpci0: 0000:01:00.0"),
         guest(2, "scsi0: local:2/a"),

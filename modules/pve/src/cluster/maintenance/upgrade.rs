@@ -73,7 +73,7 @@ pub struct Due {
     pub kept_back: Vec<String>,
 }
 
-/// Looks for updates. The lists of apt are read anew; an error where that is not possible, or an update would take away what makes
+/// Looks for updates. The lists of apt are read again; an error where that is not possible, or an update would take away what makes
 /// the node one of Proxmox VE.
 pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
     if let Err(error) = apt::refresh(node, limit) {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_needs_a_subscription_is_told_with_its_remedy() {
+    fn a_source_that_needs_a_subscription_is_reported_with_its_remedy() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write(apt::LIST, "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
         let stderr = "E: Failed to fetch https://enterprise.proxmox.com/debian/pve/dists/trixie/InRelease  401  Unauthorized\n";

@@ -1,4 +1,4 @@
-//! Which nodes join, in which waves, and what speaks against each. The order is played through: after each wave
+//! Which nodes join, in which waves, and what prevents each join. The order is simulated: after each wave
 //! the cluster is taken to be what it then is.
 
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut
     });
     let ha = Ha { active: members.into_iter().any(|facts| facts.ha.active), ..cluster.facts.ha.clone() };
     let wave = Wave { conf, before: standing.clone(), standing, ha, nodes: Vec::new(), is_listing: false };
-    play(request, cluster.primary, wave, decided, plan);
+    simulate(request, cluster.primary, wave, decided, plan);
 }
 
 /// Joins to a cluster that is about to be created.
@@ -54,7 +54,7 @@ pub(super) fn plan_joins_into(
         nodes: Vec::new(),
         is_listing: false,
     };
-    play(request, primary, wave, decided, plan);
+    simulate(request, primary, wave, decided, plan);
 }
 
 /// The cluster while a wave is put together: all nodes of a wave are admitted before the first of them is started,
@@ -107,7 +107,7 @@ impl Wave {
     }
 }
 
-fn play(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &mut Decided, plan: &mut Plan) {
+fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &mut Decided, plan: &mut Plan) {
     let unended = |node: &&WantedNode| {
         let operation = node.facts().and_then(|facts| facts.operation.as_ref());
         operation.is_some_and(|operation| operation.kind == "join")
@@ -239,7 +239,7 @@ fn in_order<'a>(request: &'a Request, standing: &Standing, decided: &Decided) ->
     nodes
 }
 
-/// What of the node itself speaks against its joining.
+/// What of the node itself prevents its joining.
 fn joiner_faults(node: &WantedNode, facts: &NodeFacts, primary: &WantedNode) -> Vec<String> {
     let mut faults = Vec::new();
     if !facts.guests.is_empty() && !facts.is_in_transition() {

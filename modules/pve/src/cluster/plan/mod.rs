@@ -1,7 +1,7 @@
 //! Who creates the cluster and who joins it. Pure: takes what was gathered from the nodes and what is wanted,
 //! and never makes a second cluster where there may be one already.
 //!
-//! What speaks against a single join is decided where the admission decides it, so that the plan promises
+//! What prevents a single join is decided where the admission decides it, so that the plan promises
 //! nothing that the member then refuses.
 
 mod forecast;

@@ -61,7 +61,7 @@ pub(super) fn import(node: &Node, certificate: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs one of the tools, which tell the truth by their exit codes.
+/// Runs one of the tools, which are reliable in their exit codes.
 pub(super) fn tool(node: &Node, program: &str, args: &[&str]) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new(program, args.iter().copied(), TIMEOUT)).map(drop)
 }

@@ -113,7 +113,7 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     })
 }
 
-/// Makes the database of certificates anew; what the QNetd host is to sign, base64 of DER. The key stays in the database:
+/// Makes the database of certificates again; what the QNetd host is to sign, base64 of DER. The key stays in the database:
 /// each member has its own, where `pvecm` copies one to all.
 pub fn request_certificate(
     node: &Node,
@@ -133,7 +133,7 @@ pub fn request_certificate(
 }
 
 /// Takes the certificate, adds the device, starts the daemon, and waits until this member casts the device's vote. What
-/// this run has added is taken back when it does not come to that. Tells what was done.
+/// this run has added is undone when it does not come to that. Returns what was done.
 pub fn set_up(
     node: &Node,
     request: &Request,
@@ -276,7 +276,7 @@ fn gone(request: &Request) -> Request {
     Request { cluster_name: request.cluster_name.clone(), ..Request::default() }
 }
 
-/// Changes corosync.conf under the locks of ours and of PVE; tells as [`edit`] does.
+/// Changes corosync.conf under the locks of ours and of PVE; returns as [`edit`] does.
 fn change(
     node: &Node,
     request: &Request,

@@ -77,7 +77,7 @@ pub fn serve(
     Ok(service)
 }
 
-/// Removes what the host keeps of a cluster; tells whether there was anything.
+/// Removes what the host keeps of a cluster; returns whether there was anything.
 pub fn forget(node: &Node, cluster: &str, is_check: bool) -> anyhow::Result<bool> {
     let path = certificate_path(cluster);
     if is_check { Ok(node.exists(&path)) } else { node.remove(&path) }

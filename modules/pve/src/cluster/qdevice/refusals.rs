@@ -1,4 +1,4 @@
-//! What speaks against a quorum device, and against its removal, each by a stable id.
+//! What prevents a quorum device, and against its removal, each by a stable id.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Carries remedies out on this node. Each is whole in itself and may be repeated: one that was cut off is diagnosed anew.
+//! Carries remedies out on this node. Each is whole in itself and may be repeated: one that was cut off is diagnosed again.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// corosync finds the others within seconds, or not by itself.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Carries out the remedy of a diagnosis of this node; tells what was done.
+/// Carries out the remedy of a diagnosis of this node; returns what was done.
 pub fn apply(
     node: &Node,
     found: &Finding,

@@ -97,7 +97,7 @@ pub(super) fn no_quorum(
         return;
     }
     let expected = sees.len();
-    // Each change of the list has corosync count anew, and the next one needs quorum again.
+    // Each change of the list has corosync count again, and the next one needs quorum again.
     let and_then = format!("; pvecm expected {expected} && pvecm delnode ");
     diagnosis.add(
         Action::Person,
@@ -159,7 +159,7 @@ pub(super) fn listed_node(
     let is_active = |unit: &str| facts.services.get(unit).is_some_and(|service| service.active == "active");
     let Some(own) = &facts.cluster else {
         if facts.operation.is_some() {
-            // Whether it will have been a member is told by how that ends.
+            // Whether it will have been a member is seen from how that ends.
             return;
         }
         let is_configured =
@@ -219,7 +219,7 @@ pub(super) fn listed_node(
         diagnosis.add(action, "older-configuration", name, finding, remedy);
         return;
     }
-    // corosync would not start, or not where anybody finds it, before that is mended.
+    // corosync would not start, or not where anybody finds it, before that is repaired.
     if diagnosis
         .diagnoses
         .iter()

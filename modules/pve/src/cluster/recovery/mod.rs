@@ -71,7 +71,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             ),
         );
     }
-    // From what a node did not tell nothing follows.
+    // From what a node did not report nothing follows.
     let (busy, known): (Vec<&NodeFacts>, Vec<&NodeFacts>) =
         known.into_iter().partition(|facts| !facts.unknown.is_empty());
     for facts in &busy {
@@ -191,10 +191,10 @@ fn renamed(diagnosis: &mut Picture, facts: &NodeFacts) {
     );
 }
 
-/// pmxcfs tells the others an address that the node has no more.
+/// pmxcfs gives the others an address that the node has no more.
 fn old_address(diagnosis: &mut Picture, facts: &NodeFacts) {
     let is_own = |address: &String| facts.addresses.iter().any(|own| is_same(&own.address, address));
-    // That its links are on it is told already.
+    // That its links are on it is reported already.
     let is_reported =
         diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "address-not-local");
     let reported = facts.pmxcfs.address.as_ref().filter(|reported| !is_reported && !is_own(reported));
@@ -236,7 +236,7 @@ fn has_others_fenced(known: &[&NodeFacts], facts: &NodeFacts) -> bool {
         && known.iter().filter(|member| member.state == ClusterState::Member).any(hangs_on_them)
 }
 
-/// What a node's own facts tell.
+/// What a node's own facts show.
 fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFacts]) {
     let name = facts.node.as_str();
     if let Some(operation) = &facts.operation {

@@ -64,15 +64,15 @@ fn a_healthy_cluster_and_fresh_nodes_have_nothing() {
 
 /// 14-one-down, 17-delnode, 19-rejoin-same-name.
 #[test]
-fn one_down_one_removed_one_installed_anew() {
+fn one_down_one_removed_one_installed_again() {
     let text = golden::file_in(THREE);
     let two = ["pve1", "pve2"];
     let here = || two.iter().map(|name| member(name, &text, &two)).collect::<Vec<_>>();
     assert_eq!(found(here(), &["pve3"]), [is("unreachable", "pve3", Action::Person)]);
     assert_eq!(found(here(), &[]), [is("unknown-node", "pve3", Action::Person)]);
-    let mut anew = here();
-    anew.push(fresh("pve3"));
-    assert_eq!(found(anew, &[]), [is("half-member", "pve3", Action::Withdraw)]);
+    let mut reinstalled = here();
+    reinstalled.push(fresh("pve3"));
+    assert_eq!(found(reinstalled, &[]), [is("half-member", "pve3", Action::Withdraw)]);
     // Whose join may be under way is nobody's to take off the list.
     let mut joining = here();
     joining.push(NodeFacts { operation: Some(UnendedOperation::default()), ..fresh("pve3") });
@@ -144,7 +144,7 @@ fn without_quorum_the_newest_configuration_counts_only_when_no_node_is_silent() 
 
 /// A network that is cut: nobody may be given anything.
 #[test]
-fn a_partition_is_told_and_left_to_a_person() {
+fn a_partition_is_reported_and_left_to_a_person() {
     let text = golden::file_in(THREE);
     let facts =
         [member("pve1", &text, &["pve2"]), member("pve2", &text, &["pve1"]), member("pve3", &text, &[])];
@@ -252,7 +252,7 @@ fn a_member_that_was_renamed_is_no_removed_one() {
 }
 
 #[test]
-fn nothing_follows_from_what_a_busy_node_did_not_tell() {
+fn nothing_follows_from_what_a_busy_node_did_not_report() {
     let text = golden::file_in(THREE);
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
@@ -262,7 +262,7 @@ fn nothing_follows_from_what_a_busy_node_did_not_tell() {
 }
 
 #[test]
-fn an_address_that_a_node_had_is_not_told_for_ever() {
+fn an_address_that_a_node_had_is_not_reported_forever() {
     let text = golden::file_in(THREE);
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
@@ -284,7 +284,7 @@ fn a_half_member_of_a_cluster_of_one_is_to_be_withdrawn_there() {
 
 /// 07-add-errors/nodeid-taken: the second node took the id of the first, and has no certificate.
 #[test]
-fn who_took_a_node_id_is_told_from_who_had_it() {
+fn who_took_a_node_id_is_distinguished_from_who_had_it() {
     let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");
     for (joiner, holder) in [("pve2", "pve1"), ("pve1", "pve2")] {
         let (mut holding, mut joining) = (member(holder, &text, &[]), member(joiner, &text, &[]));
@@ -300,7 +300,7 @@ fn who_took_a_node_id_is_told_from_who_had_it() {
         assert!(
             diagnosis.diagnoses[0].hint.starts_with(&format!("playbooks/rejoin.yml -e pve_rejoin={joiner}"))
         );
-        // Its corosync was started anew, and failed too.
+        // Its corosync was started again, and failed too.
         let mut down = holding;
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);
         down.services.get_mut("corosync").unwrap().active = "failed".into();

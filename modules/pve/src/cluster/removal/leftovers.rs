@@ -34,7 +34,7 @@ pub struct Leftovers {
     pub nonce: Option<String>,
     /// Files that name it.
     pub edits: Vec<Edit>,
-    /// What is told and not removed.
+    /// What is reported and not removed.
     pub notes: Vec<String>,
 }
 
@@ -125,7 +125,7 @@ impl Leftovers {
     }
 }
 
-/// Removes what is left of a node; tells what.
+/// Removes what is left of a node; returns what.
 pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     let found = find(node, &request.name, &request.addresses)?;
     if let Some((path, _)) = &found.directory {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn names_elsewhere_are_told_by_their_key() {
+    fn names_elsewhere_are_reported_by_their_key() {
         assert!(is_named("\tnodes pve1,pve4\n", &["nodes"], "pve4"));
         for line in ["\tnodes pve41\n", "\tcontent pve4\n", "nodes: pve4\n", ""] {
             assert!(!is_named(line, &["nodes"], "pve4"), "{line}");

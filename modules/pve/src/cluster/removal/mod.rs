@@ -1,5 +1,5 @@
 //! Takes a node that has been a member off the cluster's list, and removes what it leaves on this member and in
-//! /etc/pve. What speaks against it is `refusals`; what is left of it is `leftovers`. A node that was admitted and never
+//! /etc/pve. What prevents it is `refusals`; what is left of it is `leftovers`. A node that was admitted and never
 //! came up is `withdrawal`'s.
 //!
 //! Every phase may be repeated, so a removal that was cut off is taken up where it stood; nothing of it is undone.
@@ -74,7 +74,7 @@ impl Operation for Request {
 
     fn run(mut self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let facts = look(run.node, &self)?;
-        // Once it is not listed any more, nothing tells its addresses.
+        // Once it is not listed any more, nothing shows its addresses.
         self.addresses.clone_from(&facts.addresses);
         run.mark(MARK, &serde_json::to_string(&self)?)?;
         phases(run, &self)

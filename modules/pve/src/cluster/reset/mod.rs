@@ -36,7 +36,7 @@ const SEPARATING: &str = "separating";
 const MOUNTS: &str = "cephfs";
 const KEYS: &str = "/etc/pve/priv/authorized_keys";
 const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
-/// What belongs to the cluster as a whole. `pvecm updatecerts` makes each anew (`PVE/Cluster/Setup.pm`); the next
+/// What belongs to the cluster as a whole. `pvecm updatecerts` makes each again (`PVE/Cluster/Setup.pm`); the next
 /// join would take them for this node's own, and two clusters of one certificate authority can't be told apart.
 const IDENTITY: [&str; 8] = [
     "/etc/pve/pve-root-ca.pem",
@@ -104,7 +104,7 @@ impl Operation for Request {
     }
 
     /// Goes on with a reset whose process was killed, once it has begun to separate the node. Before that nothing is lost, and
-    /// whether the node may go must be decided anew.
+    /// whether the node may go must be decided again.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         if run.marked(SEPARATING).is_none() {
             copies::forget_partial(run.node, COPIES)?;
@@ -270,7 +270,7 @@ fn is_host_line_of(line: &str, others: &[Other]) -> bool {
     })
 }
 
-/// Keeps the lines of a file that are wanted; tells how many went.
+/// Keeps the lines of a file that are wanted; returns how many went.
 fn filter(node: &Node, path: &str, is_wanted: impl Fn(&str) -> bool) -> anyhow::Result<usize> {
     let Some(text) = node.read(path)? else { return Ok(0) };
     let kept: Vec<&str> = text.lines().filter(|line| is_wanted(line)).collect();

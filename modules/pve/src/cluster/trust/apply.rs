@@ -1,4 +1,4 @@
-//! Mends what was planned. Each step is whole in itself, so a run that is cut off is taken up by the next.
+//! Repairs what was planned. Each step is whole in itself, so a run that is cut off is taken up by the next.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LOCK: &str = "sddc-pve-trust";
 /// PVE's run loses races on the shared authorized_keys with other nodes.
 const TRIES: u32 = 3;
 
-/// Looks again under the cluster's lock, since other members mend the shared files too, and does what is to be done;
+/// Looks again under the cluster's lock, since other members repair the shared files too, and does what is to be done;
 /// returns that.
 pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Plan> {
     let lock = ClusterLock::take(node, LOCK, deadline)?;
@@ -60,7 +60,7 @@ fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs PVE's own set-up until what it should mend is mended: its exit code proves nothing.
+/// Runs PVE's own set-up until what it should repair is repaired: its exit code proves nothing.
 fn update_certificates(
     node: &Node,
     request: &Request,

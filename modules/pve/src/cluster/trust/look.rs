@@ -22,7 +22,7 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const API_PATIENCE: Duration = Duration::from_secs(15);
 const ROOT_KEY: &str = "/root/.ssh/id_rsa.pub";
 
-/// Looks at this node. An error where it is no quorate member of that cluster: nothing in /etc/pve could be mended.
+/// Looks at this node. An error where it is no quorate member of that cluster: nothing in /etc/pve could be repaired.
 pub fn look(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Facts> {
     let mut facts = look_at_files(node, request)?;
     match &facts.certificate.fault {
@@ -146,7 +146,7 @@ fn link_target(node: &Node, path: &str) -> Option<String> {
     std::fs::read_link(node.path(path)).ok().map(|target| target.to_string_lossy().into_owned())
 }
 
-/// What PVE's own set-up (PVE/Cluster/Setup.pm, `updatecerts_and_ssh`) would mend, and what nobody should mend unasked.
+/// What PVE's own set-up (PVE/Cluster/Setup.pm, `updatecerts_and_ssh`) would repair, and what nobody should repair unasked.
 fn root_keys(
     node: &Node,
     own: &str,

@@ -1,8 +1,8 @@
 //! What a member is trusted by, brought back to what it should be after a reinstall or by accident: host keys that others
 //! know it by, root's keys as PVE shares them, its own certificate. One look, one pure plan, one way to apply it.
 //!
-//! Only the own node's certificate is ever made anew, and a custom one (`pveproxy-ssl.pem`) is never touched. The other
-//! nodes' host keys are told by the caller, who has them from a connection to each node that is trusted already.
+//! Only the own node's certificate is ever made again, and a custom one (`pveproxy-ssl.pem`) is never touched. The other
+//! nodes' host keys are reported by the caller, who has them from a connection to each node that is trusted already.
 
 mod apply;
 mod look;
@@ -23,7 +23,7 @@ pub struct Request {
     pub cluster_name: String,
     /// Its nodes, with the facts of those that could be asked.
     pub nodes: Vec<WantedNode>,
-    /// A certificate that ends within so many days is made anew.
+    /// A certificate that ends within so many days is made again.
     pub renew_days: u32,
 }
 
@@ -80,11 +80,11 @@ pub struct Plan {
     pub keys: Vec<String>,
     /// cloud-init's refusals of root that are to be taken out of the shared keys.
     pub refusals: Vec<Shadow>,
-    /// Why the own certificate is to be made anew.
+    /// Why the own certificate is to be made again.
     pub certificate: Option<Finding>,
     /// Why the API is to be reloaded, where the certificate stays.
     pub api: Option<String>,
-    /// What is told and not mended.
+    /// What is reported and not repaired.
     pub notes: Vec<String>,
 }
 
@@ -140,7 +140,7 @@ const NEW_AUTHORITY: &str = "a new authority invalidates every node's certificat
                              backup of /etc/pve, or remove its certificate and its key and run \"pvecm updatecerts --force\" \
                              on every node";
 
-/// What follows from what was found. An error where it can't be mended here without harm elsewhere.
+/// What follows from what was found. An error where it can't be repaired here without harm elsewhere.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
     let mut plan = Plan { keys: facts.key_faults.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
     for shadow in &facts.shadows {

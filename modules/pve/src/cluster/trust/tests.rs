@@ -34,7 +34,7 @@ fn a_member_that_is_as_it_should_be_gives_no_work() {
 }
 
 #[test]
-fn a_link_to_elsewhere_is_told_and_not_written() {
+fn a_link_to_elsewhere_is_reported_and_not_written() {
     let mut facts = facts();
     let wrong = b"pve2 ssh-rsa OLD\n".to_vec();
     facts.files = vec![KnownHosts {

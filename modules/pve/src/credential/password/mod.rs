@@ -89,7 +89,7 @@ pub struct Listed {
     pub ends: u64,
 }
 
-/// What speaks against a temporary password here.
+/// What prevents a temporary password here.
 pub fn faults(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut faults = Vec::new();
     if !ticket::second_factors(node)?.is_empty() {
@@ -197,7 +197,7 @@ pub fn restore_as_unit(node: &Node) -> anyhow::Result<String> {
     })
 }
 
-/// Nobody asked for it, so nobody is told where no line can be written.
+/// Nobody asked for it, so nobody is informed where no line can be written.
 fn record_end(node: &Node, id: String, restored: Restored) {
     let result = if restored == Restored::Changed { "changed_by_others" } else { "succeeded" };
     let entry = Entry {

@@ -71,7 +71,7 @@ pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<
     Ok(bytes)
 }
 
-/// The length that the first bytes tell; `None` where they are of another form.
+/// The length that the first bytes give; `None` where they are of another form.
 pub(super) fn length(head: &[u8]) -> Option<usize> {
     match head {
         [VERSION, high, low, ..] => Some(usize::from(u16::from_be_bytes([*high, *low]))),
@@ -82,7 +82,7 @@ pub(super) fn length(head: &[u8]) -> Option<usize> {
 /// Reads a context; `None` unless it is the one that was written with this id and seed.
 pub(super) fn read(bytes: &[u8], id: &str, seed: &[u8]) -> Option<Context> {
     let (body, check) = bytes.split_at_checked(bytes.len().checked_sub(CHECK)?)?;
-    // In a time that tells nothing of where they differ.
+    // In a time that reveals nothing of where they differ.
     mac(id, seed, body).verify_truncated_left(check).ok()?;
     let mut rest = body.get(HEAD..)?;
     let expires = u32::from_be_bytes(take(&mut rest)?).into();

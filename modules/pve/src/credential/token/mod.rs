@@ -1,5 +1,5 @@
 //! A join token: the seed of an ed25519 key, and all that a node needs to use it, in one text. Owns its form and
-//! the key; where tokens are registered and what they may do is told elsewhere.
+//! the key; where tokens are registered and what they may do is reported elsewhere.
 //!
 //! `proxmox.<id>.<seed>.<context>.<check>`: the context names the members, their host keys, the cluster and the expiry; the check
 //! ties it to the seed, so that nobody who does not have the seed can alter it. A second form, `compact`, has room for what the first
@@ -35,7 +35,7 @@ const REMEDY: &str = "take the whole text that pve_join_credential returned as j
 pub struct Token {
     /// Its name, which is no secret.
     pub id: String,
-    /// What is told with it.
+    /// What is sent with it.
     pub context: Context,
     seed: Zeroizing<[u8; 32]>,
 }

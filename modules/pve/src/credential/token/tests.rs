@@ -126,7 +126,7 @@ fn a_token_is_read_as_it_arrives() {
 }
 
 #[test]
-fn what_is_wrong_with_a_text_is_said() {
+fn what_is_wrong_with_a_text_is_reported() {
     let token = three_compact();
     let text = text(&token);
     let remedy = "take the whole text that pve_join_credential returned as join_string";

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ConfNode, CorosyncConf, Section, link_number};
 
-/// What `pvecm create` is told; its defaults are those of `PVE::API2::ClusterConfig`.
+/// What `pvecm create` is given; its defaults are those of `PVE::API2::ClusterConfig`.
 #[derive(Clone, Debug)]
 pub struct NewCluster {
     /// Cluster name.
@@ -105,7 +105,7 @@ impl CorosyncConf {
         }
     }
 
-    /// Removes a node; tells whether it was listed.
+    /// Removes a node; returns whether it was listed.
     pub fn remove_node(&mut self, name: &str) -> bool {
         let nodes = self.root.section_mut("nodelist").sections_mut("node");
         let before = nodes.len();
@@ -146,7 +146,7 @@ impl CorosyncConf {
         }
     }
 
-    /// Removes the quorum device; tells whether there was one.
+    /// Removes the quorum device; returns whether there was one.
     pub fn remove_qdevice(&mut self) -> bool {
         // An empty list is written as nothing. Taking a key out of the map would be the only place that does so, and costs
         // kilobytes of the binary.

@@ -148,7 +148,7 @@ impl WantedNode {
         None
     }
 
-    /// Version of pve-manager, told or gathered.
+    /// Version of pve-manager, given or gathered.
     pub fn version(&self) -> Option<&str> {
         let gathered = || Some(self.facts()?.version.as_ref()?.manager.as_str());
         self.version.as_deref().or_else(gathered)

@@ -51,7 +51,7 @@ fn what_is_no_contradiction_stays_byte_for_byte() {
         "pve21 ssh-rsa OLD\n10.88.0.121 ssh-rsa OLD\nxpve2 ssh-rsa OLD\npve2.example.org ssh-rsa OLD\n",
         "pve? ssh-rsa OLD\npve* ssh-rsa OLD\n!pve2 ssh-rsa OLD\n[pve2]:2222 ssh-rsa OLD\n",
         "#pve2 ssh-rsa OLD\n@revoked pve2 ssh-rsa OLD\n@cert-authority pve2 ssh-rsa OLD\n",
-        // A type that the node has no key of, and lines that are none.
+        // A type that the node has no key of, and lines that are not valid.
         "pve3 ssh-ed25519 OLD\npve2\npve2 ssh-rsa\n|1|x ssh-rsa OLD\n|1||= ssh-rsa OLD\n",
     ] {
         assert_eq!(repair(text.as_bytes(), &two()), None, "{text}");

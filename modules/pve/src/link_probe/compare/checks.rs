@@ -4,7 +4,7 @@ use super::super::{FIRST_PORT, LAST_PORT, Path, RoundTrip, Row, Silence, WELL, f
 use super::Mesh;
 use crate::formats::finding::Finding;
 
-/// So many of a kind are told one by one.
+/// So many of a kind are reported one by one.
 const SHOWN: usize = 8;
 /// So many nodes are named.
 const NAMED: usize = 4;

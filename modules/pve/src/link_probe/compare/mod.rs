@@ -79,7 +79,7 @@ impl Mesh {
         row.paths.iter().find(|path| path.to == to && path.link == link)
     }
 
-    /// How many questions a node heard of another; nothing where it did not tell.
+    /// How many questions a node heard of another; nothing where it did not report.
     fn heard(&self, by: &str, from: &str, link: u8) -> Option<u32> {
         let listener = self.listeners.iter().find(|listener| listener.node == by)?;
         let heard = listener.heard.iter().find(|heard| heard.node == from && heard.link == link);
@@ -92,7 +92,7 @@ impl Mesh {
             || self.path(from, to, link).is_some_and(|path| path.answered > 0)
     }
 
-    /// Whether a node measured or told what it heard.
+    /// Whether a node measured or reported what it heard.
     fn took_part(&self, node: &str) -> bool {
         self.rows.iter().any(|row| row.node == node) || self.listeners.iter().any(|other| other.node == node)
     }

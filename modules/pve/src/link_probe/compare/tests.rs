@@ -106,7 +106,7 @@ fn a_port_that_is_blocked_is_named_with_who_it_is_blocked_to() {
 }
 
 #[test]
-fn a_direction_that_is_blocked_is_told_from_the_other() {
+fn a_direction_that_is_blocked_is_distinguished_from_the_other() {
     // What pve2 sends to pve1 is dropped, its answers too: pve1 is heard and hears nothing.
     let mut mesh = good();
     block(&mut mesh, "pve2", "pve1", Some(Silence::Dropped));
@@ -135,7 +135,7 @@ fn a_port_beside_corosyncs_that_is_blocked_only_warns() {
 }
 
 #[test]
-fn a_dead_host_is_told_from_a_blocked_one_and_from_a_cut_cable() {
+fn a_dead_host_is_distinguished_from_a_blocked_one_and_from_a_cut_cable() {
     let mut mesh = good();
     for (from, silence) in [("pve1", Silence::Absent), ("pve2", Silence::Absent)] {
         block(&mut mesh, from, "pve3", Some(silence));
@@ -160,7 +160,7 @@ fn a_dead_host_is_told_from_a_blocked_one_and_from_a_cut_cable() {
 }
 
 #[test]
-fn other_reasons_for_silence_are_told() {
+fn other_reasons_for_silence_are_reported() {
     let findings_of = |silence: Silence, way_back: bool| {
         let mut mesh = good();
         block(&mut mesh, "pve1", "pve2", Some(silence));
@@ -212,7 +212,7 @@ fn latency_refuses_by_the_fastest_and_warns_by_the_median() {
 }
 
 #[test]
-fn a_slow_pair_is_told_once() {
+fn a_slow_pair_is_reported_once() {
     let mut mesh = good();
     for (from, other) in [("pve1", "pve2"), ("pve2", "pve1")] {
         let trip = RoundTrip { fastest: 15.0, median: 15.0, p99: 30.0, jitter: 6.0 };
@@ -276,7 +276,7 @@ fn what_is_ignored_stays_visible_and_must_exist() {
 }
 
 #[test]
-fn corosync_that_runs_is_told_of() {
+fn corosync_that_runs_is_reported() {
     let mut mesh = good();
     mesh.rows[0].corosync = Some(vec![Corosync { link: 0, connected: 1, nodes: 2 }]);
     let report = compare(&mesh, &[]).unwrap().report;

@@ -2,7 +2,7 @@
 //! six small programs run side by side. Never `pvesh` or `pvecm`, each of which costs a second or two of Perl.
 //!
 //! A node that is healthy, whether in a cluster or in none, gives facts without problems; what could not be
-//! read on another one is named in `problems` and the rest is told all the same.
+//! read on another one is named in `problems` and the rest is reported all the same.
 
 mod address;
 mod ha;
@@ -135,7 +135,7 @@ fn keep<T: Default>(result: anyhow::Result<T>, problems: &mut Vec<String>) -> T 
     })
 }
 
-/// The same of a fact that a program tells, which is noted as not known.
+/// The same of a fact that a program reports, which is noted as not known.
 fn or_default<T: Default>(
     fact: &str,
     result: anyhow::Result<T>,
@@ -247,7 +247,7 @@ fn cluster(
     }
 }
 
-/// Links as corosync tells them, completed from the configuration: on a single node it tells of link 0 only,
+/// Links as corosync tells them, completed from the configuration: on a single node it reports link 0 only,
 /// and old versions name no peers.
 fn complete(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) -> Vec<Link> {
     let mut links = status.links;

@@ -80,7 +80,7 @@ fn other_names(node: &Node, own: &str) -> anyhow::Result<Vec<Remnant>> {
             }
         });
     }
-    // What holds a guest is told first.
+    // What holds a guest is reported first.
     found.sort_by_key(|trace| trace.id != FORMER_NAME);
     Ok(found)
 }
@@ -100,7 +100,7 @@ pub(super) fn former_names(node: &Node, own: &str) -> anyhow::Result<BTreeMap<St
     Ok(found)
 }
 
-/// What tells this machine from the other nodes of a cluster that it was in: root's key, and the host keys.
+/// What distinguishes this machine from the other nodes of a cluster that it was in: root's key, and the host keys.
 struct Machine {
     root_key: String,
     host_keys: Vec<HostKey>,
@@ -118,7 +118,7 @@ impl Machine {
         })
     }
 
-    /// Only both keys together prove it: either may be made anew on a node that is renamed.
+    /// Only both keys together prove it: either may be made again on a node that is renamed.
     fn is_another(&self, node: &Node, name: &str) -> anyhow::Result<bool> {
         let second = |line: &str| line.split_whitespace().nth(1).unwrap_or_default().to_owned();
         let own = second(&self.root_key);

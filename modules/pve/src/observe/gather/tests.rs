@@ -72,7 +72,7 @@ fn a_single_node_is_a_member_of_its_own_cluster() {
 }
 
 #[test]
-fn a_single_node_tells_of_its_second_link_too() {
+fn a_single_node_reports_its_second_link_too() {
     let fake = golden_node("pve1", "05-single-node", "30-dual-link/02-conf", None);
     let facts = gather(&fake.node(), TIMEOUT);
     let links: Vec<_> = facts.links.iter().map(|link| (link.number, link.address.as_str())).collect();
@@ -225,7 +225,7 @@ fn a_removed_node_that_came_back_says_so() {
 }
 
 #[test]
-fn an_operation_that_has_not_ended_is_told() {
+fn an_operation_that_has_not_ended_is_reported() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     let journal = crate::operation::Journal {
         id: "1795359600-join-7".to_owned(),
@@ -279,7 +279,7 @@ fn without_pve_there_is_still_an_answer() {
 }
 
 #[test]
-fn a_configuration_that_cannot_be_read_is_told_apart_from_none() {
+fn a_configuration_that_cannot_be_read_is_distinguished_from_none() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     assert_eq!(gather(&fake.node(), TIMEOUT).cluster_problem, None);
     fake.write(SHARED_CONF, "garbage\n");
@@ -310,7 +310,7 @@ fn facts_survive_json() {
     let fake = Fake::member("pve2", "10.88.0.12", &two_nodes());
     let mut facts = gather(&fake.node(), TIMEOUT);
     let text = serde_json::to_string(&facts).unwrap();
-    // Certificates are told to people only.
+    // Certificates are shown to people only.
     assert!(!facts.certificates.is_empty() && text.contains("pve-root-ca.pem"));
     facts.certificates.clear();
     assert_eq!(serde_json::from_str::<NodeFacts>(&text).unwrap(), facts);
@@ -318,7 +318,7 @@ fn facts_survive_json() {
 }
 
 #[test]
-fn a_quorum_device_is_told_with_its_host_and_what_it_casts() {
+fn a_quorum_device_is_reported_with_its_host_and_what_it_casts() {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
     conf.put_qdevice("10.88.0.30");
@@ -335,7 +335,7 @@ fn a_quorum_device_is_told_with_its_host_and_what_it_casts() {
 }
 
 #[test]
-fn what_guests_see_of_a_node_is_told() {
+fn what_guests_see_of_a_node_is_reported() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/proc/cpuinfo", "processor\t: 0\nvendor_id\t: GenuineIntel\nflags\t\t: fpu aes avx512f pcid xsaves\n\nprocessor\t: 1\n");
     fake.write("/etc/subuid", "root:100000:65536\nops:165536:65536\nroot:1000:1\n");

@@ -76,7 +76,7 @@ struct Line {
 }
 
 impl Origin {
-    /// What this process's environment tells.
+    /// What this process's environment reports.
     pub fn of(node: &Node) -> Self {
         Self {
             user: node.variable("USER").or_else(|| node.variable("LOGNAME")),
@@ -86,7 +86,7 @@ impl Origin {
     }
 }
 
-/// The ssh connection that this process was started by, as sshd tells of it (ssh(1), SSH_CONNECTION): address and port of the
+/// The ssh connection that this process was started by, as sshd reports it (ssh(1), SSH_CONNECTION): address and port of the
 /// other side, then of this one.
 pub(crate) fn connection(node: &Node) -> Option<String> {
     let own = node.variable("SSH_CONNECTION").or_else(|| node.variable("SSH_CLIENT"));
@@ -111,7 +111,7 @@ fn connection_of_parents(node: &Node) -> Option<String> {
     found
 }
 
-/// What is said of an entry that could not be appended when what it tells of had been done.
+/// What is said of an entry that could not be appended when what it records had been done.
 pub fn not_audited(error: &anyhow::Error) -> String {
     format!(
         "not audited, except for the line that \"journalctl -t sddc-pve\" shows: {error:#}; check that {LOG} can be written"

@@ -1,5 +1,5 @@
 //! The whole audit trail of a node, with what logrotate moved away: is every line the one that was written, does each
-//! follow the one before, and is the end still there. The journal keeps a copy of each line, which tells whether
+//! follow the one before, and is the end still there. The journal keeps a copy of each line, which returns whether
 //! somebody cut lines off the end of the file.
 
 use std::time::Duration;
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_cannot_be_written_is_told_before_anything_is_done() {
+    fn a_log_that_cannot_be_written_is_reported_before_anything_is_done() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         super::super::ensure_writable(&fake.node()).unwrap();
         assert_eq!(fake.node().list("/var/log").unwrap(), ["pve-cluster-audit.jsonl"]);

@@ -35,7 +35,7 @@ fn line(rule: &Rule) -> String {
 }
 
 /// Whether the rules that the file has are in force. Where pve-firewall has no chain, it does not run, or it filters by
-/// nftables, of which iptables tells nothing.
+/// nftables, of which iptables reports nothing.
 pub(super) fn is_loaded(live: &Live, text: &str, rules: &[Rule]) -> bool {
     let is_on = |rule: &&Rule| rule.is_ipv6 == live.is_ipv6 && text.lines().any(|known| known == line(rule));
     let mut wanted = rules.iter().filter(is_on).flat_map(|rule| rule.listed("PVEFW-HOST-IN", "RETURN"));

@@ -148,7 +148,7 @@ impl Opening {
         if let Some(change) = self.unit() {
             node.write(UNIT_FILE, change.after.as_bytes(), FileMode::Public)?;
         }
-        // This also makes systemd read the unit anew (systemctl(1)).
+        // This also makes systemd read the unit again (systemctl(1)).
         systemctl(node, &["enable", UNIT], timeout)?;
         // A reload replaces the rules at once; a restart would leave corosync without them for a moment.
         systemctl(node, &["reload-or-restart", UNIT], timeout)

@@ -25,7 +25,7 @@ pub fn remark(disks: &Disks, count: Option<usize>) -> Option<String> {
     ))
 }
 
-/// Everything that speaks against it. `count` is how many disks are meant, if that is known.
+/// Everything that prevents it. `count` is how many disks are meant, if that is known.
 pub fn faults(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
     match (disks.disk_list.is_empty(), disks.filter.is_empty()) {
         (true, true) => faults.push("no disks are given: set pve_install_disks".to_owned()),

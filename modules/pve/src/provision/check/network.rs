@@ -7,7 +7,7 @@ use ipnet::IpNet;
 
 use super::super::answer::{Network, Pinning};
 
-/// Everything that speaks against it.
+/// Everything that prevents it.
 pub fn faults(network: &Network, faults: &mut Vec<String>) {
     match network.source.as_str() {
         "from-dhcp" => {}

@@ -63,7 +63,7 @@ fn what_the_validator_accepts_and_can_not_work_is_refused() {
 }
 
 #[test]
-fn a_disk_is_meant_by_its_whole_name_or_one_property_that_tells_it() {
+fn a_disk_is_meant_by_its_whole_name_or_one_property_that_identifies_it() {
     for name in ["sda", "sdaa", "vdb", "nvme0n1", "mmcblk0"] {
         assert!(is_disk(name), "{name}");
     }
@@ -73,7 +73,7 @@ fn a_disk_is_meant_by_its_whole_name_or_one_property_that_tells_it() {
 }
 
 #[test]
-fn whoever_names_a_disk_that_may_be_another_is_told() {
+fn whoever_names_a_disk_that_may_be_another_is_warned() {
     let found = |setup: &str| {
         let mut draft =
             Draft::read(&format!("[disk-setup]\nfilesystem = \"zfs\"\nzfs.raid = \"raid0\"\n{setup}"))
@@ -115,7 +115,7 @@ fn whoever_names_a_disk_that_may_be_another_is_told() {
 }
 
 #[test]
-fn a_hash_is_told_from_a_password() {
+fn a_hash_is_distinguished_from_a_password() {
     let long = "a".repeat(86);
     for good in [
         format!("$6$salt${long}"),

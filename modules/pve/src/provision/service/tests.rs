@@ -125,7 +125,7 @@ fn the_report_brings_host_keys_and_the_node_is_ready_when_its_api_answers() {
 }
 
 #[test]
-fn an_installer_without_tokens_reports_by_the_address_that_it_was_told() {
+fn an_installer_without_tokens_reports_by_the_address_that_it_was_given() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
     let anonymous = report("");
@@ -219,7 +219,7 @@ fn who_has_the_medium_and_a_mac_address_is_not_the_machine() {
     let (status, body) = ask(&stranger, &question("52:54:00:12:00:01"));
     assert!(status == 403 && body.contains("pve_install_serial") && !body.contains("answer 1\n"), "{body}");
     assert!(phases(&stranger).contains("waiting"));
-    // Who waits is told, and still is when the machine was seen again.
+    // Whoever waits is informed, and still is when the machine was seen again.
     order_of(&stranger, |order, now| order.note(now, "it starts"));
     let mut text = String::new();
     order_of(&stranger, |order, now| text = order.detail(now));
@@ -233,7 +233,7 @@ fn who_has_the_medium_and_a_mac_address_is_not_the_machine() {
         ask(&with_open_medium(None, "52:54:00:12:00:01"), &question("52:54:00:12:00:01")),
         (200, "answer 1".to_owned())
     );
-    // Firmware tells a UUID to the whole network.
+    // Firmware reports a UUID to the whole network.
     let uuid = "4c4c4544-0042-3010-8054-b7c04f4e4d32";
     assert_eq!(ask(&with_open_medium(Some(uuid), "52:54:00:99:00:01"), &with_serial(uuid)).0, 403);
     assert_eq!(ask(&with_open_medium(Some("abc123"), "52:54:00:99:00:01"), &with_serial("ABC123")).0, 200);
@@ -264,7 +264,7 @@ fn an_answer_that_nobody_fetched_in_time_is_dropped() {
 }
 
 #[test]
-fn a_machine_that_boots_the_medium_again_is_told_apart() {
+fn a_machine_that_boots_the_medium_again_is_distinguished() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
     assert_eq!(ask(&fake, &report("token1")).0, 200);
@@ -284,7 +284,7 @@ fn a_machine_that_boots_the_medium_again_is_told_apart() {
 }
 
 #[test]
-fn what_broke_off_is_not_said_to_have_had_no_time() {
+fn what_broke_off_is_not_reported_to_have_had_no_time() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
     ask(&fake, &question("52:54:00:12:00:01"));

@@ -83,7 +83,7 @@ fn what_the_inventory_says_goes_before_the_file() {
 }
 
 #[test]
-fn what_is_left_out_is_said_at_once_and_no_secret_with_it() {
+fn what_is_left_out_is_reported_at_once_and_no_secret_with_it() {
     let refused = |node: &Wanted, is_open: bool| made(node, is_open).err().unwrap_or_default().join("\n");
     let bare = Wanted { answer: None, ssh_keys: Vec::new(), ..node("") };
     let message = refused(&bare, false);

@@ -65,7 +65,7 @@ fn an_osd_on_two_disks_is_of_two_cephs() {
 }
 
 #[test]
-fn no_command_is_told_for_a_disk_that_somebody_uses() {
+fn no_command_is_reported_for_a_disk_that_somebody_uses() {
     for (fault, is_reported) in [
         ("there is ext4 on it", true),
         ("it is used by LVM", true),
@@ -89,7 +89,7 @@ fn no_command_is_told_for_a_disk_that_somebody_uses() {
 }
 
 #[test]
-fn nobody_is_told_to_wipe_what_is_in_use() {
+fn nobody_is_asked_to_wipe_what_is_in_use() {
     for (uuid, volume, mounts, fault) in [
         // What an old system left.
         ("LVM-x", "old--group-root", "", "it is used by LVM"),
@@ -169,7 +169,7 @@ fn data_without_a_signature_is_data_in_front_and_at_the_end() {
 }
 
 #[test]
-fn a_signature_or_a_holder_is_told() {
+fn a_signature_or_a_holder_is_reported() {
     let fake = with_disk("");
     fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", 0, "gpt\nPMBR\n");
     assert_eq!(only(&fake).fault.as_deref(), Some("there is gpt, PMBR on it"));

@@ -1,6 +1,6 @@
 //! Whether the node's packet filter lets a packet in, as far as its rules can be read: `iptables-save` and
 //! `nft --json list ruleset`. What a rule asks beyond protocol, port, source, set of sources, interface and connection state is
-//! not modelled: such a rule may or may not match, and what depends on it is told as not known.
+//! not modelled: such a rule may or may not match, and what depends on it is reported as not known.
 
 mod ipset;
 mod iptables;
@@ -172,7 +172,7 @@ impl Table {
             None if may_accept || may_drop => Some(Fate::Unknown),
             other => other,
         };
-        // Chains can't form loops; what can't be is not followed for ever all the same.
+        // Chains can't form loops; what can't be is not followed forever all the same.
         if depth > 16 {
             return Some(Fate::Unknown);
         }

@@ -1,4 +1,4 @@
-//! The ways into a node: what is told of each, word by word.
+//! The ways into a node: what is reported for each, word by word.
 
 use super::depth::{passes, reports};
 use super::*;
@@ -66,7 +66,7 @@ fn a_proxy_that_does_not_know_the_nodes() {
 }
 
 #[test]
-fn names_that_cloud_init_takes_back() {
+fn names_that_cloud_init_resets() {
     const CONFIG: &str = "/etc/cloud/cloud.cfg";
     const MODULES: &str = "cloud_init_modules: [set_hostname, update_etc_hosts]\n";
     let finding = "cloud-init writes /etc/hosts when the node boots (manage_etc_hosts: localhost in /etc/cloud/cloud.cfg): its name \
@@ -85,7 +85,7 @@ fn names_that_cloud_init_takes_back() {
     passes(by_template, "hosts-kept", Purpose::Join);
 }
 
-/// Each is told of a member that had another address when pmxcfs started, corosync.conf or the certificate was written.
+/// Each is reported for a member that had another address when pmxcfs started, corosync.conf or the certificate was written.
 #[test]
 fn an_address_of_before() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
@@ -129,7 +129,7 @@ fn an_address_of_before() {
 
 /// A member whose own key the cluster's file has behind cloud-init's refusal, as after a join by other tools.
 #[test]
-fn a_member_that_is_locked_out_is_told_the_playbook() {
+fn a_member_that_is_locked_out_gets_the_playbook() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     let (_, mut wanted) = healthy();

@@ -206,7 +206,7 @@ fn what_guards_a_joiner_does_not_apply_to_others() {
 }
 
 #[test]
-fn what_cannot_be_looked_at_is_told_apart_from_what_is_wrong() {
+fn what_cannot_be_looked_at_is_distinguished_from_what_is_wrong() {
     let (fake, wanted) = healthy();
     fake.answer("getent ahosts pve2", 1, "");
     let reports = check(&fake, &wanted);

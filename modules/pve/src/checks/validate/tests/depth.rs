@@ -18,7 +18,7 @@ fn what_corosync_2_prints_is_understood() {
 }
 
 #[test]
-fn nothing_follows_from_what_a_busy_node_does_not_tell() {
+fn nothing_follows_from_what_a_busy_node_does_not_report() {
     let fake = healthy("pve1", "10.88.0.11");
     fake.on(|_, cmd| {
         let is_slow = ["corosync-quorumtool", "corosync-cfgtool"].contains(&cmd.program.as_str());

@@ -172,7 +172,7 @@ fn once_locks_can_be_made_those_of_ended_operations_are_given_back() {
 }
 
 #[test]
-fn a_node_of_another_cluster_or_of_none_is_told_at_once() {
+fn a_node_of_another_cluster_or_of_none_is_reported_at_once() {
     let fake = healthy("pve1", "10.88.0.11");
     let mut other = expected(&ALL);
     other.cluster_name = "prod".to_owned();

@@ -163,7 +163,7 @@ fn a_node_of_another_cluster_is_refused_and_nothing_is_created_beside_it() {
 }
 
 #[test]
-fn two_clusters_of_one_name_are_told_apart() {
+fn two_clusters_of_one_name_are_distinguished() {
     let other = Fake::member("pve2", "10.88.0.12", &without(&["pve1", "pve3"]));
     let nodes = vec![member("pve1", &without(&["pve2", "pve3"]), None), node("pve2", gathered(&other))];
     let plan = plan(&request(nodes));
@@ -344,19 +344,19 @@ fn high_availability_is_disarmed_where_it_may_be_and_quorum_is_at_stake() {
         node.info.as_mut().unwrap().ha = ha;
         node
     };
-    let played = |nodes: Vec<WantedNode>| plan(&Request { may_disarm: true, ..request(nodes) });
+    let planned = |nodes: Vec<WantedNode>| plan(&Request { may_disarm: true, ..request(nodes) });
     let alone = || member("pve1", &without(&["pve2", "pve3"]), None);
     for active in [true, false] {
         for (first, action) in [(alone(), Nothing), (fresh("pve1"), Create)] {
-            let plan = played(vec![with_ha(first, active), fresh("pve2"), fresh("pve3")]);
+            let plan = planned(vec![with_ha(first, active), fresh("pve2"), fresh("pve3")]);
             assert_eq!(actions(&plan), [action, Join, Join]);
             let notes = plan.notes.iter().filter(|note| note.contains("is disarmed until")).count();
             assert!(plan.disarms && notes == 1, "{:?}", plan.notes);
         }
     }
-    assert!(!played(vec![alone(), fresh("pve2")]).disarms, "without high availability");
+    assert!(!planned(vec![alone(), fresh("pve2")]).disarms, "without high availability");
     let three = member("pve1", &golden::file_in(THREE), Some(&["pve2", "pve3"]));
-    assert!(!played(vec![with_ha(three, true), fresh("pve4")]).disarms, "beside others it has quorum");
+    assert!(!planned(vec![with_ha(three, true), fresh("pve4")]).disarms, "beside others it has quorum");
 }
 
 /// Its corosync runs and counts, and stops when the join is undone.

@@ -64,7 +64,7 @@ fn a_third_node_ends_two_node() {
 }
 
 #[test]
-fn two_nodes_that_go_on_alone_are_told_what_that_means() {
+fn two_nodes_that_go_on_alone_get_a_warning() {
     let two = conf(2, "  two_node: 1\n");
     let plan = plan(&request(vec![settled("pve1", &two, &["pve2"]), settled("pve2", &two, &["pve1"])]));
     assert!(plan.outgrown.is_empty() && plan.conf_after == two);

@@ -1,4 +1,4 @@
-//! What speaks against removing a node, each by a stable id. Pure.
+//! What prevents removing a node, each by a stable id. Pure.
 //!
 //! What may be ignored is what costs no data and no quorum. Guests are named one by one instead: the cluster forgets their
 //! configuration, of which only the copy stays.

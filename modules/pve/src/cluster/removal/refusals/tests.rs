@@ -9,7 +9,7 @@ fn listed(number: u32) -> ConfNode {
     ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links }
 }
 
-/// pve4 of four is off, and nothing speaks against its removal.
+/// pve4 of four is off, and nothing prevents its removal.
 fn facts() -> Facts {
     let online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let nodes = (1..=4).map(listed).collect();

@@ -91,7 +91,7 @@ fn name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
 }
 
 /// Where the other nodes reach it. An address by which only the list's owner reaches it, as through a port that is
-/// forwarded, is none that the node has.
+/// forwarded, is not one that the node has.
 fn address(host: &Host, links: &[WantedLink], listed: Option<&ClusterNode>) -> String {
     if let Some(address) = &host.address {
         return address.clone();

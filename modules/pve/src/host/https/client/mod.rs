@@ -26,7 +26,7 @@ pub fn exchange(exchange: &Exchange) -> Result<Reply, HttpsError> {
     match &exchange.ask {
         Ask::Certificate => {
             let (mut stream, certificate) = peer.connect(None)?;
-            // The peer need not be told; one that is does not log a broken connection.
+            // The peer need not be notified; one that is does not log a broken connection.
             stream.conn.send_close_notify();
             let _ = stream.flush();
             Ok(Reply { certificate, status: None, date: None, body: String::new() })
@@ -98,7 +98,7 @@ impl Peer {
         let sent = stream.write_all(&request.to_bytes(&self.address));
         let read = sent.and_then(|()| stream.take(ANSWER_LIMIT + 1).read_to_end(&mut answer));
         match read {
-            // Some peers close without a word; the length in the answer's head tells whether it is whole.
+            // Some peers close without a word; the length in the answer's head returns whether it is whole.
             Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(self.tls(reason(&error))),
             _ if answer.is_empty() => Err(self.tls("the connection ended without an answer".to_owned())),
             _ if answer.len() as u64 > ANSWER_LIMIT => {

@@ -232,7 +232,7 @@ fn a_peer_that_is_too_slow_ends_at_the_time_out_too() {
 }
 
 #[test]
-fn the_date_is_taken_of_any_peer_and_nothing_is_told_to_it() {
+fn the_date_is_taken_of_any_peer_and_nothing_is_sent_to_it() {
     let server = Server::start(RSA, "HTTP/1.1 401 No ticket\r\nDate: Sun, 22 Nov 2026 15:00:00 GMT\r\n\r\n");
     let timeout = Duration::from_secs(5);
     let reply = exchange(&Exchange { address: server.address, ask: Ask::Date, timeout }).unwrap();

@@ -239,7 +239,7 @@ fn long_lists_are_cut_to_what_iptables_and_pve_firewall_take() {
 }
 
 #[test]
-fn without_quorum_the_configuration_of_pve_firewall_stays_and_is_told_why() {
+fn without_quorum_the_configuration_of_pve_firewall_stays_and_the_reason_is_reported() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     fake.write(pve_firewall::PATH, "[OPTIONS]\nenable: 1\n");

@@ -1,4 +1,4 @@
-//! New rules in place of others: kept once somebody has come in by a new connection, taken back otherwise.
+//! New rules in place of others: kept once somebody has come in by a new connection, undone otherwise.
 
 use super::*;
 

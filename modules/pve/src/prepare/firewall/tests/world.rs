@@ -1,5 +1,5 @@
 //! A node, another node and a stranger as network namespaces of this machine, with the real iptables: what is let in is
-//! seen by packets. systemd and pve-firewall are played: the one runs the unit's commands, the other turns cluster.fw into
+//! seen by packets. systemd and pve-firewall are simulated: the one runs the unit's commands, the other turns cluster.fw into
 //! the rules that its release 6.0 makes of it.
 
 use std::io::{BufRead, BufReader};

@@ -35,7 +35,7 @@ fn pve_firewall_must_open_the_port_of_each_link() {
     }
 }
 
-/// As `iptables-save` tells it: a chain that comes before pve-firewall's.
+/// As `iptables-save` reports it: a chain that comes before pve-firewall's.
 #[test]
 fn a_port_that_is_open_before_pve_firewall_is_open() {
     let with_chain = |sources: &'static str| {

@@ -344,7 +344,7 @@ fn ports_and_packet_filters() {
 }
 
 #[test]
-fn what_is_skipped_is_told_and_a_guard_is_made_all_the_same() {
+fn what_is_skipped_is_reported_and_a_guard_is_made_all_the_same() {
     let (fake, mut wanted) = among_known();
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
     fake.write("/etc/hostname", "old\n");

@@ -1,4 +1,4 @@
-//! Every state in which a genuine cluster was seen, as its own tools told of it, gives the verdict that it deserves.
+//! Every state in which a genuine cluster was seen, as its own tools showed it, gives the verdict that it deserves.
 
 use super::*;
 use crate::formats::corosync_conf::CorosyncConf;
@@ -86,7 +86,7 @@ fn each_state_fails_the_checks_that_it_deserves_and_no_others() {
 }
 
 #[test]
-fn a_node_in_no_cluster_is_told_so_and_one_whose_configuration_cannot_be_read_is_not() {
+fn a_node_in_no_cluster_hears_so_and_one_whose_configuration_cannot_be_read_is_not() {
     // What separation leaves of a node.
     let separated = Fake::standalone("pve3", "10.88.0.13");
     separated.machine().members = Some(members_in("18-separate-node/6-state"));

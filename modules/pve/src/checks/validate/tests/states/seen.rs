@@ -1,4 +1,4 @@
-//! The states: what a genuine cluster's own tools told of each, and which checks it deserves to fail.
+//! The states: what a genuine cluster's own tools reported for each, and which checks it deserves to fail.
 
 use std::fs;
 
@@ -188,7 +188,7 @@ pub(super) const STATES: &[State] = &[
         ..GOOD
     },
     State {
-        what: "a node that was installed anew was let in by force, without quorum: from the first member",
+        what: "a node that was installed again was let in by force, without quorum: from the first member",
         conf: || conf_in("19-rejoin-same-name/pve1-after-force"),
         votes: Some("19-rejoin-same-name/pve1-after-force"),
         besides: |fake| fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "left"),
@@ -196,7 +196,7 @@ pub(super) const STATES: &[State] = &[
         ..GOOD
     },
     State {
-        what: "a node that was installed anew was let in by force, with quorum",
+        what: "a node that was installed again was let in by force, with quorum",
         node: PVE3,
         conf: || conf_in("19-rejoin-same-name/quorate-conf-after-force"),
         votes: Some("19-rejoin-same-name/quorate-pve3-after-force"),
@@ -210,7 +210,7 @@ pub(super) const STATES: &[State] = &[
         ..GOOD
     },
     State {
-        what: "a member whose peer was installed anew under its name",
+        what: "a member whose peer was installed again under its name",
         conf: || golden::file_in("08-add-success/pve1-files/corosync-conf-pve"),
         votes: Some("19-rejoin-same-name/pve1-status"),
         fails: &["links-connected", "members-complete", "pmxcfs-writable", "quorate"],

@@ -1,4 +1,4 @@
-//! Whether what runs on the cluster is at rest: high availability, and Ceph where it is in use. While either mends a loss, no further
+//! Whether what runs on the cluster is idle: high availability, and Ceph where it is in use. While either repairs a loss, no further
 //! node may go.
 
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::{Deadline, Node, Progress};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What is not at rest, in words.
+/// What is not idle, in words.
 pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     if has_ha(node)? {
@@ -31,7 +31,7 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(found)
 }
 
-/// Waits until all is at rest.
+/// Waits until all is idle.
 pub fn wait_until_idle(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "high availability and Ceph to settle", LOOK, || {
         let found = unrest(node)?;
