@@ -52,6 +52,7 @@ const RULES: &[Rule] = &[
     Rule { name: "links-lead-somewhere", check: documents::links_lead_somewhere },
     Rule { name: "values-escaped", check: templates::values_escaped },
     Rule { name: "plain-words", check: words::plain_words },
+    Rule { name: "plain-names", check: words::plain_names },
     Rule { name: "short-messages", check: words::short_messages },
     Rule { name: "named-things-exist", check: words::names_exist },
 ];

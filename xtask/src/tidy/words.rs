@@ -37,6 +37,17 @@ const FOREIGN: &[(&str, &str)] = &[
     ),
 ];
 
+/// What a name in the code must not have, and what says it better.
+const FOREIGN_IN_NAMES: &[(&str, &str)] = &[
+    ("told|said", "output, message or reported"),
+    ("sight|sights", "facts or membership"),
+    ("mend|mends|mended", "repair"),
+    ("taken|takes|take back", "undo or revoke"),
+    ("at rest", "idle or disarmed"),
+    ("shall", "must"),
+    ("anew", "again"),
+];
+
 /// A message fits into so many lines of so many columns.
 const SCREEN: (usize, usize) = (3, 100);
 
@@ -53,6 +64,31 @@ pub fn plain_words(sources: &[Source]) -> Vec<Finding> {
         let foreign = FOREIGN.iter().filter(|(pattern, _)| is_in(pattern));
         foreign.map(|(pattern, better)| format!("says {pattern:?} to its users: better {better:?}")).collect()
     })
+}
+
+/// Neither has a name that the product or the build tool declares.
+pub fn plain_names(sources: &[Source]) -> Vec<Finding> {
+    let is_ours = |source: &Source| ["modules/", "xtask/"].iter().any(|top| source.path.starts_with(top));
+    let names = |source: &Source| {
+        let lines = source.lines().filter(|_| source.is("rs") && is_ours(source));
+        lines.filter_map(|(number, line)| Some((number, declared(line)?.to_owned()))).collect()
+    };
+    findings(sources, names, |_, name| {
+        let words = words(&name.replace('_', " "));
+        let is_in = |pattern: &str| (0..words.len()).any(|at| begins_with(&words[at..], pattern));
+        let foreign = FOREIGN_IN_NAMES.iter().filter(|(pattern, _)| is_in(pattern));
+        foreign.map(|(pattern, better)| format!("{name:?} has {pattern:?}: better {better:?}")).collect()
+    })
+}
+
+/// The name that a line of Rust declares.
+fn declared(line: &str) -> Option<&str> {
+    let mut words = line.split_whitespace().skip_while(|word| word.starts_with("pub"));
+    words
+        .next()
+        .filter(|word| ["fn", "let", "const", "static", "struct", "enum", "type", "mod"].contains(word))?;
+    let name = words.find(|word| !["mut", "fn"].contains(word))?;
+    name.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next()
 }
 
 /// A message fits into three lines of a terminal, with a short name for each of its values.
@@ -216,6 +252,13 @@ mod tests {
         ] {
             assert_eq!(found(plain_words, path, text), [0; 0], "{text}");
         }
+    }
+
+    #[test]
+    fn foreign_words_are_found_in_names() {
+        let text =
+            "let mut told = 1;\npub(super) fn is_taken_back() {}\nlet foretold = \"said\";\nstruct Sight;";
+        assert_eq!(found(plain_names, MODULE, text), [1, 2, 4]);
     }
 
     #[test]
