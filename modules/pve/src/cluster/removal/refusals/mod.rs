@@ -31,9 +31,8 @@ pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
         qdevice(facts),
         pending(facts),
     ];
-    let is_ignored = |fault: &Finding| {
-        IGNORABLE.contains(&fault.id.as_str()) && request.ignore.iter().any(|id| *id == fault.id)
-    };
+    let is_ignored =
+        |fault: &Finding| IGNORABLE.contains(&fault.id.as_str()) && request.ignore.contains(&fault.id);
     all.into_iter().flatten().filter(|fault| !is_ignored(fault)).collect()
 }
 
