@@ -83,7 +83,8 @@ class ActionModule(BinaryAction):
             options, given = options_of(role), {}
             for name in options.keys() & task_vars.keys():
                 try:
-                    given[name] = self._templar.template(task_vars[name])
+                    # In a mapping, so that a variable may be `omit`.
+                    given.update(self._templar.template({name: task_vars[name]}))
                 except AnsibleError as error:
                     invalid.append(f"{name}: {error.message}")
             checked = ArgumentSpecValidator(options).validate(given, validate_role_argument_spec=True)

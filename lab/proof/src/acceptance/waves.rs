@@ -20,7 +20,7 @@ pub fn nine(scene: &Scene<'_>) -> Result<()> {
     for node in joiners {
         let said = run.failed.get(&node.name()).map(|told| told.join("\n")).unwrap_or_default();
         ensure!(
-            said.contains("did not join") && said.contains("removed from the cluster"),
+            said.contains("did not join") && said.contains("were removed from cluster"),
             "{node} says: {said}"
         );
         scene.sh(*node, "chmod 0755 /usr/sbin/corosync")?;

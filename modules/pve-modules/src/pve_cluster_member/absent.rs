@@ -252,7 +252,11 @@ fn removal_request(args: &Args, own: &str, asked: &Asked) -> removal::Request {
 }
 
 fn sentence(names: &[String], removed: &[String], cluster: &str, changed: bool, is_check: bool) -> String {
-    let verb = if is_check { "would be" } else { "was" };
+    let verb = match (is_check, removed.len()) {
+        (true, _) => "would be",
+        (false, 0 | 1) => "was",
+        (false, _) => "were",
+    };
     match (removed.is_empty(), changed) {
         (true, false) => {
             format!("not listed in cluster {cluster:?}, and nothing is left: {}", names.join(", "))

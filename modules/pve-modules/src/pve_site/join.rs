@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Failure;
-use pve::formats::facts::NodeFacts;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::claim;
 use super::plan::{Job, Part};
-use super::step::{Fields, Step, field, fields, read};
-use crate::pve_cluster_info;
+use super::step::{Fields, Step, field, fields};
 
 /// The public half of the key that a node has made for its join, or why it has none.
 pub(super) type Key = Result<String, String>;
@@ -96,8 +95,7 @@ fn introduce(step: &mut Step<'_>, part: &Part) -> Result<Admission, Failure> {
     let mut admission = Admission::default();
     let Some(join) = part.jobs.get(&Job::Join) else { return Ok(admission) };
     if join.contains_key("peer") {
-        let facts = step.call(&pve_cluster_info::MODULE, json!({}))?;
-        let facts: NodeFacts = read(&field(Some(facts), "info"), "facts")?;
+        let facts = step.facts()?;
         let keys: Vec<String> =
             facts.host_keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect();
         admission.args = fields(match join.contains_key("ssh_user") {
@@ -115,11 +113,7 @@ fn introduce(step: &mut Step<'_>, part: &Part) -> Result<Admission, Failure> {
 /// On every node: those of the wave join, and the others stay claimed. A node whose join fails is left in a state that is certain.
 pub(super) fn join(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let part = step.part()?;
-    // A claim is short, so that the next run need not wait long for a controller that has died. Another controller may have come
-    // when this was late: it creates nothing then, and joins go side by side.
-    if let Err(failure) = step.ask(part, Job::Claim, json!({})) {
-        step.say(&failure.msg);
-    }
+    claim::renew(step, part);
     let Some(admission) = step.args.admissions.as_ref().and_then(|all| all.get(&part.host)) else {
         return Ok(fields(json!({ "share": Joined { key: make_key(step, part), ..Joined::default() } })));
     };

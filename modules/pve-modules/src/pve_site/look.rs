@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::check::{self, Checked};
+use super::claim;
 use super::join::{self, Key};
-use super::links::{self, Measured};
 use super::plan::Job;
+use super::probe::{self, Measured};
 use super::step::{Fields, Step, fields};
 use crate::pve_cluster_info;
 
@@ -36,10 +37,11 @@ pub(super) fn look(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> 
 pub(super) fn look_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     let part = step.part()?;
     // The responder has corosync's ports, which are checked.
-    let measured = links::stop(step)?;
+    let measured = probe::stop(step)?;
     let job = if measured.is_outdated { Job::CheckAll } else { Job::CheckRest };
     let checked = check::run(step, part, job)?;
     let key = join::make_key(step, part);
+    claim::renew(step, part);
     gather(node, step, Look { checked, measured: Some(measured), key, ..Look::default() })
 }
 

@@ -2,11 +2,12 @@
 //! it by calling modules, and shares what the next step needs. The order of the steps is the roles'.
 
 mod check;
+mod claim;
 mod join;
-mod links;
 mod look;
 mod plan;
 mod prepare;
+mod probe;
 mod spec;
 mod step;
 mod validate;
@@ -38,8 +39,8 @@ fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Outcom
         Name::Judge => check::judge(&mut step),
         Name::Prepare => prepare::prepare(&mut step),
         Name::Return => prepare::bring_back(&mut step),
-        Name::Claim => links::claim_and_listen(&mut step),
-        Name::Measure => links::measure(&mut step),
+        Name::Claim => claim::claim(&mut step),
+        Name::Measure => probe::measure(&mut step),
         Name::Recheck => look::look_again(node, &mut step),
         Name::Create => single(&mut step, &[Job::Create]),
         Name::Admit => join::admit(&mut step),

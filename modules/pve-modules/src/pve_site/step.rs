@@ -1,8 +1,9 @@
 //! One step on one node: the modules that it calls, and what they changed, said and warned of, as one result.
 
 use ansible_module::{Failure, Module, Outcome};
+use pve::formats::facts::NodeFacts;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::plan::{Job, Part, Plan};
 use super::spec::Args;
@@ -46,6 +47,11 @@ impl<'a> Step<'a> {
     /// Calls a module. Only its warnings become the step's.
     pub fn call(&mut self, module: &'static Module, args: Value) -> Result<Outcome, Failure> {
         self.call_in(module, args, self.is_check)
+    }
+
+    /// The facts of this node now.
+    pub fn facts(&mut self) -> Result<NodeFacts, Failure> {
+        read(&field(Some(self.call(&crate::pve_cluster_info::MODULE, json!({}))?), "info"), "facts")
     }
 
     /// Does a job that reads, or whose traces are gone when the run ends; nothing where the plan does not have it.

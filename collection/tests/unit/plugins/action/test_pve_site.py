@@ -11,7 +11,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryActi
 
 
 def template(value):
-    if value == "{{ missing }}":
+    if "{{ missing }}" in value.values():
         raise AnsibleError("'missing' is undefined")
     return value
 

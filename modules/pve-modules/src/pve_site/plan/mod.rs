@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::look::Look;
 use super::step::{Fields, Step, field, fields, read};
-use super::{check, links};
+use super::{check, probe};
 use crate::{pve_cluster_plan, pve_inventory};
 pub(super) use document::{Job, Part, Phase, Plan};
 use variables::{Method, Variables};
@@ -259,7 +259,7 @@ fn judge(step: &mut Step<'_>, claimed: &Plan, hosts: &[Host]) -> Result<Vec<Stri
         Some((claimed.parts.iter().find(|part| part.host == host.host)?, host.look.checked.clone()?))
     };
     check::verdict(claimed, &hosts.iter().filter_map(checked).collect::<Vec<_>>(), false)?;
-    links::verdict(
+    probe::verdict(
         step,
         claimed,
         &hosts.iter().filter_map(|host| host.look.measured.as_ref()).collect::<Vec<_>>(),

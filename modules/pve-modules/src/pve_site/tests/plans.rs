@@ -143,7 +143,7 @@ fn the_links_are_measured_under_the_claim_and_shown_with_the_plan() {
     let plan = run.confirmed();
     let claimed: Vec<&str> =
         run.called("cluster_create", Some("claimed")).iter().map(|(host, _)| *host).collect();
-    assert_eq!(claimed, ["pve1", "pve1", "pve2"]);
+    assert_eq!(claimed, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
     let both = json!([{ "node": "pve1" }, { "node": "pve2" }]);
     assert_eq!(run.called("link_probe", Some("probed"))[1].1["listeners"], both);
     assert_eq!(run.called("link_probe", Some("compared"))[0].1["rows"], both);

@@ -1,14 +1,11 @@
-//! The claim on the nodes, and the probe of their links under it. The responders are gone when the probe ends, so nothing here is a
-//! change.
+//! The probe of corosync's links, step by step. The responders are gone when it ends, so nothing here is a change.
 
 use ansible_module::Failure;
-use pve::formats::facts::NodeFacts;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::plan::{Job, Plan, standing};
+use super::plan::{Job, Plan};
 use super::step::{Fields, Step, field, fields, read};
-use crate::pve_cluster_info;
 
 /// What a node knows of the probe so far.
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -21,19 +18,14 @@ pub(super) struct Measured {
     row: Value,
 }
 
-/// Another controller that forms the same cluster at the same moment would find no cluster either, and make one of its own. So only
-/// the one that has claimed all nodes goes on.
-pub(super) fn claim_and_listen(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.part()?;
-    step.ask(part, Job::Claim, json!({}))?;
-    let facts = step.call(&pve_cluster_info::MODULE, json!({}))?;
-    let facts: NodeFacts = read(&field(Some(facts), "info"), "facts")?;
-    let mut measured = Measured { is_outdated: standing(&facts) != part.standing, ..Measured::default() };
-    if !measured.is_outdated {
-        measured.listener = field(step.ask(part, Job::Listen, json!({ "key": step.args.key }))?, "listener");
+/// Starts the responder.
+pub(super) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<Measured, Failure> {
+    let mut measured = Measured { is_outdated, ..Measured::default() };
+    if !is_outdated {
+        measured.listener =
+            field(step.ask(step.part()?, Job::Listen, json!({ "key": step.args.key }))?, "listener");
     }
-    step.say("claimed for this run");
-    Ok(fields(json!({ "share": measured })))
+    Ok(measured)
 }
 
 /// Measures every link to every node.
