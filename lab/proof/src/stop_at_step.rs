@@ -16,7 +16,8 @@ const WATCHER: &str = r#"
 import ctypes, glob, json, os, select, signal, sys, time
 kind, wanted, limit = sys.argv[1], sys.argv[2], time.monotonic() + float(sys.argv[3])
 folder = "/var/lib/sddc-pve/operations"
-os.makedirs(folder, 0o700, exist_ok=True)
+os.umask(0o077)
+os.makedirs(folder, exist_ok=True)
 try:
     os.nice(-10)
 except OSError:

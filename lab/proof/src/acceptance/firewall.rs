@@ -103,18 +103,18 @@ pub fn lets_in_who_got_in(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// A package that takes its time.
+/// A package whose installation lasts until the test ends it.
 const SLOW: &str = "\
 mkdir -p /srv/slow/slow/DEBIAN; cd /srv/slow
 printf 'Package: slow\\nVersion: 1\\nArchitecture: all\\nMaintainer: lab <lab@example.com>\\nDescription: slow\\n' >slow/DEBIAN/control
-printf '#!/bin/sh\\nsleep 25\\n' >slow/DEBIAN/postinst; chmod 755 slow/DEBIAN/postinst
+printf '#!/bin/sh\\ntimeout 120 sh -c \"until [ -e /srv/slow/done ]; do sleep 0.2; done\"\\n' >slow/DEBIAN/postinst; chmod 755 slow/DEBIAN/postinst
 dpkg-deb -b slow slow.deb
 { cat slow/DEBIAN/control; echo Filename: ./slow.deb; echo Size: $(stat -c %s slow.deb)
   echo SHA256: $(sha256sum slow.deb | cut -d' ' -f1); } >Packages
 echo 'deb [trusted=yes] file:/srv/slow ./' >/etc/apt/sources.list.d/slow.list";
 
-/// Ansible goes on when the last node is ready. Where the trial of another one is over by then, it tries the new rules again.
-fn outlasts_the_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// A node ends its trial at once, and does not wait for one that takes longer than the trial lasts.
+fn waits_for_no_other(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let node = nodes[0];
     scene.lab.write(node, UNIT, OPEN_TO_ALL)?;
     scene.sh(node, "systemctl daemon-reload; systemctl enable --now sddc-pve-firewall")?;
@@ -125,11 +125,12 @@ fn outlasts_the_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "roles": ["sddc.pve.node_prepare"] }]);
     let run = std::thread::scope(|threads| {
         let run = threads.spawn(|| scene.tasks("slow", play, &[]));
-        let over = format!(
-            "timeout 60 sh -c 'while cmp -s {UNIT} /root/former; do sleep 0.2; done' && sleep 5 && \
-             systemctl start sddc-pve-undo-firewall && cat {UNIT}"
+        let kept = format!(
+            "timeout 100 sh -c 'while cmp -s {UNIT} /root/former || [ -e {TRIAL} ]; do sleep 0.2; done'"
         );
-        same("rules after the trial", &former, &scene.sh(node, &over)?)?;
+        let kept = scene.lab.exec_within(node, &["sh", "-c", &kept], 110);
+        scene.sh(nodes[1], "touch /srv/slow/done")?;
+        ensure!(kept?.status.success(), "{node} is still on trial while another node installs a package");
         run.join().map_err(|_| anyhow!("the play panicked"))?
     })?;
     ensure!(run.is_success, "the role failed: {}", run.messages());
@@ -141,7 +142,7 @@ fn outlasts_the_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Proxmox VE's firewall drops the controller, which a chain had let in: the node takes the change back.
 pub fn takes_it_back(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(2)?;
-    outlasts_the_trial(scene, &nodes)?;
+    waits_for_no_other(scene, &nodes)?;
     let node = nodes[0];
     scene.lab.write(node, UNIT, OPEN_TO_ALL)?;
     filtered(

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::plan::Job;
 use super::step::{Fields, Step, fields};
 
-/// New connections that are tried. Where other nodes took longer than the trial, this one went back to its former rules, and the
-/// first new connection puts the new ones on trial again.
+/// New connections that are tried. One that gets in only once the node has gone back to its former rules puts the new ones on trial
+/// again.
 const CONNECTIONS: u32 = 2;
 
 /// Supplies what the node lacks. New firewall rules hold only once a new connection got in: the step asks the controller for one.
