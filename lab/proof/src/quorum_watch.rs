@@ -80,14 +80,14 @@ fn read(line: &str) -> Result<Sample> {
 }
 
 /// Samples without quorum after the first with it. A first node, until then alone in its cluster, waits without quorum for
-/// the second.
+/// a second: the first wave has two.
 fn losses(samples: &[Sample]) -> Vec<&Sample> {
     let is_first = |index: usize| {
         let mut earlier = samples[..index].iter().filter(|sample| sample.is_quorate);
         // For a moment corosync expects the second vote and calls itself quorate still.
         earlier.all(|sample| sample.members == 1)
     };
-    let is_waiting = |index, sample: &Sample| (sample.members, sample.expected) == (1, 2) && is_first(index);
+    let is_waiting = |index, sample: &Sample| sample.members == 1 && sample.expected <= 3 && is_first(index);
     let once_quorate = samples.iter().enumerate().skip_while(|(_, sample)| !sample.is_quorate);
     let lost = once_quorate.filter(|(index, sample)| !sample.is_quorate && !is_waiting(*index, sample));
     lost.map(|(_, sample)| sample).collect()
@@ -114,6 +114,8 @@ mod tests {
         };
         assert!(losses(&samples("1 1 Yes\n1 2 No\n2 2 Yes\n2 3 Yes\n3 3 Yes")).is_empty());
         assert!(losses(&samples("1 1 Yes\n1 2 Yes\n1 2 No\n2 2 Yes")).is_empty());
+        assert!(losses(&samples("1 1 Yes\n1 3 No\n3 3 Yes")).is_empty());
+        assert_eq!(losses(&samples("1 1 Yes\n1 4 No\n4 4 Yes")).len(), 1);
         assert!(losses(&samples("1 5 No\n3 5 Yes")).is_empty());
         assert_eq!(losses(&samples("3 3 Yes\n3 6 No\n6 6 Yes")).len(), 1);
         assert_eq!(losses(&samples("0 0 down\n3 3 Yes\n0 0 down\n3 3 Yes")).len(), 1);
