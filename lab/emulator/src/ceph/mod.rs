@@ -22,7 +22,7 @@ use crate::host::Host;
 use crate::tasks::Task;
 
 pub use status::{print_status, switch};
-pub use storage::{Storage, remove as remove_storage, storages};
+pub use storage::{Storage, remove as remove_storage, set_disabled as set_storage_disabled, storages};
 
 /// What is below `/nodes/X/ceph` and `/nodes/X/disks`.
 pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {

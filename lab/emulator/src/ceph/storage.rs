@@ -94,6 +94,23 @@ pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
     })
 }
 
+/// Switches an entry off or on.
+pub fn set_disabled(host: &Host, name: &str, is_disabled: bool) -> Result<(), ApiError> {
+    with_cluster_lock(host, "file-storage_cfg", || {
+        let text = host.read_text(PATH).unwrap_or_default();
+        let mut all = sections(&text);
+        let Some(section) = all.iter_mut().find(|section| name_of(section) == name) else {
+            return Err(ApiError::die(format!("update storage failed: storage '{name}' does not exist\n")));
+        };
+        section.retain(|line| line.split_whitespace().next() != Some("disable"));
+        if is_disabled {
+            section.insert(1, "\tdisable");
+        }
+        let text: String = all.iter().map(|section| format!("{}\n\n", section.join("\n"))).collect();
+        Ok(host.write(PATH, text.as_bytes(), 0o640)?)
+    })
+}
+
 fn without(text: &str, name: &str) -> String {
     let kept = sections(text).into_iter().filter(|section| name_of(section) != name);
     kept.map(|section| format!("{}\n\n", section.join("\n"))).collect()

@@ -1,4 +1,4 @@
-//! `qm` and `pct`, as far as the lab needs them: list, status, start, shutdown, stop, migrate.
+//! `qm` and `pct`, as far as the lab needs them: list, status, start, shutdown, stop, migrate, and the features of a container.
 
 use super::{Status, pmxcfs_refusal};
 use crate::api::Params;
@@ -20,6 +20,7 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
             return list(host, is_container);
         }
         [verb @ ("status" | "start" | "shutdown" | "stop" | "migrate"), id, rest @ ..] => (*verb, *id, rest),
+        ["set", id, rest @ ..] if is_container && matches!(rest, ["--features", _]) => ("set", *id, rest),
         _ => {
             eprintln!("ERROR: unknown command '{program} {}'", args.join(" "));
             return 255;
@@ -40,6 +41,7 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
             Ok(())
         }
         "migrate" => migrate(host, guest, rest),
+        "set" => set_features(host, guest, rest[1]),
         _ => switch(host, guest, verb),
     };
     match done {
@@ -111,6 +113,14 @@ fn switch(host: &Host, guest: &Guest, verb: &str) -> Result<(), String> {
             Ok(())
         }
     }
+}
+
+/// At once: on PVE, a container that runs has them pending until its next start.
+fn set_features(host: &Host, guest: &Guest, features: &str) -> Result<(), String> {
+    let former = guest.value("features").map(|former| format!("features: {former}\n")).unwrap_or_default();
+    let config = format!("features: {features}\n{}", guest.config.replacen(&former, "", 1));
+    let path = host.node_file(&format!("lxc/{}.conf", guest.id));
+    host.write(&path, config.as_bytes(), 0o640).map_err(|error| error.to_string())
 }
 
 fn title(guest: &Guest) -> String {

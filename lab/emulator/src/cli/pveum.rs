@@ -105,6 +105,10 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
                 }
             }
         }
+        ("pvesm", ["set", id, "--disable", value @ ("0" | "1")]) => {
+            let set = ceph::set_storage_disabled(host, id, *value == "1");
+            set.map_or_else(|error| print_error(&error, ""), |()| 0)
+        }
         ("pvesm", ["status", ..]) => super::pvesm_status::run(host),
         (_, []) => {
             eprintln!("ERROR: no command specified");
