@@ -3,6 +3,7 @@
 
 mod ansible;
 mod boundaries;
+mod commands;
 mod documents;
 mod folders;
 mod shape;
@@ -55,6 +56,7 @@ const RULES: &[Rule] = &[
     Rule { name: "plain-names", check: words::plain_names },
     Rule { name: "short-messages", check: words::short_messages },
     Rule { name: "named-things-exist", check: words::names_exist },
+    Rule { name: "commands-are-typed", check: commands::commands_are_typed },
 ];
 
 /// The command.

@@ -9,6 +9,7 @@ mod ceph_filesystem;
 mod ceph_killed;
 mod ceph_leave;
 mod ceph_volumes;
+mod commands;
 mod concurrent;
 mod container;
 mod controllers;
@@ -398,6 +399,7 @@ fn scenarios() -> impl Iterator<Item = &'static Scenario> {
         .chain(ceph_leave::SCENARIOS)
         .chain(ceph_filesystem::SCENARIOS)
         .chain(ceph_volumes::SCENARIOS)
+        .chain(commands::SCENARIOS)
         .chain(ha::SCENARIOS)
         .chain(monitoring::SCENARIOS)
         .chain(provision::SCENARIOS)

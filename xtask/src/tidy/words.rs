@@ -151,7 +151,8 @@ fn is_playbook(word: &str) -> bool {
     word.split_once('.').is_some_and(|(_, extension)| extension == "yml")
 }
 
-fn findings(
+/// The faults of each text of the sources, with their places.
+pub fn findings(
     sources: &[Source],
     texts: impl Fn(&Source) -> Vec<(usize, String)>,
     faults: impl Fn(&Source, &str) -> Vec<String>,

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph_killed::killed_at_disk;
+use super::commands::typed;
 use super::form::await_members;
 use super::health::one_cause;
 use super::scene::{Scene, same};
@@ -116,6 +117,7 @@ pub(super) fn begin_with<'a>(scene: &Scene<'a>, count: u8, disks: u8) -> Result<
 fn healthy_pool(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = begin(scene, 3)?;
     set_up(&scene, &nodes)?;
+    typed(&scene, nodes[0], &["ceph"])?;
     scene.lab.down(false)
 }
 

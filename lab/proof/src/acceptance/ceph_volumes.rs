@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::disk;
+use super::commands::typed_by;
 use super::scene::{Scene, same};
 use crate::lab::{Machine, Node};
 
@@ -32,7 +33,7 @@ fn used(machine: &Machine) -> Result<Vec<String>> {
 
 fn volumes(scene: &Scene<'_>) -> Result<()> {
     let node = Node::first(1)[0];
-    let machine = Machine::boot(scene.project, scene.dir().join("machine"), 3)?;
+    let machine = Machine::boot(scene.project, scene.dir().join("machine"), 4)?;
     let inventory = machine.inventory()?;
     let play = |playbook: &str, label: &str, variables: &Value| {
         let play = scene.play(playbook, label).inventory(inventory.clone());
@@ -48,6 +49,8 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     same("parts of OSDs", &expected.map(str::to_owned).to_vec(), &used(&machine)?)?;
     let again = play("ceph.yml", "again", &wanted)?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+
+    typed_by(scene, "volumes", |line| machine.sh(line))?;
 
     let id = machine.sh("ceph fsid")?;
     play("ceph.yml", "end", &json!({ "pve_ceph_destroy": id.trim() }))?;

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::commands::typed;
 use super::scene::{Scene, refused, same};
 use crate::lab::Node;
 
@@ -108,6 +109,7 @@ fn sample(scene: &Scene<'_>) -> Result<()> {
     play("set-up", None).succeed()?;
     awaited(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
     same("changes of the second run", &Vec::<String>::new(), &play("again", None).succeed()?.changed)?;
+    typed(scene, nodes[0], &["node", "ha", "cluster"])?;
     scene.lab.down(false)
 }
 

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use super::Scenario;
+use super::commands::typed;
 use super::qdevice::inventory;
 use super::scene::{Scene, Untouched, refused, same};
 use crate::lab::Node;
@@ -22,6 +23,8 @@ const WANTED: [&str; 4] = [
 ];
 pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 pub(super) const HOST_PACKAGES: [&str; 2] = ["prometheus", "prometheus-alertmanager"];
+/// What messages advise to install.
+const TYPED_PACKAGES: [&str; 2] = ["postfix", "putty-tools"];
 /// A mail server on port 25 and a web server on 8025. Each writes down what it gets.
 pub(super) const RECEIVER: &str = r#"
 import http.server, socketserver, threading
@@ -150,7 +153,7 @@ impl<'s, 'a> Watched<'s, 'a> {
         std::fs::write(&inventory, other + &variables)?;
         scene.play("site.yml", "form").inventory(inventory.clone()).succeed()?;
         scene.lab.offer(&nodes, &NODE_PACKAGES)?;
-        scene.lab.offer(&[host], &HOST_PACKAGES)?;
+        scene.lab.offer(&[host], &[HOST_PACKAGES, TYPED_PACKAGES].concat())?;
         scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
         scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
         Ok(Watched { scene, nodes, host, inventory })
@@ -264,6 +267,8 @@ fn sample(scene: &Scene<'_>) -> Result<()> {
     let told =
         "timeout 60 sh -c 'until grep -q \"Link 1 of corosync is down\" /root/mail; do sleep 0.5; done'";
     scene.sh(watched.host, told)?;
+    typed(scene, watched.nodes[0], &["metrics"])?;
+    typed(scene, watched.host, &["packages"])?;
     scene.lab.down(false)
 }
 

@@ -67,7 +67,8 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     voting(scene, pair)?;
     certified(scene, pair, host)?;
     same("config_version", &(version + 1), &scene.config_version(pair[1])?)?;
-    let again = succeeded("qdevice.yml", "again", &[])?;
+    let by_name = format!("pve_qdevice_host={host}");
+    let again = succeeded("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &by_name])?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
     let site = succeeded("site.yml", "site-again", &[])?;
     same("changes of site.yml", &Vec::<String>::new(), &site.changed)?;

@@ -1,0 +1,36 @@
+# Ceph, on a node with one OSD and an empty second disk, in a cluster that is thrown away afterwards.
+own=$(hostname)
+id=$(ls /var/lib/ceph/osd | sed s/ceph-//)
+spare=$(readlink -f "/dev/disk/by-id/virtio-$own-disk2")
+
+typed 'ceph -s'; says 'osd: 3 osds'
+typed 'ceph fsid'; says '^[0-9a-f-]{36}$'
+typed 'ceph osd tree'; says "host $own"
+typed 'grep network /etc/pve/ceph.conf'; says public_network
+typed 'journalctl -u ceph-mon@NODE' NODE="$own"; says "ceph-mon@$own.service"
+typed 'journalctl -u ceph-osd@NUMBER' NUMBER="$id"; says "ceph-osd@$id.service"
+typed 'ceph crash ls'
+typed 'ceph crash archive-all'
+
+ceph osd set noout
+await 'ceph health detail | grep -q OSDMAP_FLAGS'
+typed 'ceph health detail'; says noout
+typed 'ceph health mute {}' {}=OSDMAP_FLAGS
+typed 'ceph osd unset {}' {}=noout; says 'noout is unset'
+ceph osd out "$id"
+typed 'ceph osd in ID' ID="$id"; says "marked in osd.$id"
+ceph osd crush move "osd.$id" root=default
+typed 'ceph osd crush move osd.{} host={}' {}="$id" {}="$own"; [ "$(ceph osd ls-tree "$own")" = "$id" ]
+
+typed 'systemctl stop ceph-osd@{}' {}="$id"
+typed 'systemctl start ceph-osd@ID' ID="$id"; systemctl is-active --quiet "ceph-osd@$id"
+
+# A disk that was wiped has no signature, and is empty at both ends.
+is_wiped() { [ -z "$(wipefs "$spare")" ] && cmp --bytes 1M "$spare" /dev/zero && tail --bytes 512 "$spare" | cmp --bytes 512 - /dev/zero; }
+vgcreate --quiet typed "$spare"
+typed 'vgremove --yes $(pvs --noheadings --options vg_name --select pv_count=1 {})' {}="$spare"
+typed 'wipefs --all {}' {}="$spare"
+echo left | dd of="$spare" seek=$(($(blockdev --getsz "$spare") - 1)) status=none
+typed '{} && dd if=/dev/zero of={} bs=1M count={} && dd if=/dev/zero of={} count={} seek=$(($(blockdev --getsz {})-{}))' \
+    {}=true {}="$spare" {}=1 {}="$spare" {}=8 {}="$spare" {}=8
+is_wiped

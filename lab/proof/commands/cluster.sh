@@ -1,0 +1,52 @@
+# corosync and /etc/pve, on pve1 of a cluster of three without high availability. pve1 is its only node afterwards.
+address_of() { sed -n "/name: $1\$/,/}/s/.*ring0_addr: //p" /etc/corosync/corosync.conf; }
+version() { corosync-cmapctl -g totem.config_version | sed 's/.* //'; }
+second=$(address_of pve2) third=$(address_of pve3)
+is_writable='touch /etc/pve/typed && rm /etc/pve/typed'
+
+typed 'corosync-cfgtool -s'; says connected
+typed 'corosync-cfgtool -n'; says 'nodeid: . reachable'
+typed 'corosync-cfgtool -R'; says Done
+typed 'corosync-quorumtool -s'; says 'Quorate: +Yes'
+typed 'corosync-cmapctl totem.cluster_name'; says 'cluster_name \(str\) = '
+typed 'sha256sum /etc/corosync/authkey'; says '^[0-9a-f]{64} '
+typed 'pvecm updatecerts --force'
+typed 'systemctl reload-or-restart pveproxy'
+typed 'systemctl reload-or-restart pveproxy pvedaemon'
+typed 'systemctl restart pveproxy'
+typed 'systemctl restart {}' {}=pvestatd
+systemctl disable --quiet --now pvestatd
+typed 'systemctl enable --now UNIT' UNIT=pvestatd; systemctl is-active --quiet pvestatd
+
+for guest in 1 2 3 4; do
+    mkdir -p /etc/pve/nodes/old$guest/qemu-server && echo 'memory: 64' >/etc/pve/nodes/old$guest/qemu-server/90$guest.conf
+done
+typed 'mv /etc/pve/nodes/OLD/qemu-server/ID.conf /etc/pve/nodes/NODE/qemu-server/' OLD=old1 ID=901 NODE=pve1
+typed 'mv /etc/pve/nodes/{}/qemu-server/*.conf /etc/pve/nodes/NODE/qemu-server/' {}=old2 NODE=pve1
+typed 'mv /etc/pve/nodes/{}/qemu-server/ID.conf /etc/pve/nodes/{}/qemu-server/' {}=old3 ID=903 {}=pve1
+typed 'mv {}/{}/*.conf /etc/pve/nodes/{}/{}/' {}=/etc/pve/nodes/old4 {}=qemu-server {}=pve1 {}=qemu-server
+[ "$(qm list | grep -c ' 90[1-4] ')" = 4 ]
+echo '{}' >/etc/pve/nodes/old1/lrm_status
+typed 'rm /etc/pve/nodes/{}/lrm_status' {}=old1
+
+next=$(($(version) + 1))
+typed "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
+await "corosync-cmapctl -g totem.config_version | grep -q ' $next\$'"
+typed "scp -p /etc/corosync/authkey root@{}:/etc/corosync/authkey && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}="$second" {}="$second"
+
+typed 'systemctl restart corosync'
+typed 'systemctl restart pve-cluster'
+typed 'systemctl restart pve-cluster pveproxy pvedaemon pvestatd'
+systemctl stop pve-cluster
+typed 'systemctl start pve-cluster'
+typed 'systemctl stop corosync'
+typed 'systemctl start {}' {}=corosync; await "$is_writable"
+
+for other in "$second" "$third"; do ssh -n "root@$other" systemctl stop corosync; done
+await '! corosync-quorumtool -s'
+typed 'pvecm expected {} && pvecm delnode {}' {}=1 {}=pve3
+await '! grep -q pve3 /etc/corosync/corosync.conf && ! corosync-quorumtool -s'
+typed 'pvecm expected 1'
+typed 'pvecm expected {}' {}=1; await "$is_writable"
+typed 'pvecm delnode {}' {}=pve2; await '! grep -q pve2 /etc/corosync/corosync.conf'
+typed 'systemctl disable --now corosync'; [ "$(systemctl is-active corosync)" = inactive ]

@@ -1,0 +1,17 @@
+# High availability, on pve1 of a cluster with ct:101 started there, vm:100 and the rule "apart".
+typed 'ha-manager status'; says 'ct:101 \(pve1, started\)'
+typed 'systemctl status pve-ha-crm'; says 'active \(running\)'
+typed 'journalctl -u pve-ha-crm'; says pve-ha-crm.service
+typed 'journalctl -u pve-ha-lrm'; says pve-ha-lrm.service
+typed 'ha-manager crm-command disarm-ha freeze'; await 'ha-manager status | grep -q disarmed'
+typed 'ha-manager crm-command arm-ha'; await 'ha-manager status | grep -q "fencing armed"'
+typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
+typed 'ha-manager set SID --state ignored' SID=vm:100
+typed 'ha-manager set {} --state ignored' {}=ct:101; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 2 ]
+typed 'ha-manager remove vm:100'; [ "$(grep -c 'vm: 100' /etc/pve/ha/resources.cfg)" = 0 ]
+typed 'systemctl restart pve-ha-lrm'
+typed 'systemctl enable --now pve-ha-lrm pve-ha-crm'
+
+typed 'pct set ID --features nesting=1' ID=101; grep -q '^features: nesting=1' /etc/pve/lxc/101.conf
+pvesm set shared --disable 1; grep -q disable /etc/pve/storage.cfg
+typed 'pvesm set {} --disable 0' {}=shared; [ "$(grep -c disable /etc/pve/storage.cfg)" = 0 ]

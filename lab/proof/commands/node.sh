@@ -1,0 +1,54 @@
+# Debian's own programs, on a member of a cluster that is thrown away afterwards.
+cd "$(mktemp -d)"
+own=$(hostname)
+
+typed 'journalctl -b -p err'
+typed 'journalctl -u corosync'; says 'Corosync Cluster Engine'
+typed 'journalctl -u pve-cluster'; says pve-cluster.service
+typed 'journalctl -u {}' {}=ssh; says ssh.service
+typed 'journalctl -u UNIT' UNIT=pveproxy; says pveproxy.service
+typed 'journalctl -t sddc-pve'; says '"operation"'
+typed 'journalctl -u corosync-qdevice'
+typed 'journalctl -t postfix/postdrop'
+typed 'systemctl status pve-cluster'; says 'active \(running\)'
+typed 'systemctl status pveproxy'; says 'active \(running\)'
+typed 'systemctl status {}' {}=ssh; says 'active \(running\)'
+typed 'chronyc sources'; says 'Name/IP address'
+typed 'chronyc tracking'; says 'System time'
+# The lab's chrony never touches the clock.
+typed 'chronyc makestep'; says '200 OK'
+typed 'timedatectl list-timezones'; says Europe/Vienna
+typed 'ip address'; says 'inet 10\.'
+typed 'ip -statistics link'; says errors
+typed 'ss -ulpn'; says ':5405 .*corosync'
+typed 'iptables -S'; says '^-P INPUT'
+nft add table inet typed
+typed 'nft list ruleset'; says 'table inet typed'
+typed 'nft -a list ruleset'; says 'table inet typed.*handle'
+typed 'sshd -T'; says authorizedkeysfile
+typed 'dmesg'
+typed 'lsblk --nodeps -o NAME,SERIAL'; says 'NAME +SERIAL'
+typed 'du -xh / | sort -h | tail'; says /usr
+
+mkdir disk && mount -t tmpfs -o ro tmpfs disk
+typed 'mount -o remount,rw PATH' PATH=disk; touch disk/file
+
+answer=$'secret\nsecret' typed 'openssl passwd -6'; says '^\$6\$'
+touch token && chown nobody token
+typed 'chown root {}' {}=token
+typed 'chmod 0600 {}' {}=token; [ "$(stat -c %U.%a token)" = root.600 ]
+ssh-keygen -q -t ed25519 -N '' -f key && ssh-keygen -e -f key.pub >putty.pub
+typed 'ssh-keygen -i -f FILE' FILE=putty.pub; says '^ssh-ed25519 '
+echo "pve9 $(cat key.pub)" >known_hosts
+typed 'ssh-keygen -R NAME -f FILE' NAME=pve9 FILE=known_hosts; [ ! -s known_hosts ]
+ssh-keygen -q -p -N secret -f key
+answer=$'secret\n\n' typed 'ssh-keygen -p -f {}' {}=key; ssh-keygen -y -P '' -f key >/dev/null
+
+# As an installation of Debian has it: D-Bus keeps a copy.
+former=$(cat /etc/machine-id) && cp --remove-destination /etc/machine-id /var/lib/dbus/machine-id
+typed 'rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup'; [ "$(cat /etc/machine-id)" != "$former" ]
+mkdir -p /etc/cloud
+typed 'touch /etc/cloud/cloud-init.disabled'
+typed 'hostnamectl set-hostname {}' {}="$own"
+typed 'hostnamectl hostname {}' {}="$own"; [ "$(hostnamectl --static)" = "$own" ]
+typed 'rm /etc/systemd/system/sddc-pve-firewall.service'

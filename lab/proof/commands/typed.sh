@@ -1,0 +1,25 @@
+# Comes before each script of this folder, which types the commands of the product's messages on a node as root.
+# `cargo xtask tidy` fails for a command that no script has.
+set -euo pipefail
+export SYSTEMD_PAGER= DEBIAN_FRONTEND=noninteractive
+trap 'echo "line $LINENO fails: $BASH_COMMAND; the last command said: ${said:-}" >&2' ERR
+
+# typed COMMAND [PLACEHOLDER=VALUE]…: runs COMMAND as the message has it, with each VALUE in place of the next PLACEHOLDER.
+# It must succeed, or fail with $refusal in its output where that is set. Its output is in $said.
+typed() {
+    local command=$1 filling ended=0
+    for filling in "${@:2}"; do command=${command/"${filling%%=*}"/"${filling#*=}"}; done
+    said=$(bash -c "$command" 2>&1 <<<"${answer:-}") || ended=$?
+    [ -z "${refusal:-}" ] || { says "$refusal"; ended=$((!ended)); }
+    [ "$ended" = 0 ] || { echo "\"$command\" ends with $ended: $said" >&2; exit 1; }
+}
+
+# says PATTERN: the last command printed this.
+says() {
+    grep -Eq -- "$1" <<<"$said" || { echo "line ${BASH_LINENO[0]}: no \"$1\" in: $said" >&2; exit 1; }
+}
+
+# await CONDITION: waits until it holds.
+await() {
+    timeout 90 bash -c "until $1; do sleep 0.2; done" >/dev/null 2>&1 || { echo "never true: $1" >&2; exit 1; }
+}

@@ -1,0 +1,8 @@
+# OSDs on logical volumes, on a node with device-mapper, osd.0 to osd.2 and the empty disk /dev/vde. It leaves all of that as it was.
+typed 'ceph-volume lvm create --data DISK' DISK=/dev/vde; says 'create successful'
+typed 'ceph-volume lvm list {}' {}=/dev/vde; says "cluster fsid +$(ceph fsid)"
+systemctl stop ceph-osd@3
+typed 'ceph-volume lvm activate --all'; systemctl is-active --quiet ceph-osd@3
+systemctl stop ceph-osd@3
+await 'ceph osd down 3 && ceph osd purge 3 --force'
+typed 'ceph-volume lvm zap --destroy {}' {}=/dev/vde; [ -z "$(wipefs /dev/vde)" ]

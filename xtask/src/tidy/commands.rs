@@ -1,0 +1,213 @@
+//! Commands that a message, a remedy or an alert gives a person to type. A test types each of them.
+
+use std::collections::BTreeSet;
+
+use super::sources::Source;
+use super::words::findings;
+use super::{Finding, texts};
+
+/// The scripts that type commands on nodes, each in a line `typed "COMMAND" …` or `typed 'COMMAND' …`.
+const SCRIPTS: &str = "lab/proof/commands/";
+const SCENARIOS: &str = "lab/proof/src/acceptance";
+
+/// Programs that begin a command also without an option. Any other does so by an option, or by quotes and a path.
+const PROGRAMS: &str = "apt apt-cache apt-get apt-mark ceph ceph-volume chmod chown chronyc dmesg ha-manager hostnamectl ip \
+    mkpasswd mv nft pct proxmox-auto-install-assistant proxmox-boot-tool puttygen pve-firewall pveceph pvecm pvenode pvesh pvesm \
+    pvesr pvesubscription pveum qm rm systemctl timedatectl touch corosync-cmapctl";
+/// Words at which a command without quotes has ended.
+const ENDS: &str = "and by copies first for here in no of on or then there to where which with without";
+/// Words by which a text is about a program, not for a person to type: "pvecm add did not join".
+const REPORTS: &str = "added and asks can can't could did ended fails gave has is leaves listed made only prints reads \
+    shows still takes would";
+/// What looks like a command for a person and is not: steps of the product, lines for other programs, parts of texts.
+const NOT_FOR_PEOPLE: &[&str] = &[
+    "ceph",
+    "ip filter",
+    "multiport --dports {}",
+    "pvecm {}",
+    "pvecm add",
+    "pvecm add --use_ssh",
+    "pvecm create",
+    "pvecm expected {} && pvecm delnode",
+    "sanboot --no-describe --drive 0x80 || exit",
+    "sudo -n {} {}",
+];
+/// What no node in a container can run: it needs a boot loader, the installer's medium, or a kernel with bonding.
+const UNTYPED: &[&str] = &[
+    "proxmox-boot-tool status",
+    "proxmox-boot-tool kernel list",
+    "proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from http --url https://{}/answer --cert-fingerprint {}{}{}{}",
+    "cat /proc/net/bonding/{}",
+];
+
+/// Every command for a node is in a script of the lab, and every playbook is run by a scenario with the variables that are named.
+pub fn commands_are_typed(sources: &[Source]) -> Vec<Finding> {
+    let below = |folder: &'static str| sources.iter().filter(move |source| source.path.starts_with(folder));
+    let typed: BTreeSet<&str> = below(SCRIPTS)
+        .flat_map(|script| script.text.lines().filter_map(typed_in))
+        .chain(UNTYPED.iter().copied())
+        .collect();
+    findings(sources, messages, |_, text| {
+        let text = texts::filled(text, "{}");
+        let untyped = of_nodes(&text).into_iter().filter(|command| !typed.contains(command.as_str()));
+        let untyped = untyped.map(|command| format!("no script in {SCRIPTS} types {command:?}"));
+        let unrun = of_playbooks(&text).into_iter().filter(|(playbook, setting)| {
+            let names = [format!("{playbook}.yml\""), format!(" sddc.pve.{playbook}")];
+            !below(SCENARIOS).any(|scenario| {
+                names.iter().any(|name| scenario.text.contains(name)) && scenario.text.contains(setting)
+            })
+        });
+        let unrun = unrun.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
+        untyped.chain(unrun).collect()
+    })
+}
+
+/// The texts of the product without the pages of ansible-doc, and without what it runs or writes itself.
+fn messages(source: &Source) -> Vec<(usize, String)> {
+    let is_page = source.path.ends_with("/spec.rs") || source.path.contains("/meta/");
+    let is_message = |text: &str| match text.split_once(": ") {
+        _ if source.is("rs") => !text.starts_with("# "),
+        Some((key, _)) if source.is("yml") => {
+            ["msg", "fail_msg", "summary", "description"].contains(&key)
+                || key.starts_with("__pve_") && !text.contains(": | ")
+        }
+        _ => source.path.starts_with("playbooks/templates/"),
+    };
+    texts::of_product(source).into_iter().filter(|(_, text)| !is_page && is_message(text)).collect()
+}
+
+fn typed_in(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("typed ").filter(|_| !line.starts_with('#'))?;
+    texts::quoted(rest, rest.chars().next()?).next()
+}
+
+/// The commands for a shell on a node.
+fn of_nodes(text: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for (index, part) in text.split(['"', '`']).enumerate() {
+        if index % 2 == 0 {
+            found.extend(part.lines().flat_map(unquoted));
+        } else {
+            let words: Vec<&str> = part.split(' ').collect();
+            let has_path = is_name(words[0]) && words.iter().any(|word| word.starts_with('/'));
+            let is_command = begins_command(words[0], &words[1..]) || has_path || words.contains(&"&&");
+            found.extend(is_command.then(|| part.to_owned()));
+        }
+    }
+    found.retain(|command| {
+        !NOT_FOR_PEOPLE.contains(&command.as_str()) && !command.starts_with("ansible-playbook")
+    });
+    found
+}
+
+/// Those in a sentence: each goes on until punctuation or an English word, except within its own quotes and brackets.
+fn unquoted(line: &str) -> Vec<String> {
+    let words: Vec<&str> = line.split(' ').collect();
+    let (mut found, mut rest) = (Vec::new(), words.as_slice());
+    while let [first, others @ ..] = rest {
+        let mut command = first.trim_start_matches('(').to_owned();
+        rest = others;
+        if !begins_command(&command, others) {
+            continue;
+        }
+        while let [word, others @ ..] = rest {
+            let bare = word.trim_end_matches([',', ';', ':', '.']);
+            let is_open = command.matches('\'').count() % 2 == 1 || is_in_brackets(&command);
+            if !is_open && is_among(REPORTS, bare) {
+                command.clear();
+            }
+            let has_ended = command.is_empty() || command.ends_with([',', ';', ':', '.', ')']);
+            if !is_open && (has_ended || bare.is_empty() || word.starts_with('(') || is_among(ENDS, bare)) {
+                break;
+            }
+            command = format!("{command} {word}");
+            rest = others;
+        }
+        let mut command = command.trim_end_matches([',', ';', ':', '.']);
+        if !command.contains('(') {
+            command = command.trim_end_matches(')');
+        }
+        found.extend(command.contains(' ').then(|| command.to_owned()));
+    }
+    found
+}
+
+fn is_in_brackets(text: &str) -> bool {
+    text.matches('(').count() > text.matches(')').count()
+}
+
+fn begins_command(first: &str, others: &[&str]) -> bool {
+    let is_option = |word: &&str| {
+        let name = word.trim_start_matches('-');
+        *word != "-e" && name != *word && name.starts_with(char::is_alphabetic)
+    };
+    is_among(PROGRAMS, first) || is_name(first) && others.first().is_some_and(is_option)
+}
+
+/// Whether a program could have this name.
+fn is_name(word: &str) -> bool {
+    word.starts_with(|letter: char| letter.is_ascii_lowercase())
+        && word.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-')
+        && !is_among(ENDS, word)
+}
+
+fn is_among(words: &str, word: &str) -> bool {
+    words.split_whitespace().any(|known| known == word)
+}
+
+/// Each variable that follows `-e`, with the playbook that was named last, if any. A value that the person fills in is left out.
+fn of_playbooks(text: &str) -> Vec<(String, String)> {
+    let words: Vec<&str> =
+        text.split_whitespace().map(|word| word.trim_matches(['"', '(', ')', ',', ';', ':', '.'])).collect();
+    let (mut found, mut playbook) = (Vec::new(), "");
+    for pair in words.windows(2) {
+        let file = pair[0].trim_start_matches("playbooks/").strip_suffix(".yml");
+        playbook = file.or(pair[0].strip_prefix("sddc.pve.")).unwrap_or(playbook);
+        if let ("-e", Some((name, value))) = (pair[0], pair[1].split_once('='))
+            && name.starts_with("pve_")
+        {
+            let fixed = value.split(|letter: char| letter == '{' || letter.is_uppercase()).next();
+            found.push((playbook.to_owned(), format!("{name}={}", fixed.unwrap_or_default())));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_found_with_and_without_quotes() {
+        for (text, commands) in [
+            ("see \"ceph osd tree\", and \"frob --all\" there", &["ceph osd tree", "frob --all"][..]),
+            (
+                "pvecm updatecerts --force on it, then du -xh / | tail",
+                &["pvecm updatecerts --force", "du -xh / | tail"],
+            ),
+            ("enter the key (pvesubscription set KEY)", &["pvesubscription set KEY"]),
+            ("perl -pe 's/(a: )/b/' x >y; mv y /z (or so)", &["perl -pe 's/(a: )/b/' x >y", "mv y /z"]),
+            ("compare \"sha256sum /etc/a\" here", &["sha256sum /etc/a"]),
+            ("pvecm delnode did not remove \"pve2\": apt reads \"no such file\"", &[]),
+        ] {
+            assert_eq!(of_nodes(text), commands, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_command_that_no_test_types_is_found() {
+        let module = r#"f("run \"ceph osd in {id}\", or remove.yml -e pve_remove={name}");
+f("run \"ceph osd in {id} --now\"");
+f("run playbooks/remove.yml -e pve_gone=true");
+f("run playbooks/site.yml with -e pve_remove=NAME");"#;
+        let sources = [
+            ("modules/pve/src/x.rs", module),
+            ("collection/roles/a/files/a.yml", "cmd: ceph -v\ndescription: See \"ceph -s\" there."),
+            ("lab/proof/commands/ceph.sh", "typed 'ceph osd in {}' {}=0\nceph -s"),
+            ("lab/proof/src/acceptance/a.rs", "play(\"remove.yml\").args([\"-e\", \"pve_remove=pve2\"])"),
+        ];
+        let sources = sources.map(|(path, text)| Source { path: path.into(), text: text.into() });
+        let lines: Vec<usize> = commands_are_typed(&sources).iter().map(|found| found.line).collect();
+        assert_eq!(lines, [2, 3, 4, 2]);
+    }
+}
