@@ -15,8 +15,8 @@ typed 'systemctl status pveproxy'; says 'active \(running\)'
 typed 'systemctl status {}' {}=ssh; says 'active \(running\)'
 typed 'chronyc sources'; says 'Name/IP address'
 typed 'chronyc tracking'; says 'System time'
-# The lab's chrony never touches the clock.
-typed 'chronyc makestep'; says '200 OK'
+# The lab's chrony may not touch the clock: it understands the command, and fails.
+refusal='500 Failure' typed 'chronyc makestep'
 typed 'timedatectl list-timezones'; says Europe/Vienna
 typed 'ip address'; says 'inet 10\.'
 typed 'ip -statistics link'; says errors
@@ -26,7 +26,6 @@ nft add table inet typed
 typed 'nft list ruleset'; says 'table inet typed'
 typed 'nft -a list ruleset'; says 'table inet typed.*handle'
 typed 'sshd -T'; says authorizedkeysfile
-typed 'dmesg'
 typed 'lsblk --nodeps -o NAME,SERIAL'; says 'NAME +SERIAL'
 typed 'du -xh / | sort -h | tail'; says /usr
 

@@ -1,4 +1,5 @@
-# OSDs on logical volumes, on a node with device-mapper, osd.0 to osd.2 and the empty disk /dev/vde. It leaves all of that as it was.
+# What needs a kernel of its own, on a node with osd.0 to osd.2 and the empty disk /dev/vde. It leaves all of that as it was.
+typed 'dmesg'; says vde
 typed 'ceph-volume lvm create --data DISK' DISK=/dev/vde; says 'create successful'
 typed 'ceph-volume lvm list {}' {}=/dev/vde; says "cluster fsid +$(ceph fsid)"
 systemctl stop ceph-osd@3

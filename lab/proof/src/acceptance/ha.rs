@@ -109,7 +109,7 @@ fn sample(scene: &Scene<'_>) -> Result<()> {
     play("set-up", None).succeed()?;
     awaited(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
     same("changes of the second run", &Vec::<String>::new(), &play("again", None).succeed()?.changed)?;
-    typed(scene, nodes[0], &["node", "ha", "cluster"])?;
+    typed(scene, nodes[0], &["ha", "node", "cluster"])?;
     scene.lab.down(false)
 }
 
