@@ -9,12 +9,6 @@ changes here: `register`, `rescue` and other callbacks get the whole result.
 
 from __future__ import annotations
 
-import re
-import textwrap
-from typing import Any
-
-from ansible.plugins.callback.default import CallbackModule as Default
-
 DOCUMENTATION = """
 name: default
 type: stdout
@@ -31,6 +25,12 @@ extends_documentation_fragment:
   - ansible.builtin.default_callback
   - ansible.builtin.result_format_callback
 """
+
+import re
+import textwrap
+from typing import Any
+
+from ansible.plugins.callback.default import CallbackModule as Default
 
 INDENT = "  "
 # Three lines of a terminal.
