@@ -26,7 +26,7 @@ pub(super) fn typed(scene: &Scene<'_>, node: Node, scripts: &[&str]) -> Result<(
 /// Runs a script by whatever runs a line of the shell.
 pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Result<String>) -> Result<()> {
     for file in ["typed", name] {
-        let path = scene.project.path(format!("lab/proof/commands/{file}.sh"));
+        let path = scene.project.path(&format!("lab/proof/commands/{file}.sh"));
         let text = fs::read_to_string(&path).with_context(|| format!("can't read {}", path.display()))?;
         sh(&format!("cat >/root/{file}.sh <<'END'\n{text}END\n"))?;
     }
