@@ -23,7 +23,7 @@ ceph osd crush move "osd.$id" root=default
 typed 'ceph osd crush move osd.{} host={}' {}="$id" {}="$own"; [ "$(ceph osd ls-tree "$own")" = "$id" ]
 
 typed 'systemctl stop ceph-osd@{}' {}="$id"
-typed 'systemctl start ceph-osd@ID' ID="$id"; systemctl is-active --quiet "ceph-osd@$id"
+typed 'systemctl reset-failed; systemctl start ceph-osd@ID' ID="$id"; systemctl is-active --quiet "ceph-osd@$id"
 
 # A disk that was wiped has no signature, and is empty at both ends.
 is_wiped() { [ -z "$(wipefs "$spare")" ] && cmp --bytes 1M "$spare" /dev/zero && tail --bytes 512 "$spare" | cmp --bytes 512 - /dev/zero; }

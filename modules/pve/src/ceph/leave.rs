@@ -309,6 +309,9 @@ fn destroy(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<Stri
     // `pveceph` destroys none that is "in" or up.
     mark_out(run.node, id)?;
     stop(run, id)?;
+    // After three crashes systemd starts the unit no more for half an hour, also for a new OSD with this id. The command fails for a
+    // unit that is not loaded, which has no such count.
+    let _ = services::systemctl(run.node, &["reset-failed", &format!("ceph-osd@{id}.service")], DOWN);
     let has_place = matches!(request.successor, Successor::Later | Successor::Now);
     if let Some(osd) = map.osd(id).filter(|_| has_place) {
         place::note(run, osd)?;
