@@ -44,6 +44,8 @@ typed 'systemctl start {}' {}=corosync; await "$is_writable"
 
 for other in "$second" "$third"; do ssh -n "root@$other" systemctl stop corosync; done
 await '! corosync-quorumtool -s'
+# pmxcfs learns of the quorum in the second that pvecm takes to start, so the emulator must be as slow as Proxmox VE.
+echo 1 >/var/lib/pve-lab/delays
 typed 'pvecm expected {} && pvecm delnode {}' {}=1 {}=pve3
 await '! grep -q pve3 /etc/corosync/corosync.conf && ! corosync-quorumtool -s'
 typed 'pvecm expected 1'
