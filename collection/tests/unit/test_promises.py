@@ -31,6 +31,8 @@ def offered(collection):
             for node in ast.parse(path.read_text()).body
             if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant)
         }
+        # The list of variables has every such word of the release's roles, also those that name a module.
+        found[f"variable {path.stem}"] = {}
         options(found, path.stem, yaml.safe_load(texts["DOCUMENTATION"]).get("options", {}))
         results(found, path.stem, yaml.safe_load(texts["RETURN"]))
     for path in sorted(collection.glob("roles/*/meta/argument_specs.yml")):

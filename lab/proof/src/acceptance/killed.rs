@@ -69,7 +69,8 @@ const STEPS: usize = 40;
 /// The joiner as it was before it ever joined, beside itself: what a join can leave is below these, and /etc/pve is
 /// another file system.
 pub(super) const KEEP: &str = "systemctl stop pvedaemon pveproxy pve-cluster; mkdir -p /var/tmp/before/var/lib; \
-    cp -ax /etc /root /var/tmp/before; cp -ax /var/lib/pve-cluster /var/lib/corosync /var/tmp/before/var/lib; \
+    cp -ax /etc /root /var/tmp/before; rm -rf /var/tmp/before/root/.ansible; \
+    cp -ax /var/lib/pve-cluster /var/lib/corosync /var/tmp/before/var/lib; \
     systemctl start pve-cluster pvedaemon pveproxy";
 /// Brings it back. What is no state of the node stays: the tools that the controller left, and logs.
 const BRING_BACK: &str = "set -e; systemctl stop pvedaemon pveproxy corosync pve-cluster; cd /var/tmp/before; \
