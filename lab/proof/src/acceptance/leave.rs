@@ -167,6 +167,13 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         ),
         ("pending-admission", "pve5", "{}", pending, "pvecm delnode pve5; rm -r /etc/pve/nodes/pve5".into()),
     ];
+    // The manager of high availability would put right what is forged here.
+    let managers = |verb: &str| {
+        nodes[..3]
+            .iter()
+            .try_for_each(|node| scene.sh(*node, &format!("systemctl {verb} pve-ha-crm")).map(drop))
+    };
+    managers("stop")?;
     for (id, word, args, make, take_back) in cases {
         scene.sh(first, &make).context(id)?;
         let run = absent(scene, id, first, serde_json::from_str(args)?)?;
@@ -183,7 +190,7 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         }
         scene.sh(first, &take_back).context(id)?;
     }
-    Ok(())
+    managers("start")
 }
 
 /// The removal's process is killed while pvecm is at work.
