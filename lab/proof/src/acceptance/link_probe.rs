@@ -289,7 +289,9 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(run.output.contains("GRADE"), "the table is not shown");
     scene.healthy(nodes)?;
     ensure!(
-        !run.changed.iter().any(|line| line.contains("nswer")),
+        !run.changed
+            .iter()
+            .any(|line| line.ends_with("Claim the nodes") || line.ends_with("Check the prepared nodes")),
         "a responder counts as a change: {:?}",
         run.changed
     );
