@@ -1,4 +1,9 @@
 ---
+- name: Load the variables that describe the inventory
+  ansible.builtin.import_role:
+    name: sddc.pve.inventory
+    public: true
+
 - name: Complete the inventory with the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
