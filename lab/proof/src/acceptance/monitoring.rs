@@ -240,13 +240,20 @@ impl<'s, 'a> Watched<'s, 'a> {
         }
     }
 
-    fn told(&self, fault: &Fault, node: Node) -> Result<()> {
+    /// `mail` is waited for while the fault lasts: Alertmanager sends nothing of an alert that is over within half a minute.
+    fn told(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
         (fault.make)(self.scene, node)?;
         let raised =
             self.until_alerts(&[fault.alert], 2 * INTERVAL + 5 + fault.lasts).context(fault.alert)?;
         // It is the only one, also later on.
         std::thread::sleep(Duration::from_secs(INTERVAL));
         same("alerts", &vec![fault.alert.to_owned()], &self.alerts()?)?;
+        if let Some(text) = mail {
+            self.scene.sh(
+                self.host,
+                &format!("timeout 60 sh -c 'until grep -q \"{text}\" /root/mail; do sleep 0.5; done'"),
+            )?;
+        }
         (fault.mend)(self.scene, node)?;
         self.scene.healthy(&self.nodes)?;
         let cleared = self.until_alerts(&[], 4 * INTERVAL).context(fault.alert)?;
@@ -263,10 +270,7 @@ impl<'s, 'a> Watched<'s, 'a> {
 fn sample(scene: &Scene<'_>) -> Result<()> {
     let watched = Watched::begin(scene)?;
     watched.set_up()?;
-    watched.told(&FAULTS[0], watched.nodes[1])?;
-    let told =
-        "timeout 60 sh -c 'until grep -q \"Link 1 of corosync is down\" /root/mail; do sleep 0.5; done'";
-    scene.sh(watched.host, told)?;
+    watched.told(&FAULTS[0], watched.nodes[1], Some("Link 1 of corosync is down"))?;
     typed(scene, watched.nodes[0], &["metrics"])?;
     typed(scene, watched.host, &["packages"])?;
     scene.lab.down(false)
@@ -336,7 +340,7 @@ fn all(scene: &Scene<'_>) -> Result<()> {
     println!("  {} queries of the dashboard have data", queries.len());
     messages(&watched)?;
     for fault in &FAULTS {
-        watched.told(fault, watched.nodes[1])?;
+        watched.told(fault, watched.nodes[1], None)?;
     }
     let gone = watched.play("absent", &["-e", "pve_monitoring_state=absent"])?;
     ensure!(gone.is_success, "it could not be taken away: {}", gone.messages());
