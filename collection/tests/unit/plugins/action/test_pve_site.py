@@ -9,6 +9,8 @@ from ansible.plugins.action import ActionBase
 from ansible_collections.sddc.pve.plugins.action import pve_site
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
+UNREACHABLE = "timed out"
+
 
 def template(value):
     if "{{ missing }}" in value.values():
@@ -25,8 +27,8 @@ def step(monkeypatch):
 
         def answer(action, _task_vars):
             events.append(dict(action._task.args))
-            if isinstance(answers[0], Exception):
-                raise answers[0]
+            if answers[0] == UNREACHABLE:
+                raise AnsibleConnectionFailure(UNREACHABLE)
             return answers.pop(0)
 
         monkeypatch.setattr(BinaryAction, "_run_module", answer)
@@ -41,7 +43,7 @@ def step(monkeypatch):
 
 def test_variables_are_converted_and_a_secret_stays_here(step):
     given = {"pve_probe": "no", "pve_ports": "22,8006", "pve_join_password": "hush"}
-    _, [sent] = step({"roles": ["cluster"]}, **given)
+    _result, [sent] = step({"roles": ["cluster"]}, **given)
     variables = sent["variables"]["cluster"]
     assert (variables["pve_probe"], variables["pve_ports"]) == (False, [22, 8006])
     assert (variables["pve_join_timeout"], variables["pve_primary"]) == (180, None)
@@ -50,7 +52,7 @@ def test_variables_are_converted_and_a_secret_stays_here(step):
 
 
 def test_every_wrong_variable_is_named(step):
-    _, [sent] = step(
+    _result, [sent] = step(
         {"roles": ["inventory", "cluster"]}, pve_join_method="mail", cluster_name="{{ missing }}"
     )
     undefined, wrong = sent["variables"]["invalid"]
@@ -64,7 +66,7 @@ def test_only_hosts_of_the_play_share_their_results(step):
         "b": {"last": {"msg": "killed"}},
         "lost": {"last": {"share": 2}},
     }
-    _, [sent] = step({"after": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
+    _result, [sent] = step({"after": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
     assert sent["results"] == {"a": {"share": 1}, "b": {"msg": "killed"}}
 
 
@@ -76,7 +78,7 @@ def test_a_step_gets_the_new_connection_that_it_asks_for(step):
 
 
 def test_without_that_connection_it_fails_in_its_own_words(step):
-    result, _ = step({}, [{"unless_reconnected": "blocked"}, AnsibleConnectionFailure("timed out")])
+    result, _events = step({}, [{"unless_reconnected": "blocked"}, UNREACHABLE])
     assert result == {"failed": True, "msg": "blocked\n  timed out"}
 
 
