@@ -70,7 +70,11 @@ pub const LAYERS: &[Layer] = &[
         deadline: minutes(10),
         ..quick("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint)
     },
-    Layer { needs: &["build", "venv"], ..quick("action", "the action plugin", collection::action) },
+    Layer {
+        needs: &["build", "venv"],
+        deadline: minutes(10),
+        ..quick("action", "the action plugin", collection::action)
+    },
     Layer {
         needs: &["build", "venv"],
         ..quick("manual", "ansible-doc shows every module and role", collection::manual)
