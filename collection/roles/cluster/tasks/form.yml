@@ -53,15 +53,18 @@
       register: __pve_info
       any_errors_fatal: true
 
-    - name: Confirm the plan
-      sddc.pve.pve_site:
-        step: plan
-        plan: "{{ __pve_checked.document }}"
-        hosts: "{{ __pve_hosts }}"
-        after: __pve_info
-      run_once: true
-      register: __pve_plan
-      any_errors_fatal: true
+    # Where a task with run_once fails directly in the outer block, Ansible runs `always` for its own host only.
+    - name: Decide once for all nodes
+      block:
+        - name: Confirm the plan
+          sddc.pve.pve_site:
+            step: plan
+            plan: "{{ __pve_checked.document }}"
+            hosts: "{{ __pve_hosts }}"
+            after: __pve_info
+          run_once: true
+          register: __pve_plan
+          any_errors_fatal: true
 
     - name: Create the cluster
       sddc.pve.pve_site:
