@@ -15,11 +15,15 @@ typed 'systemctl status pveproxy'; says 'active \(running\)'
 typed 'systemctl status {}' {}=ssh; says 'active \(running\)'
 typed 'chronyc sources'; says 'Name/IP address'
 typed 'chronyc tracking'; says 'System time'
-# The lab's chrony may not touch the clock: it understands the command, and fails.
-refusal='500 Failure' typed 'chronyc makestep'
+# By Debian's own configuration, chrony steps the clock when it starts.
+typed 'systemctl restart chrony'; grep -q '^makestep ' /usr/share/chrony/chrony.conf
+typed 'cat /proc/cmdline'; says =
 typed 'timedatectl list-timezones'; says Europe/Vienna
 typed 'ip address'; says 'inet 10\.'
 typed 'ip -statistics link'; says errors
+# A bridge is the master of its ports as a bond is, and needs no module for bonding.
+ip link add typed0 type bridge && ip link add port0 master typed0 type veth peer name port1
+typed 'ip -brief link show master {}' {}=typed0; says '^port0@port1 +DOWN '; [ "$(wc -l <<<"$said")" = 1 ]
 typed 'ss -ulpn'; says ':5405 .*corosync'
 typed 'iptables -S'; says '^-P INPUT'
 nft add table inet typed

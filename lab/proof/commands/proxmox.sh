@@ -1,5 +1,4 @@
-# What the emulator lacks. No scenario runs this. On pve1 of a throwaway cluster of genuine nodes, with the container 101 stopped:
-#   cat typed.sh proxmox.sh | ssh root@pve1 'cat >typed && bash typed'
+# What the emulator lacks, on a genuine node that is thrown away afterwards. It needs no cluster and no guests.
 typed 'pvenode cert info'; says 'pve-ssl.pem'; says 'fingerprint'
 typed 'pve-firewall compile'; says 'firewall'
 typed 'ifreload -a'
@@ -11,11 +10,12 @@ typed 'pvesr delete JOB' JOB=101-0; grep -q remove_job /etc/pve/replication.cfg
 : >/etc/pve/replication.cfg
 
 pvesm add dir typed --path /srv/typed --content images,rootdir
-typed 'pct move-volume ID DISK TO' ID=101 DISK=rootfs TO=typed; grep -q '^rootfs: typed:' /etc/pve/lxc/101.conf
-pvesm add dir former --path /srv/former --content images
+pvesm add dir former --path /srv/former --content images,rootdir
+# Of size 0, a container's volume is a directory, which needs no loop device.
+pvesm alloc former 901 subvol-901-disk-0.subvol 0 --format subvol
+touch /srv/former/images/901/subvol-901-disk-0.subvol/kept
+printf 'arch: amd64\nostype: unmanaged\nrootfs: former:901/subvol-901-disk-0.subvol,size=0T\n' >/etc/pve/lxc/901.conf
+typed 'pct move-volume ID DISK TO' ID=901 DISK=rootfs TO=typed; grep -q '^rootfs: typed:' /etc/pve/lxc/901.conf
+[ -e /srv/typed/images/901/subvol-901-disk-0.subvol/kept ]
 qm create 900 --scsi0 former:0.01
 typed 'qm disk move ID DISK TO' ID=900 DISK=scsi0 TO=typed; grep -q '^scsi0: typed:' /etc/pve/qemu-server/900.conf
-
-# With a key or a certificate these would call a service on the internet, so they only get as far as asking for one.
-refusal='key: value does not match' typed 'pvesubscription set KEY' KEY=none
-refusal='No current .custom. certificate' typed 'pvenode acme cert renew'

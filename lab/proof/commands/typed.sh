@@ -5,12 +5,12 @@ export SYSTEMD_PAGER= DEBIAN_FRONTEND=noninteractive
 trap 'echo "line $LINENO fails: $BASH_COMMAND; the last command said: ${said:-}" >&2' ERR
 
 # typed COMMAND [PLACEHOLDER=VALUE]…: runs COMMAND as the message has it, with each VALUE in place of the next PLACEHOLDER.
-# It must succeed, or fail with $refusal in its output where that is set. Its output is in $said.
+# It must succeed. What was run is in $command, its output in $said.
 typed() {
-    local command=$1 filling ended=0
+    local filling ended=0
+    command=$1
     for filling in "${@:2}"; do command=${command/"${filling%%=*}"/"${filling#*=}"}; done
     said=$(bash -c "$command" 2>&1 <<<"${answer:-}") || ended=$?
-    [ -z "${refusal:-}" ] || { says "$refusal"; ended=$((!ended)); }
     [ "$ended" = 0 ] || { echo "\"$command\" ends with $ended: $said" >&2; exit 1; }
 }
 

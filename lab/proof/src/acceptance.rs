@@ -449,7 +449,10 @@ fn choose(args: &[String]) -> Result<Vec<&'static Scenario>> {
     if args.is_empty() {
         return Ok(scenarios().collect());
     }
-    let find = |name: &String| match scenarios().find(|scenario| scenario.name == name) {
+    let find = |name: &String| match scenarios()
+        .chain([&commands::GENUINE])
+        .find(|scenario| scenario.name == name)
+    {
         Some(scenario) => Ok(scenario),
         None => {
             let names: Vec<&str> = scenarios().map(|scenario| scenario.name).collect();

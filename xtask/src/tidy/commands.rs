@@ -32,21 +32,12 @@ const NOT_FOR_PEOPLE: &[&str] = &[
     "sanboot --no-describe --drive 0x80 || exit",
     "sudo -n {} {}",
 ];
-/// What no node in a container can run: it needs a boot loader, the installer's medium, or a kernel with bonding.
-const UNTYPED: &[&str] = &[
-    "proxmox-boot-tool status",
-    "proxmox-boot-tool kernel list",
-    "proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from http --url https://{}/answer --cert-fingerprint {}{}{}{}",
-    "cat /proc/net/bonding/{}",
-];
 
 /// Every command for a node is in a script of the lab, and every playbook is run by a scenario with the variables that are named.
 pub fn commands_are_typed(sources: &[Source]) -> Vec<Finding> {
     let below = |folder: &'static str| sources.iter().filter(move |source| source.path.starts_with(folder));
-    let typed: BTreeSet<&str> = below(SCRIPTS)
-        .flat_map(|script| script.text.lines().filter_map(typed_in))
-        .chain(UNTYPED.iter().copied())
-        .collect();
+    let typed: BTreeSet<&str> =
+        below(SCRIPTS).flat_map(|script| script.text.lines().filter_map(typed_in)).collect();
     findings(sources, messages, |_, text| {
         let text = texts::filled(text, "{}");
         let untyped = of_nodes(&text).into_iter().filter(|command| !typed.contains(command.as_str()));
@@ -60,6 +51,20 @@ pub fn commands_are_typed(sources: &[Source]) -> Vec<Finding> {
         let unrun = unrun.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
         untyped.chain(unrun).collect()
     })
+}
+
+/// A scenario runs each script. `typed.sh` comes before all others.
+pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
+    let calls = sources.iter().filter(|source| source.path.starts_with(SCENARIOS));
+    let calls = calls.flat_map(|scenario| scenario.text.lines());
+    let calls = calls.filter(|line| line.contains("typed(") || line.contains("typed_by("));
+    let run: BTreeSet<&str> = calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
+    let unrun = sources.iter().filter(|source| {
+        source.path.strip_prefix(SCRIPTS).is_some_and(|file| !run.contains(file.trim_end_matches(".sh")))
+    });
+    unrun
+        .map(|script| Finding { path: script.path.clone(), line: 1, what: "no scenario runs it".into() })
+        .collect()
 }
 
 /// The texts of the product without the pages of ansible-doc, and without what it runs or writes itself.
@@ -209,5 +214,18 @@ f("run playbooks/site.yml with -e pve_remove=NAME");"#;
         let sources = sources.map(|(path, text)| Source { path: path.into(), text: text.into() });
         let lines: Vec<usize> = commands_are_typed(&sources).iter().map(|found| found.line).collect();
         assert_eq!(lines, [2, 3, 4, 2]);
+    }
+
+    #[test]
+    fn a_script_that_no_scenario_runs_is_found() {
+        let sources = [
+            ("lab/proof/commands/typed.sh", ""),
+            ("lab/proof/commands/ha.sh", ""),
+            ("lab/proof/commands/ceph.sh", ""),
+            ("lab/proof/src/acceptance/a.rs", "play(\"ceph\");\ntyped(scene, node, &[\"ha\"])?;"),
+        ];
+        let sources = sources.map(|(path, text)| Source { path: path.into(), text: text.into() });
+        let paths: Vec<String> = scripts_are_run(&sources).into_iter().map(|found| found.path).collect();
+        assert_eq!(paths, ["lab/proof/commands/ceph.sh"]);
     }
 }

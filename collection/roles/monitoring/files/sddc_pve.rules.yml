@@ -130,8 +130,7 @@ groups:
             {{- else }}two days{{ end }}{{ else }} has expired{{ end }}
           description: >-
             {{ if eq $labels.file "pve-ssl.pem" }}Run "ansible-playbook -i hosts.ini sddc.pve.trust", which renews it.
-            {{- else if eq $labels.file "pveproxy-ssl.pem" }}Upload a new one in the web interface, under Certificates of the node. An ACME certificate is
-            renewed by "pvenode acme cert renew" there.
+            {{- else if eq $labels.file "pveproxy-ssl.pem" }}Upload a new one, or order one by ACME, in the web interface under Certificates of the node.
             {{- else }}It is the cluster's own authority, which all nodes' certificates depend on: see "Certificate Management" in the manual of
             Proxmox VE.{{ end }}
 
@@ -188,4 +187,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.master }} on {{ $labels.node }} is degraded, a NIC or cable is down"
-          description: See "cat /proc/net/bonding/{{ $labels.master }}" there.
+          description: Run "ip -brief link show master {{ $labels.master }}" there to see which one.

@@ -1,8 +1,8 @@
 //! The commands that messages give a person, typed on nodes. The scripts are in `lab/proof/commands`; scenarios run them on
 //! clusters that they are about to throw away.
 
-use std::fs;
 use std::time::Instant;
+use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
@@ -10,6 +10,7 @@ use super::Scenario;
 use super::monitoring::NODE_PACKAGES;
 use super::scene::Scene;
 use crate::lab::Node;
+use xtask::command::Cmd;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "advised-variables",
@@ -17,6 +18,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     is_long: true,
     run: variables,
 }];
+
+/// Runs only when it is named, since the lab has no genuine node.
+pub(super) const GENUINE: Scenario = Scenario {
+    name: "advised-proxmox",
+    what: "the commands that the emulator lacks work on the genuine node of SDDC_PVE_GENUINE",
+    is_long: true,
+    run: genuine,
+};
 
 /// Runs these scripts on a node, one after the other.
 pub(super) fn typed(scene: &Scene<'_>, node: Node, scripts: &[&str]) -> Result<()> {
@@ -34,6 +43,13 @@ pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Resul
     sh(&format!("bash -c '. /root/typed.sh; . /root/{name}.sh'"))?;
     println!("  {name}.sh in {:.1} s", start.elapsed().as_secs_f64());
     Ok(())
+}
+
+fn genuine(scene: &Scene<'_>) -> Result<()> {
+    let login = env::var("SDDC_PVE_GENUINE").context(
+        "set SDDC_PVE_GENUINE to ssh's arguments for a node that you throw away, such as root@pve1",
+    )?;
+    typed_by(scene, "proxmox", |line| Cmd::new("ssh").args(login.split_whitespace()).arg(line).read())
 }
 
 /// The lab reaches none of Proxmox' package sources, so only the plan is seen.

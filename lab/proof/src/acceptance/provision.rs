@@ -10,6 +10,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::commands::typed;
 use super::play::Run;
 use super::qdevice;
 use super::scene::{Scene, refused, same};
@@ -175,6 +176,8 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     })?;
     refused(&run, &["pve3 is not installed", "has not reported", "last seen"], LIMIT * 2)?;
     same("nodes that failed", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
+    scene.lab.write(service, "/root/printed", &run.output)?;
+    typed(scene, service, &["medium"])?;
     let started = "ls /root/started-* | tr -d '\\n'; rm /root/started-*";
     let all = "/root/started-pve1/root/started-pve2/root/started-pve3".to_owned();
     same("machines that were started", &all, &scene.sh(service, started)?)?;

@@ -40,8 +40,8 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         .look("look at Ceph", |node| Ok(ceph::here(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
     for reason in &due.reboot.vain {
         session.warnings.push(format!(
-            "{own} was rebooted, but the reason remains: {reason}. \"proxmox-boot-tool status\" and \
-             \"proxmox-boot-tool kernel list\" show what it boots"
+            "{own} was rebooted, but the reason remains: {reason}. \"cat /proc/cmdline\" shows what it booted, and \
+             \"Host Bootloader\" in the manual of Proxmox VE how to change that"
         ));
     }
     if !due.kept_back.is_empty() {

@@ -36,7 +36,7 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
     };
     let direction = if most > 0.0 { "ahead of" } else { "behind" };
     let finding = format!("the clock is at least {:.1} s {direction} that of {name}", most.abs());
-    let hint = "let chrony on both nodes follow the same servers, then \"chronyc makestep\"";
+    let hint = "let chrony on both nodes follow the same servers, then \"systemctl restart chrony\"";
     if most.abs() >= GRACE {
         return Finding::failed(format!("{finding}: tickets are refused from {GRACE:.0} s on"), hint);
     }

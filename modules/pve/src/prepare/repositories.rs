@@ -46,7 +46,7 @@ pub(super) fn differing(node: &Node, wanted: Repository) -> anyhow::Result<Vec<C
         ensure!(
             apt::has_subscription(node)?,
             "nothing was changed, since this node has no subscription, without which apt can't read the enterprise repository: enter \
-             its key (pvesubscription set KEY), or choose pve_repository=no-subscription"
+             its key in the web interface under Subscription, or choose pve_repository=no-subscription"
         );
     }
     let version = packages::pve_version(node)?.context("Proxmox VE is not installed on this node")?;
@@ -214,7 +214,7 @@ mod tests {
         assert!(apply(&fake, Repository::NoSubscription).is_empty());
 
         let error = differing(&fake.node(), Repository::Enterprise).unwrap_err().to_string();
-        assert!(error.contains("pvesubscription set KEY"), "{error}");
+        assert!(error.contains("enter its key in the web interface"), "{error}");
         fake.write("/etc/subscription", "pve1c-0000000000\n");
         assert_eq!(apply(&fake, Repository::Enterprise), ["sddc-pve.sources"]);
         let ours = fake.machine().read(OURS[0]);

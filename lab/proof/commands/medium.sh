@@ -1,0 +1,28 @@
+# On the host that installs others. /root/printed has the output of provision.yml.
+cd "$(mktemp -d)"
+touch proxmox-ve.iso
+server=$(hostname --ip-address):8443
+served=$(openssl s_client -connect "$server" </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256)
+
+# Only Proxmox has this program. The stand-in takes the options of its prepare-iso for an answer by HTTP (pve-installer,
+# proxmox-auto-install-assistant/src/main.rs), and keeps each in a file, where the original writes them to the medium.
+proxmox-auto-install-assistant() {
+    [ "$1" = prepare-iso ] && [ -f "$2" ] && shift 2 || return
+    while [ $# -gt 0 ]; do
+        case $1 in
+        --fetch-from | --url | --cert-fingerprint | --answer-auth-token) echo "$2" >"${1#--}" && shift 2 || return ;;
+        *) echo "unknown option $1"; return 1 ;;
+        esac
+    done
+}
+export -f proxmox-auto-install-assistant
+
+typed 'proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from http --url https://{}/answer --cert-fingerprint {}{}{}{}' \
+    {}="$server" {}="${served#*=}" {}=' --answer-auth-token "$(cat /var/lib/sddc-pve/provision/token)"' {}= {}=
+grep -qF -- "${command//\"/\\\"}" /root/printed
+
+# As the installer of an unknown machine asks: with the medium's token it is only unknown, with another it is not let in.
+status_with() {
+    curl -sk -o /dev/null -w '%{http_code}' -H "Authorization: Bearer $1" --json '{"network_interfaces": [{"link": "eno1", "mac": "52:54:00:00:00:99"}]}' "$(cat url)"
+}
+[ "$(status_with "$(cat answer-auth-token)") $(status_with provision:wrong)" = "404 401" ]
