@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::claim;
-use super::plan::{Job, Part};
+use super::plan::{Job, Part, Plan};
 use super::step::{Fields, Step, field, fields};
 
 /// The public half of the key that a node has made for its join, or why it has none.
@@ -143,7 +143,9 @@ pub(super) fn join(step: &mut Step<'_>) -> Result<Fields, Failure> {
         nodes_before: left["nodes_before"].as_u64(),
         key: None,
     };
-    Err(failure.with("share", joined))
+    // The reason is shown once: when the node is released, together with what came of undoing.
+    let msg = "the join failed: it is undone next, and the reason follows".to_owned();
+    Err(Failure { msg, ..failure }.with("share", joined))
 }
 
 fn shared(mut result: Fields, joined: &Joined) -> Fields {
@@ -190,7 +192,9 @@ pub(super) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
     for (part, id) in credentials {
         match step.apply(part, Job::Revoke, json!({ "id": id })) {
             Ok(_) => {}
-            Err(failure) if part.jobs[&Job::Revoke]["type"] == "temporary_password" => return Err(failure),
+            Err(failure) if part.jobs[&Job::Revoke]["type"] == "temporary_password" => {
+                return Err(Failure { msg: with_failed_joins(&failure.msg, &plan), ..failure });
+            }
             // Without quorum nothing can be revoked, and it expires by itself.
             Err(failure) => step.say(&failure.msg),
         }
@@ -199,14 +203,19 @@ pub(super) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
         return Ok(plan.into_fields());
     }
     // What the other members would find wrong follows from it, and says less.
-    let mut lines = vec![format!(
+    let text = format!(
         "{} could not be reached any more while joining {}, which may list the node already: bring it up and run this again to \
          finish the join. If it is gone for good, playbooks/remove.yml removes it from the cluster",
         lost.join(", "),
         plan.cluster_name
-    )];
-    lines.extend(plan.parts.iter().filter_map(|part| part.failure.clone()));
-    Err(Failure::new(lines.join("\n")))
+    );
+    Err(Failure::new(with_failed_joins(&text, &plan)))
+}
+
+/// A failure of the member ends the run without the new plan, so it has to say why nodes did not join.
+fn with_failed_joins(text: &str, plan: &Plan) -> String {
+    let reasons = plan.parts.iter().filter_map(|part| part.failure.as_deref());
+    [text].into_iter().chain(reasons).collect::<Vec<_>>().join("\n")
 }
 
 /// Takes nodes off the member's list, and returns what came of it: a refusal is reported with the failure of the join.

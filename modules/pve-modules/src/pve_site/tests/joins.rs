@@ -100,6 +100,28 @@ fn a_failed_join_is_undone_and_the_others_are_validated_without_its_node() {
 }
 
 #[test]
+fn the_reason_of_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
+    for is_revoked in [true, false] {
+        let mut run = Run::fresh(2).with("pve_join_method", json!("auto"));
+        run.confirmed();
+        run.answer = Box::new(move |_, module, args| match is_join(module, args) {
+            true => Some(Err(Failure::new("no corosync"))),
+            false => (args["id"] == "id1" && !is_revoked).then(|| Err(Failure::new("not revoked"))),
+        });
+        let admitted = run.on("pve1", "admit", json!({ "wave": ["pve2"] }));
+        let more = json!({ "wave": ["pve2"], "admissions": admitted["share"] });
+        let results = [
+            run.everywhere("join", more.clone())["pve2"].clone(),
+            run.once("close", more),
+            run.on("pve2", "release", json!({})),
+        ];
+        assert_eq!(results[0]["failed"], true);
+        let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));
+        assert_eq!(has_reason, [false, !is_revoked, is_revoked]);
+    }
+}
+
+#[test]
 fn a_join_that_settling_finishes_has_not_failed() {
     let mut run = Run::fresh(2);
     run.confirmed();
