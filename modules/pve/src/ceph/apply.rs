@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::did::Did;
 use super::look::{conf, installed, status};
 use super::missing::{LISTS, STAGES, Step, has, pools};
 use super::place::Place;
@@ -23,15 +24,13 @@ const UP: Duration = Duration::from_secs(180);
 const LOOK: Duration = Duration::from_millis(500);
 /// Makes it.
 pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let mut did = Vec::new();
+    let mut did = Did::default();
     for stage in STAGES {
         for step in stage(run.node, request)? {
-            let line = step.line();
-            run.step(&line, |run| take(run, request, &step).map(|detail| ((), detail)))?;
-            did.push(line);
+            did.step(run, step.line(), |run| take(run, request, &step))?;
         }
     }
-    Ok(json!({ "did": did }))
+    Ok(did.into_result())
 }
 
 fn take(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<String> {

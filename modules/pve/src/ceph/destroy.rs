@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::did::Did;
 use super::look::{conf, status};
 use super::place::REALLY;
 use super::{Service, ceph_json, firewall, last_lines, leave, osds, pveceph, run_ceph};
@@ -114,57 +115,51 @@ pub fn disks_of(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
 
 /// Does it.
 pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let mut did = Vec::new();
-    let mut step =
-        |run: &mut Run<'_>, line: String, work: &dyn Fn(&mut Run<'_>) -> anyhow::Result<String>| {
-            run.step(&line, |run| work(run).map(|detail| ((), detail)))?;
-            did.push(line);
-            anyhow::Ok(())
-        };
+    let mut did = Did::default();
     for id in storages(run.node)? {
-        step(run, format!("remove storage {id}"), &|run| remove_storage(run, &id))?;
+        did.step(run, format!("remove storage {id}"), |run| remove_storage(run, &id))?;
     }
     let mounted = mounts::of_ceph(run.node, &request.fsid, &ceph::monitors(run.node)?)?;
     if !mounted.is_empty() {
-        step(run, format!("unmount {}", mounted.join(", ")), &|run| {
+        did.step(run, format!("unmount {}", mounted.join(", ")), |run| {
             let held = mounts::unmount(run.node, mounted.iter().map(String::as_str)).join(", ");
             Ok(if held.is_empty() { held } else { format!("in use, and removed all the same: {held}") })
         })?;
     }
     if request.only_lets_go {
-        return Ok(json!({ "did": did }));
+        return Ok(did.into_result());
     }
     let has_monitors = conf(run.node)?.is_some_and(|conf| !conf.monitors.is_empty());
     if has_monitors {
         for filesystem in named(&ceph_json(run.node, &["fs", "ls"])?, "name") {
-            step(run, format!("remove CephFS {filesystem}"), &|run| {
+            did.step(run, format!("remove CephFS {filesystem}"), |run| {
                 remove_filesystem(run.node, &filesystem).map(|()| String::new())
             })?;
         }
         for pool in named(&ceph_json(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name") {
             if pool != OF_MANAGER {
-                step(run, format!("destroy pool {pool}"), &|run| destroy_pool(run.node, &pool))?;
+                did.step(run, format!("destroy pool {pool}"), |run| destroy_pool(run.node, &pool))?;
             }
         }
     }
     let here = ceph::here(run.node)?;
     for id in here.iter().filter_map(|daemon| daemon.strip_prefix("osd.")?.parse::<u32>().ok()) {
-        step(run, format!("destroy osd.{id}"), &|run| destroy_osd(run, &request.own, id))?;
+        did.step(run, format!("destroy osd.{id}"), |run| destroy_osd(run, &request.own, id))?;
     }
     // One whose disk has died has nothing here, and `pveceph purge` refuses as long as Ceph knows it.
     let left = if has_monitors { osds::list(run.node)? } else { Vec::new() };
     for osd in left.iter().filter(|osd| osd.host == request.own) {
-        step(run, format!("forget osd.{}", osd.id), &|run| {
+        did.step(run, format!("forget osd.{}", osd.id), |run| {
             run_ceph(run.node, &["osd", "purge", &osd.id.to_string(), REALLY]).map(|()| String::new())
         })?;
     }
     let as_leaving = leave::Request { own: request.own.clone(), ..leave::Request::default() };
     for path in &request.disks {
-        step(run, format!("empty {path}"), &|run| leave::clear(run.node, &as_leaving, path))?;
+        did.step(run, format!("empty {path}"), |run| leave::clear(run.node, &as_leaving, path))?;
     }
     for kind in [Service::Mds, Service::Mgr] {
         if let Some(id) = ceph::id_of(&here, kind.word(), &request.own) {
-            step(run, format!("remove the {}", kind.title()), &|run| destroy_daemon(run, kind, id))?;
+            did.step(run, format!("remove the {}", kind.title()), |run| destroy_daemon(run, kind, id))?;
         }
     }
     // Without a configuration, as where `pveceph purge` was cut off, there is only a folder.
@@ -177,22 +172,22 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     if is_last {
         let pools = named(&ceph_json(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name");
         for pool in pools {
-            step(run, format!("destroy pool {pool}"), &|run| destroy_pool(run.node, &pool))?;
+            did.step(run, format!("destroy pool {pool}"), |run| destroy_pool(run.node, &pool))?;
         }
     } else if let Some(id) = monitor {
-        step(run, "remove the monitor".to_owned(), &|run| destroy_daemon(run, Service::Mon, id))?;
+        did.step(run, "remove the monitor".to_owned(), |run| destroy_daemon(run, Service::Mon, id))?;
     }
     let is_left = monitor.is_none() || ceph::here(run.node)?.is_empty();
     if is_left && ceph::is_used(run.node)? {
         // `pveceph purge` refuses as long as there is any pool, and the manager's own is there until the last monitor goes.
-        step(run, "forget the keys of this node".to_owned(), &|run| {
+        did.step(run, "forget the keys of this node".to_owned(), |run| {
             run.node.remove(BOOTSTRAP)?;
             Ok(String::new())
         })?;
     } else {
-        step(run, "forget Ceph".to_owned(), &purge)?;
+        did.step(run, "forget Ceph".to_owned(), purge)?;
     }
-    Ok(json!({ "did": did }))
+    Ok(did.into_result())
 }
 
 fn named(list: &Value, key: &str) -> Vec<String> {

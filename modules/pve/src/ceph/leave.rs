@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::did::Did;
 use super::osds::{self, Map, Osd};
 use super::plan::Successor;
 use super::{Service, apply, ceph_json, last_lines, place, pveceph, run_ceph, succession};
@@ -253,36 +254,30 @@ pub fn wait(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resul
 
 /// Does it.
 pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let mut did = Vec::new();
-    let mut step =
-        |run: &mut Run<'_>, line: String, work: &dyn Fn(&mut Run<'_>) -> anyhow::Result<String>| {
-            run.step(&line, |run| work(run).map(|detail| ((), detail)))?;
-            did.push(line);
-            anyhow::Ok(())
-        };
+    let mut did = Did::default();
     let map = Map::look(run.node)?;
     let leaving: Vec<u32> = request.present(&map).iter().map(|osd| osd.id).collect();
     if !request.is_emptied {
         for id in leaving {
-            step(run, format!("mark osd.{id} out"), &|run| mark_out(run.node, id))?;
+            did.step(run, format!("mark osd.{id} out"), |run| mark_out(run.node, id))?;
         }
-        return Ok(json!({ "did": did }));
+        return Ok(did.into_result());
     }
     for id in leaving {
-        step(run, format!("destroy osd.{id}"), &|run| destroy(run, request, id))?;
+        did.step(run, format!("destroy osd.{id}"), |run| destroy(run, request, id))?;
     }
     for path in &request.disks {
-        step(run, format!("empty {path}"), &|run| clear(run.node, request, path))?;
+        did.step(run, format!("empty {path}"), |run| clear(run.node, request, path))?;
     }
     // The monitor last: the others need it to be taken away.
     for kind in [Service::Mds, Service::Mgr, Service::Mon] {
         if present_services(run.node, request)?.contains(&kind) {
-            step(run, format!("remove the {} of {}", kind.title(), request.own), &|run| {
+            did.step(run, format!("remove the {} of {}", kind.title(), request.own), |run| {
                 remove(run, request, kind)
             })?;
         }
     }
-    Ok(json!({ "did": did }))
+    Ok(did.into_result())
 }
 
 fn mark_out(node: &Node, id: u32) -> anyhow::Result<String> {
@@ -368,6 +363,8 @@ fn remove(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

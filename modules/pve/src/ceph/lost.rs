@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::did::Did;
 use super::leave::is_whole;
 use super::look::status;
 use super::osds::{self, Osd};
@@ -122,32 +123,33 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     let remains = Remains::look(run.node, lost)?;
     let faults = faults_now(run.node, lost, &remains)?;
     ensure!(faults.is_empty(), "{}", faults.join("; "));
-    let mut did = Vec::new();
-    let mut step = |run: &mut Run<'_>, line: String, work: &dyn Fn(&Run<'_>) -> anyhow::Result<()>| {
-        run.step(&line, |run| work(run).map(|()| ((), String::new())))?;
-        did.push(line);
-        anyhow::Ok(())
-    };
+    let mut did = Did::default();
     for id in remains.osds.iter().map(|osd| osd.id.to_string()) {
-        step(run, format!("forget osd.{id}"), &|run| run_ceph(run.node, &["osd", "purge", &id, REALLY]))?;
+        did.step(run, format!("forget osd.{id}"), |run| {
+            run_ceph(run.node, &["osd", "purge", &id, REALLY]).map(|()| String::new())
+        })?;
     }
     if remains.has_place {
-        step(run, format!("forget the place of {lost}"), &|run| {
-            run_ceph(run.node, &["osd", "crush", "rm", lost])
+        did.step(run, format!("forget the place of {lost}"), |run| {
+            run_ceph(run.node, &["osd", "crush", "rm", lost]).map(|()| String::new())
         })?;
     }
     for id in &remains.metadata_servers {
-        step(run, format!("forget the metadata server of {lost}"), &|run| forget(run, "mds", id))?;
+        did.step(run, format!("forget the metadata server of {lost}"), |run| {
+            forget(run, "mds", id).map(|()| String::new())
+        })?;
     }
     for id in &remains.monitors {
-        step(run, format!("forget the monitor of {lost}"), &|run| forget(run, "mon", id))?;
+        did.step(run, format!("forget the monitor of {lost}"), |run| {
+            forget(run, "mon", id).map(|()| String::new())
+        })?;
     }
     // That of a manager, which Ceph knows no more when it is down.
     run_ceph(run.node, &["auth", "rm", &format!("mgr.{lost}")])?;
     succession::note_gone(run.node, lost)?;
     let left = Remains::look(run.node, lost)?;
     ensure!(left.is_empty(), "Ceph still knows {} of {lost}", left.names().join(", "));
-    Ok(json!({ "did": did }))
+    Ok(did.into_result())
 }
 
 /// `pveceph` also takes a daemon out of ceph.conf, and wants to see its folder (PVE/API2/Ceph/MON.pm, `destroymon`), which it removes.

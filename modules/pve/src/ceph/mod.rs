@@ -4,6 +4,7 @@
 
 mod apply;
 pub mod destroy;
+mod did;
 mod firewall;
 pub mod leave;
 pub mod look;
