@@ -37,6 +37,8 @@ struct Ceph {
     has_database: bool,
     /// Flags that somebody has set.
     flags: &'static str,
+    /// Units that have crashed so often that systemd starts them no more.
+    given_up: Vec<&'static str>,
 }
 
 impl Ceph {
@@ -53,6 +55,7 @@ impl Ceph {
             is_quorate_without: None,
             has_database: false,
             flags: "",
+            given_up: Vec::new(),
         }
     }
 
@@ -160,6 +163,12 @@ impl Ceph {
                     osd.status = "down";
                 }
                 fine(true)
+            }
+            // It fails for a unit that is not loaded, as one that was stopped without a crash.
+            ["systemctl", "reset-failed", unit] => {
+                let is_loaded = self.given_up.contains(&unit);
+                self.given_up.retain(|other| *other != unit);
+                fine(is_loaded)
             }
             ["pveceph", "osd", "destroy", ..] => {
                 let osd = self.osds.remove(&id()).unwrap();
@@ -308,6 +317,16 @@ fn copies_without_another_place_keep_an_osd_that_works() {
     assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
     assert_eq!(ceph.lock().unwrap().osds[&2].status, "destroyed");
     assert!(!is_empty(&fake), "the old disk is left as it is");
+}
+
+#[test]
+fn the_crashes_of_an_osd_do_not_keep_its_successor_from_starting() {
+    let (fake, ceph) =
+        node(Ceph { given_up: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..Ceph::new(3, 3) });
+    ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
+    let result = call(&fake, json!({"successor": "now"}));
+    assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
+    assert_eq!(ceph.lock().unwrap().given_up, ["ceph-osd@7.service"]);
 }
 
 #[test]
