@@ -1,4 +1,4 @@
-//! Validation: a cluster that is broken in one way is found broken in that way, and found whole once it is mended.
+//! Validation: a cluster that is broken in one way is found broken in that way, and found whole once it is repaired.
 
 use std::time::{Duration, Instant};
 
@@ -14,10 +14,10 @@ struct Fault {
     what: &'static str,
     /// The one finding that must name it.
     id: &'static str,
-    /// Whether the node itself says so and no other one; else others say it of the node.
+    /// Whether the node itself says so and no other one; else all nodes that answer say it.
     is_own: bool,
     break_it: fn(&Scene<'_>, Node) -> Result<()>,
-    mend_it: fn(&Scene<'_>, Node) -> Result<()>,
+    repair_it: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
 const CERTIFICATE: &str = "cd /etc/pve/nodes/$(hostname) && cp pve-ssl.pem /root/kept.pem && openssl req -x509 -newkey \
@@ -34,28 +34,28 @@ const FAULTS: &[Fault] = &[
         id: "node-off",
         is_own: false,
         break_it: |scene, node| scene.lab.kill(node),
-        mend_it: |scene, node| scene.lab.start(node),
+        repair_it: |scene, node| scene.lab.start(node),
     },
     Fault {
         what: "one link is cut",
         id: "links-connected",
         is_own: false,
         break_it: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
-        mend_it: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+        repair_it: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
     },
     Fault {
         what: "chrony is frozen",
         id: "time-synchronised",
         is_own: true,
         break_it: |scene, node| scene.sh(node, "systemctl kill --signal=STOP chrony").map(drop),
-        mend_it: |scene, node| scene.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
+        repair_it: |scene, node| scene.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
     },
     Fault {
         what: "a certificate is replaced",
         id: "certificates",
         is_own: true,
         break_it: |scene, node| scene.sh(node, CERTIFICATE).map(drop),
-        mend_it: |scene, node| {
+        repair_it: |scene, node| {
             scene.sh(node, "cp /root/kept.pem /etc/pve/nodes/$(hostname)/pve-ssl.pem").map(drop)
         },
     },
@@ -67,27 +67,27 @@ const FAULTS: &[Fault] = &[
             let line = "cp /etc/corosync/corosync.conf /root/kept.conf && sed -i s/token/tokem/ /etc/corosync/corosync.conf";
             scene.sh(node, line).map(drop)
         },
-        mend_it: |scene, node| scene.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
+        repair_it: |scene, node| scene.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
     },
 ];
 
 /// What check.yml may print on a terminal, all lines of Ansible among them.
 const MOST_LINES: usize = 25;
 
-/// A run of check.yml failed for one cause, told once and in few lines.
+/// A run of check.yml failed for one cause, reported once and in few lines.
 pub(super) fn one_cause(run: &Run, id: &str, words: &[&str]) -> Result<()> {
     ensure!(!run.is_success, "check.yml finds nothing wrong: {id} is missing");
     let causes = run.output.lines().filter(|line| line.starts_with("ERROR ")).count();
     let text = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
     let is_named =
         causes == 1 && text.contains(&format!("[{id}")) && words.iter().all(|word| text.contains(word));
-    ensure!(is_named, "not {id} alone is told, with {words:?}:\n{}", run.output);
+    ensure!(is_named, "not {id} alone is reported, with {words:?}:\n{}", run.output);
     let count = run.output.lines().count();
     ensure!(count <= MOST_LINES, "check.yml prints {count} lines:\n{}", run.output);
     Ok(())
 }
 
-/// check.yml names each fault once and fails, and says in one line that all is well once it is mended.
+/// check.yml names each fault once and fails, and says in one line that all is well once it is repaired.
 pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     let patient = nodes[2];
@@ -96,9 +96,9 @@ pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
         loop {
             let run = scene.play("check.yml", label).run()?;
             if run.is_success {
-                let is_told =
+                let is_reported =
                     run.output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
-                ensure!(is_told, "it is not said that the cluster is healthy:\n{}", run.output);
+                ensure!(is_reported, "it is not said that the cluster is healthy:\n{}", run.output);
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -115,13 +115,13 @@ pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
             _ => {}
         }
         let run = scene.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();
-        (fault.mend_it)(scene, patient)?;
+        (fault.repair_it)(scene, patient)?;
         let run = run?;
         // What all nodes that answer see is shown without their names.
-        let seen_by = if fault.is_own { format!("seen by {patient}]") } else { format!("[{}", fault.id) };
-        one_cause(&run, fault.id, &[&patient.name(), &seen_by])?;
+        let seen_by = if fault.is_own { format!(", seen by {patient}") } else { String::new() };
+        one_cause(&run, fault.id, &[&patient.name(), &format!("[{}{seen_by}]", fault.id)])?;
         println!("  {}: {}", fault.what, fault.id);
-        whole(&format!("mended-{}", fault.id))?;
+        whole(&format!("repaired-{}", fault.id))?;
     }
     Ok(())
 }
