@@ -57,6 +57,7 @@ const RULES: &[Rule] = &[
     Rule { name: "short-messages", check: words::short_messages },
     Rule { name: "named-things-exist", check: words::names_exist },
     Rule { name: "commands-are-typed", check: commands::commands_are_typed },
+    Rule { name: "scripts-are-run", check: commands::scripts_are_run },
 ];
 
 /// The command.

@@ -347,7 +347,7 @@ def route(ignored: list[str]) -> dict[str, Any]:
 
 
 def alertmanager(wanted: dict[str, Any]) -> dict[str, Any]:
-    """Return a configuration, the ways by which it tells somebody, and what could not be understood."""
+    """Return a configuration, the ways by which it notifies somebody, and what could not be understood."""
     version = release(str(wanted.get("version") or ""))
     faults: list[str] = []
     receivers: dict[str, dict[str, Any]] = {}

@@ -35,13 +35,13 @@ fn ensure_key(host: &Host, path: &str, bits: &str, mode: u32) -> io::Result<()> 
 }
 
 /// Makes what is missing: authentication key, form key, certificate authority, the node's own certificate, and
-/// the latter anew when `force` says so. True when the node has a new certificate.
+/// the latter again when `force` says so. True when the node has a new certificate.
 pub fn ensure_all(host: &Host, force: bool) -> io::Result<bool> {
     ensure_auth_key(host)?;
     ensure_key(host, WWW_KEY, "2048", 0o640)?;
     let node_key = host.node_file("pve-ssl.key");
     ensure_key(host, &node_key, "2048", 0o640)?;
-    // A new authority makes the node's own certificate anew, and no other node's.
+    // A new authority makes the node's own certificate again, and no other node's.
     let force = ensure_authority(host)? || force;
     let certificate = host.node_file("pve-ssl.pem");
     if host.exists(&certificate) && !force || host.faults.now().no_certificate {

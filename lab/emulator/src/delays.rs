@@ -104,7 +104,7 @@ impl Step {
     }
 }
 
-/// Where the factor stands; read anew at each use, so that a test can change it while the node runs.
+/// Where the factor stands; read again at each use, so that a test can change it while the node runs.
 #[derive(Clone, Debug)]
 pub struct Delays {
     file: PathBuf,

@@ -1,4 +1,4 @@
-//! Faults that a test injects through `/var/lib/pve-lab/faults.json`: read anew at each use, so that a test can
+//! Faults that a test injects through `/var/lib/pve-lab/faults.json`: read again at each use, so that a test can
 //! set and clear them while the node runs. Without the file nothing is faulty.
 
 use std::io;
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_are_read_anew_at_each_use() {
+    fn faults_are_read_again_at_each_use() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("faults.json");
         let faults = Faults::at(&file);

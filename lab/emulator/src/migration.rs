@@ -43,7 +43,7 @@ fn volumes(config: &str) -> Vec<Volume<'_>> {
         };
         let path = value.split(',').next().unwrap_or_default().trim_start_matches("file=");
         let has = |option: &str| value.split(',').any(|part| part == option);
-        // A path that other nodes are said to have too, an empty drive, and what is made anew at each start.
+        // A path that other nodes are said to have too, an empty drive, and what is recreated at each start.
         if has("shared=1") || path == "none" || path.contains("cloudinit") {
             continue;
         }
@@ -230,14 +230,17 @@ fn lacks(host: &Host, guest: &Guest, target: &str) -> Option<String> {
     let (login, paths) = (format!("root@{address}"), wanted.iter().map(|(path, _)| path.as_str()));
     let options = ["-o", "BatchMode=yes", "-o", &alias, "-o", &known, "-o", "GlobalKnownHostsFile=none"];
     let look = ["ls", "-d"].into_iter().chain(paths).collect::<Vec<_>>().join(" ");
-    let said = host.run(&[&["ssh"], &options[..], &[&login, &look]].concat());
-    if said.status == 255 {
+    let output = host.run(&[&["ssh"], &options[..], &[&login, &look]].concat());
+    if output.status == 255 {
         return Some(format!(
             "Can't connect to destination address using public key: {}",
-            said.stderr.trim()
+            output.stderr.trim()
         ));
     }
-    wanted.into_iter().find(|(path, _)| !said.stdout.lines().any(|line| line == path)).map(|(_, fault)| fault)
+    wanted
+        .into_iter()
+        .find(|(path, _)| !output.stdout.lines().any(|line| line == path))
+        .map(|(_, fault)| fault)
 }
 
 /// Takes a guest to another node: a virtual machine runs on while its memory travels, a container is off for so long. Where the other
@@ -334,10 +337,10 @@ mod tests {
         let host = Host::new(root.path(), Arc::new(Machine));
         guests::start(&host, 100).unwrap();
         let guest = guests::of_node(&host, is_container).remove(0);
-        let said = migrate(&host, &guest, "pve1", options).err().unwrap_or_default();
+        let output = migrate(&host, &guest, "pve1", options).err().unwrap_or_default();
         let runs =
             |node: &str| root.path().join(format!("var/lib/pve-lab/shared/running/{node}/100")).exists();
-        (said, runs("pve3"), runs("pve1"))
+        (output, runs("pve3"), runs("pve1"))
     }
 
     #[test]
@@ -369,11 +372,11 @@ mod tests {
                 "script 'local:snippets/a.sh' does not exist",
             ),
         ] {
-            let (said, is_here, is_there) = moved(is_container, &config, with_disks);
-            assert!(said.contains(text) && is_here && !is_there, "{config}: {said} {is_here} {is_there}");
+            let (output, is_here, is_there) = moved(is_container, &config, with_disks);
+            assert!(output.contains(text) && is_here && !is_there, "{config}: {output} {is_here} {is_there}");
         }
-        let (said, is_here, _) = moved(false, "scsi0: thin:vm-100-disk-0\n", Options::default());
-        assert!(said.contains("without with-local-disks option") && is_here);
+        let (output, is_here, _) = moved(false, "scsi0: thin:vm-100-disk-0\n", Options::default());
+        assert!(output.contains("without with-local-disks option") && is_here);
     }
 
     #[test]
@@ -395,7 +398,10 @@ mod tests {
 
     #[test]
     fn a_container_whose_bridge_is_missing_has_gone_and_is_off() {
-        let (said, is_here, is_there) = moved(true, "net0: name=eth0,bridge=vmbr7\n", Options::default());
-        assert!(said.contains("start container on target node failed") && !is_here && !is_there, "{said}");
+        let (output, is_here, is_there) = moved(true, "net0: name=eth0,bridge=vmbr7\n", Options::default());
+        assert!(
+            output.contains("start container on target node failed") && !is_here && !is_there,
+            "{output}"
+        );
     }
 }

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_arguments_are_told() {
+    fn wrong_arguments_are_reported() {
         let run = |line: &str| run(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()).unwrap_err();
         assert!(run("127.0.0.1:1").starts_with("usage: "));
         assert!(run("here 127.0.0.1:2 1 0").starts_with("here: "));

@@ -60,7 +60,7 @@ impl System for RealSystem {
             Err(error) => return outcome(Err(error)),
         };
         if let (Some(bytes), Some(mut pipe)) = (stdin, child.stdin.take()) {
-            // A program that does not read its input ends the pipe early; its exit code tells what happened.
+            // A program that does not read its input ends the pipe early; its exit code reports what happened.
             let _ = pipe.write_all(bytes);
         }
         outcome(child.wait_with_output())

@@ -139,7 +139,7 @@ impl Task {
         self.record(&format!("{text}\n"));
     }
 
-    /// Ends the task. At a shell the error goes to standard error, and nothing else tells of it.
+    /// Ends the task. At a shell the error goes to standard error, and nothing else reports it.
     pub fn finish(self, result: Result<(), String>) {
         let status = match &result {
             Ok(()) => {

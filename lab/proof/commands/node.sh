@@ -23,7 +23,7 @@ typed 'ip address'; says 'inet 10\.'
 typed 'ip -statistics link'; says errors
 # A bridge is the master of its ports as a bond is, and needs no module for bonding.
 ip link add typed0 type bridge && ip link add port0 master typed0 type veth peer name port1
-typed 'ip -brief link show master {}' {}=typed0; says '^port0@port1 +DOWN '; [ "$(wc -l <<<"$said")" = 1 ]
+typed 'ip -brief link show master {}' {}=typed0; says '^port0@port1 +DOWN '; [ "$(wc -l <<<"$output")" = 1 ]
 typed 'ss -ulpn'; says ':5405 .*corosync'
 typed 'iptables -S'; says '^-P INPUT'
 nft add table inet typed

@@ -2,21 +2,21 @@
 # `cargo xtask tidy` fails for a command that no script has.
 set -euo pipefail
 export SYSTEMD_PAGER= DEBIAN_FRONTEND=noninteractive
-trap 'echo "line $LINENO fails: $BASH_COMMAND; the last command said: ${said:-}" >&2' ERR
+trap 'echo "line $LINENO fails: $BASH_COMMAND; the last command printed: ${output:-}" >&2' ERR
 
 # typed COMMAND [PLACEHOLDER=VALUE]…: runs COMMAND as the message has it, with each VALUE in place of the next PLACEHOLDER.
-# It must succeed. What was run is in $command, its output in $said.
+# It must succeed. What was run is in $command, its output in $output.
 typed() {
     local filling ended=0
     command=$1
     for filling in "${@:2}"; do command=${command/"${filling%%=*}"/"${filling#*=}"}; done
-    said=$(bash -c "$command" 2>&1 <<<"${answer:-}") || ended=$?
-    [ "$ended" = 0 ] || { echo "\"$command\" ends with $ended: $said" >&2; exit 1; }
+    output=$(bash -c "$command" 2>&1 <<<"${answer:-}") || ended=$?
+    [ "$ended" = 0 ] || { echo "\"$command\" ends with $ended: $output" >&2; exit 1; }
 }
 
 # says PATTERN: the last command printed this.
 says() {
-    grep -Eq -- "$1" <<<"$said" || { echo "line ${BASH_LINENO[0]}: no \"$1\" in: $said" >&2; exit 1; }
+    grep -Eq -- "$1" <<<"$output" || { echo "line ${BASH_LINENO[0]}: no \"$1\" in: $output" >&2; exit 1; }
 }
 
 # await CONDITION: waits until it holds.

@@ -111,10 +111,10 @@ const SCENARIOS: &[Scenario] = &[
         run: firewall::lets_in_who_got_in,
     },
     Scenario {
-        name: "firewall-taken-back",
-        what: "a node that lets no new connection in since its ports were changed takes that back",
+        name: "firewall-undone",
+        what: "a node that lets no new connection in since its ports were changed undoes that",
         is_long: true,
-        run: firewall::takes_it_back,
+        run: firewall::undoes_it,
     },
     Scenario {
         name: "fourth",
@@ -124,7 +124,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "waves",
-        what: "nine nodes in waves cost quorum at the second only, a wave that fails is taken back",
+        what: "nine nodes in waves cost quorum at the second only, a wave that fails is undone",
         is_long: true,
         run: waves::nine,
     },
@@ -190,7 +190,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "join-killed",
-        what: "a join that is told to end undoes, and after kill -9 the next run ends well",
+        what: "a join that is asked to end undoes, and after kill -9 the next run ends well",
         is_long: true,
         run: access::join_is_killed,
     },
@@ -256,7 +256,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "man-in-the-middle",
-        what: "who is not the member is told no secret; tickets that are over let nobody in",
+        what: "who is not the member gets no secret; tickets that are over let nobody in",
         is_long: true,
         run: middle::hears_nothing,
     },
@@ -274,7 +274,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "terminated",
-        what: "a module that is told to end says so, its operation goes on",
+        what: "a module that is asked to end says so, its operation goes on",
         is_long: true,
         run: access::module_is_terminated,
     },
@@ -334,7 +334,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "trust",
-        what: "wrong host keys, bad certificates and root's keys are mended, nobody else's are touched",
+        what: "wrong host keys, bad certificates and root's keys are repaired, nobody else's are touched",
         is_long: true,
         run: trust::all,
     },
@@ -356,16 +356,16 @@ const SCENARIOS: &[Scenario] = &[
         is_long: true,
         run: secrets::every_method,
     },
-    Scenario { name: "examples", what: "every example plays", is_long: false, run: examples::by_collection },
+    Scenario { name: "examples", what: "every example runs", is_long: false, run: examples::by_collection },
     Scenario {
         name: "examples-library",
-        what: "every example plays the same by the collection and from a role's library/",
+        what: "every example runs the same by the collection and from a role's library/",
         is_long: true,
         run: examples::all,
     },
     Scenario {
         name: "installed",
-        what: "sddc.pve.site plays from the installed tarball",
+        what: "sddc.pve.site runs from the installed tarball",
         is_long: true,
         run: controllers::installed,
     },
@@ -377,7 +377,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "runner",
-        what: "site.yml plays by ansible-runner: transmit, worker, process",
+        what: "site.yml runs by ansible-runner: transmit, worker, process",
         is_long: true,
         run: controllers::runner,
     },

@@ -1,5 +1,5 @@
-//! `cargo xtask measure --against COMMIT [ROUNDS]`: this checkout and another commit play `site.yml` in turn on nodes of the same
-//! lab. Knows what to play and how to compare; where a play's time went is told by `steps`.
+//! `cargo xtask measure --against COMMIT [ROUNDS]`: this checkout and another commit run `site.yml` in turn on nodes of the same
+//! lab. Knows what to run and how to compare; where a play's time went is reported by `steps`.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -14,14 +14,14 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{build, stage, venv};
 
-/// Rounds unless told otherwise.
+/// Rounds by default.
 pub const ROUNDS: usize = 3;
 const FEW: u8 = 3;
 const MANY: u8 = 9;
-/// What is played in this order, the last in the first round only: it takes as long as all others.
+/// What is run in this order, the last in the first round only: it takes as long as all others.
 const JOBS: [&str; 4] = ["three fresh nodes", "again, nothing to do", "a fourth node", "nine fresh nodes"];
 
-/// A checkout whose playbooks are played.
+/// A checkout whose playbooks are run.
 struct Side {
     name: String,
     root: PathBuf,
@@ -108,7 +108,7 @@ impl Side {
         self.play(project, lab, 3, MANY)
     }
 
-    /// Plays `site.yml` as this side's users do, with its own `ansible.cfg`, and has corosync confirm the result.
+    /// Runs `site.yml` as this side's users do, with its own `ansible.cfg`, and has corosync confirm the result.
     fn play(&mut self, project: &Project, lab: &Lab<'_>, job: usize, nodes: u8) -> Result<()> {
         let idle = calm::wait()?;
         let play = venv::program(project, "ansible-playbook").arg("-i").arg(project.lab_inventory());

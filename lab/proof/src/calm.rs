@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 pub const IDLE: f64 = 0.9;
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Waits until the machine is calm, but not for ever; returns how idle it was at last.
+/// Waits until the machine is calm, but not forever; returns how idle it was at last.
 pub fn wait() -> Result<f64> {
     let deadline = Instant::now() + PATIENCE;
     loop {

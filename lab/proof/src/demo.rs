@@ -31,10 +31,10 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     steps.run("ask every node", || playbook(project, "check.yml", &[]).run())?;
     steps.run("ask corosync itself", || {
         let nodes = Node::first(NODES);
-        let sights =
+        let views =
             second_opinion::await_healthy(&Lab::open(project)?, &nodes, LINKS, Duration::from_secs(15))?;
-        for (node, sight) in sights {
-            println!("{node}: {sight}");
+        for (node, view) in views {
+            println!("{node}: {view}");
         }
         Ok(())
     })?;

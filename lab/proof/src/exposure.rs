@@ -3,7 +3,7 @@
 //! of the lab after every playbook.
 
 mod page;
-mod sight;
+mod view;
 
 use std::fs;
 use std::process::Output;
@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::lab::{self, Lab};
 use page::Page;
-use sight::Sight;
+use view::View;
 use xtask::command::{self, Cmd};
 use xtask::project::Project;
 
@@ -26,28 +26,28 @@ pub fn run(project: &Project, hosts: &[String]) -> Result<()> {
     let page = page(project)?;
     let mut count = 0;
     for host in hosts {
-        let ssh = Cmd::new("ssh").args(["-o", "BatchMode=yes", host, &sight::script(&page)]);
+        let ssh = Cmd::new("ssh").args(["-o", "BatchMode=yes", host, &view::script(&page)]);
         let findings = page.findings(&read(host, &ssh.output()?)?);
         println!("{host}: {}", if findings.is_empty() { "as the page says" } else { "differs" });
         findings.iter().for_each(|finding| println!("  {finding}"));
         count += findings.len();
     }
-    ensure!(count == 0, "{count} findings that {PAGE} does not tell of");
+    ensure!(count == 0, "{count} findings that {PAGE} does not report");
     Ok(())
 }
 
 /// Every node of the lab that runs is as the page says.
 pub fn of_lab(project: &Project) -> Result<()> {
     let page = page(project)?;
-    let script = sight::script(&page);
+    let script = view::script(&page);
     let mut all = Vec::new();
     for node in Lab::running()? {
-        let said = lab::exec(&node.container(), &["sh", "-c", &script], SECONDS)?;
-        let findings = page.findings(&read(&node.name(), &said)?);
+        let output = lab::exec(&node.container(), &["sh", "-c", &script], SECONDS)?;
+        let findings = page.findings(&read(&node.name(), &output)?);
         all.extend(findings.into_iter().map(|finding| format!("{node}: {finding}")));
     }
     if !all.is_empty() {
-        bail!("{PAGE} does not tell of this:\n{}", all.join("\n"));
+        bail!("{PAGE} does not report this:\n{}", all.join("\n"));
     }
     Ok(())
 }
@@ -56,8 +56,8 @@ fn page(project: &Project) -> Result<Page> {
     Page::parse(&fs::read_to_string(project.path(PAGE))?).context(PAGE)
 }
 
-fn read(host: &str, said: &Output) -> Result<Sight> {
-    let (stdout, stderr) = (String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
-    ensure!(said.status.success(), "{host} can't be checked: {}", command::tail(&stderr));
-    Sight::parse(&stdout).with_context(|| format!("{host} answers something else"))
+fn read(host: &str, output: &Output) -> Result<View> {
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success(), "{host} can't be checked: {}", command::tail(&stderr));
+    View::parse(&stdout).with_context(|| format!("{host} answers something else"))
 }

@@ -1,6 +1,6 @@
 //! `cargo xtask faults [--write] [--workers N] [CELL…]`: the fault matrix. Each step of each operation is met by each
-//! fault, on groups of lab nodes side by side; what was played is remembered, and `--write` puts the sums into docs/crash-safety.md.
-//! This file owns which cells are played by whom.
+//! fault, on groups of lab nodes side by side; what was run is remembered, and `--write` puts the sums into docs/crash-safety.md.
+//! This file owns which cells are run by whom.
 
 mod cell;
 mod column;
@@ -34,8 +34,8 @@ const USAGE: &str = "\
 usage: cargo xtask faults [--write] [--workers N] [--binary FILE] [CELL…]
 
 A CELL is the beginning of a cell's name, as join-second, join-second-4/ or join-second-4/link-cut, or /link-cut for
-a column. Cells that are named are played again; without a name all that have not ended well yet are played.
---workers 0 plays none; --binary FILE is played in place of one that is built first.";
+a column. Cells that are named are run again; without a name all that have not ended well yet are run.
+--workers 0 runs none; --binary FILE is run in place of one that is built first.";
 /// Groups of three nodes that one machine carries side by side: most of a cell is waiting.
 const WORKERS: usize = 4;
 
@@ -48,7 +48,7 @@ struct Choice {
     cells: Vec<String>,
 }
 
-/// What is still to be played, and what came of the rest.
+/// What is still to be run, and what came of the rest.
 struct Queue {
     cells: Vec<(Row, Column)>,
     played: usize,
@@ -115,11 +115,11 @@ fn every() -> Vec<(Row, Column)> {
     Row::all().into_iter().flat_map(of).filter(|(row, column)| column.is_possible(row.operation)).collect()
 }
 
-/// Plays cells on so many groups of nodes side by side; tells how many failed.
+/// Runs cells on so many groups of nodes side by side; reports how many failed.
 fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choice: &Choice) -> Result<usize> {
     let workers = choice.workers;
     if cells.is_empty() {
-        println!("every cell has been played");
+        println!("every cell has run");
         return Ok(0);
     }
     let program = match &choice.binary {

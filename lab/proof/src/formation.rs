@@ -102,7 +102,7 @@ fn form(project: &Project, count: u8, vars: &serde_json::Value) -> Result<(Durat
     let elapsed = start.elapsed();
     second_opinion::await_healthy(&lab, &nodes, LINKS, Duration::from_secs(60))?;
     let samples = quorum_watch::proven(&lab, &nodes)?;
-    eprintln!("== {count} nodes: {samples} samples of corosync-quorumtool, none tells of a lost quorum");
+    eprintln!("== {count} nodes: {samples} samples of corosync-quorumtool, none reports a lost quorum");
     Ok((elapsed, load))
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask lab`: containers that are Proxmox VE hosts as far as anybody on the network can tell.
+//! `cargo xtask lab`: containers that are Proxmox VE hosts as far as anybody on the network can see.
 //! Reads the command line; what it does is in `lab/`. Knows nothing of Ansible but the inventory it writes.
 
 mod access;
@@ -42,7 +42,7 @@ cargo xtask lab COMMAND
   down [--images]           remove nodes, networks and volumes; and the images
   status                    what runs, and how
   add NODE [--disks N]      one more node
-  reset [NODE…] [--disks N] make nodes anew, as freshly installed (all, when none is named)
+  reset [NODE…] [--disks N] recreate nodes, as freshly installed (all, when none is named)
   start|stop|kill NODE      switch on, shut down, take the power away
   cut|heal NODE [--link N]  unplug or plug the network (of every link, when none is named)
   disk fail|heal NODE N     have disk N of a node answer with I/O errors, or work again
@@ -54,7 +54,7 @@ cargo xtask lab COMMAND
   login [NODE…]             prove that root gets in by a new ssh connection (to all, when none is named)
   logs NODE [ARGS…]         the journal of a node, with arguments of journalctl
   snapshot NODE             files of /etc and /root/.ssh with mode, owner and content's hash, to compare
-  selftest                  prove nodes, networks, corosync and faults (makes the nodes anew)
+  selftest                  prove nodes, networks, corosync and faults (recreates the nodes)
 
 Nodes are pve1, pve2, … on 10.88.0.11, … (link 0) and 10.89.0.11, … (link 1); with SDDC_PVE_LAB=1 a second lab
 runs beside them on 10.90.0.11 and 10.91.0.11, and so on to 9. up, add, reset
@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_are_told_from_nodes() {
+    fn options_are_distinguished_from_nodes() {
         let mut options = Options::parse(&["pve1", "--emulator", "/x", "pve2"], &["--emulator"]).unwrap();
         assert_eq!(options.take("--emulator").as_deref(), Some("/x"));
         assert_eq!(options.nodes().unwrap(), Node::first(2));

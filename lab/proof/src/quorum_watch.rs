@@ -14,7 +14,7 @@ const WATCH: &str = "while [ -e /run/watching ]; do \
                      said=$(corosync-quorumtool -s 2>/dev/null); [ -n \"$said\" ] || said=$(corosync-quorumtool -s 2>/dev/null); \
                      read up idle </proc/uptime; \
                      echo \"$said\" | awk -v up=\"$up\" '/^Nodes:/ {n = $2} /^Quorate:/ {q = $2} /^Expected votes:/ {print up, n, $3, q; \
-                     told = 1} END {if (!told) print up, 0, 0, \"down\"}' >>/run/seen; sleep \"$1\"; done";
+                     reported = 1} END {if (!reported) print up, 0, 0, \"down\"}' >>/run/seen; sleep \"$1\"; done";
 /// A watcher that sees nothing for longer has not watched; many nodes on few processors are slow.
 const BLIND: f64 = 30.0;
 
@@ -51,7 +51,7 @@ pub fn samples(seen: &str) -> Result<Vec<Sample>> {
 }
 
 /// Ends the watch on every node, each of which was watched throughout: none that was quorate ever lost it, but for the
-/// second node of the cluster. Tells how many samples that says.
+/// second node of the cluster. Reports how many samples that says.
 pub fn proven(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
     let mut count = 0;
     for node in nodes {

@@ -21,7 +21,7 @@ pub const OF_A_CLUSTER: &str = "find /etc/corosync /var/lib/corosync -type f -no
 
 /// How one node sees the cluster.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Sight {
+pub struct View {
     /// corosync says quorate.
     pub is_quorate: bool,
     /// Members that corosync sees.
@@ -32,7 +32,7 @@ pub struct Sight {
     pub digest: String,
 }
 
-impl fmt::Display for Sight {
+impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quorate = if self.is_quorate { "quorate" } else { "not quorate" };
         write!(f, "{quorate}, {} members", self.members)?;
@@ -44,40 +44,39 @@ impl fmt::Display for Sight {
 }
 
 /// What each node sees.
-pub fn look(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, Sight)>> {
-    let look = |node: &Node| -> Result<(Node, Sight)> {
-        // Its exit status tells the quorum once more; the text is what counts.
+pub fn look(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, View)>> {
+    let look = |node: &Node| -> Result<(Node, View)> {
+        // Its exit status reports the quorum once more; the text is what counts.
         let quorum = lab.exec(*node, &["corosync-quorumtool", "-s"])?;
-        let mut sight = parse_quorum(&String::from_utf8_lossy(&quorum.stdout));
+        let mut view = parse_quorum(&String::from_utf8_lossy(&quorum.stdout));
         let links = lab.exec(*node, &["corosync-cfgtool", "-n"])?;
-        sight.links = parse_links(&String::from_utf8_lossy(&links.stdout));
+        view.links = parse_links(&String::from_utf8_lossy(&links.stdout));
         let digest = lab.succeed(*node, &["sh", "-c", DIGEST])?;
-        sight.digest = digest.split_whitespace().next().context("sha256sum said nothing")?.to_owned();
-        Ok((*node, sight))
+        view.digest = digest.split_whitespace().next().context("sha256sum said nothing")?.to_owned();
+        Ok((*node, view))
     };
     nodes.iter().map(look).collect()
 }
 
 /// What is wrong with these sights, if they are to be one healthy cluster over so many links.
-pub fn faults(sights: &[(Node, Sight)], links: u8) -> Vec<String> {
+pub fn faults(views: &[(Node, View)], links: u8) -> Vec<String> {
     let mut faults = Vec::new();
-    let first = sights.first().map(|(node, sight)| (node, &sight.digest));
-    for (node, sight) in sights {
-        if !sight.is_quorate {
+    let first = views.first().map(|(node, view)| (node, &view.digest));
+    for (node, view) in views {
+        if !view.is_quorate {
             faults.push(format!("{node} is not quorate"));
         }
-        if sight.members != sights.len() {
-            faults.push(format!("{node} sees {} members, not {}", sight.members, sights.len()));
+        if view.members != views.len() {
+            faults.push(format!("{node} sees {} members, not {}", view.members, views.len()));
         }
         for link in 0..links {
-            let peers = sight.links.get(&link).copied().unwrap_or(0);
-            if peers + 1 != sights.len() {
-                faults
-                    .push(format!("link {link} of {node} connects {peers} peers, not {}", sights.len() - 1));
+            let peers = view.links.get(&link).copied().unwrap_or(0);
+            if peers + 1 != views.len() {
+                faults.push(format!("link {link} of {node} connects {peers} peers, not {}", views.len() - 1));
             }
         }
         if let Some((other, digest)) = first
-            && *digest != sight.digest
+            && *digest != view.digest
         {
             faults.push(format!("/etc/pve of {node} differs from that of {other}"));
         }
@@ -87,19 +86,14 @@ pub fn faults(sights: &[(Node, Sight)], links: u8) -> Vec<String> {
 
 /// Waits until the nodes are one healthy cluster; returns what they see. Root must get in to each by a new ssh connection:
 /// what changes a cluster changes root's keys as well, and a connection that is open already does not show it.
-pub fn await_healthy(
-    lab: &Lab<'_>,
-    nodes: &[Node],
-    links: u8,
-    limit: Duration,
-) -> Result<Vec<(Node, Sight)>> {
+pub fn await_healthy(lab: &Lab<'_>, nodes: &[Node], links: u8, limit: Duration) -> Result<Vec<(Node, View)>> {
     let deadline = Instant::now() + limit;
     loop {
-        let sights = look(lab, nodes)?;
-        let faults = faults(&sights, links);
+        let views = look(lab, nodes)?;
+        let faults = faults(&views, links);
         if faults.is_empty() {
             lab.lets_root_in(nodes, "as a member")?;
-            return Ok(sights);
+            return Ok(views);
         }
         if Instant::now() >= deadline {
             bail!("no healthy cluster after {} s: {}", limit.as_secs(), faults.join("; "));
@@ -108,12 +102,12 @@ pub fn await_healthy(
     }
 }
 
-fn parse_quorum(text: &str) -> Sight {
+fn parse_quorum(text: &str) -> View {
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
-    Sight {
+    View {
         is_quorate: value("Quorate:") == Some("Yes"),
         members: value("Nodes:").and_then(|count| count.parse().ok()).unwrap_or(0),
-        ..Sight::default()
+        ..View::default()
     }
 }
 
@@ -145,10 +139,10 @@ nodeid: 7 reachable
    LINK: 1 udp (10.89.0.11->10.89.0.13) enabled mtu: 1397
 ";
 
-    fn healthy() -> Vec<(Node, Sight)> {
-        let sight =
-            || Sight { is_quorate: true, members: 3, links: [(0, 2), (1, 2)].into(), digest: "a".into() };
-        Node::first(3).into_iter().map(|node| (node, sight())).collect()
+    fn healthy() -> Vec<(Node, View)> {
+        let view =
+            || View { is_quorate: true, members: 3, links: [(0, 2), (1, 2)].into(), digest: "a".into() };
+        Node::first(3).into_iter().map(|node| (node, view())).collect()
     }
 
     #[test]
@@ -158,25 +152,25 @@ nodeid: 7 reachable
 
     #[test]
     fn quorum_is_read() {
-        let sight = parse_quorum("Nodes:            3\nNode ID:          1\nQuorate:          Yes\n");
-        assert_eq!((sight.is_quorate, sight.members), (true, 3));
+        let view = parse_quorum("Nodes:            3\nNode ID:          1\nQuorate:          Yes\n");
+        assert_eq!((view.is_quorate, view.members), (true, 3));
         assert!(!parse_quorum("Nodes:            1\nQuorate:          No\n").is_quorate);
     }
 
     #[test]
     fn each_fault_is_seen() {
         assert!(faults(&healthy(), 2).is_empty());
-        let broken = |change: fn(&mut Sight)| {
-            let mut sights = healthy();
-            change(&mut sights[1].1);
-            faults(&sights, 2)
+        let broken = |change: fn(&mut View)| {
+            let mut views = healthy();
+            change(&mut views[1].1);
+            faults(&views, 2)
         };
-        assert_eq!(broken(|sight| sight.is_quorate = false), ["pve2 is not quorate"]);
-        assert_eq!(broken(|sight| sight.members = 2), ["pve2 sees 2 members, not 3"]);
+        assert_eq!(broken(|view| view.is_quorate = false), ["pve2 is not quorate"]);
+        assert_eq!(broken(|view| view.members = 2), ["pve2 sees 2 members, not 3"]);
         assert_eq!(
-            broken(|sight| sight.links = [(0, 2), (1, 1)].into()),
+            broken(|view| view.links = [(0, 2), (1, 1)].into()),
             ["link 1 of pve2 connects 1 peers, not 2"]
         );
-        assert_eq!(broken(|sight| sight.digest = "b".into()), ["/etc/pve of pve2 differs from that of pve1"]);
+        assert_eq!(broken(|view| view.digest = "b".into()), ["/etc/pve of pve2 differs from that of pve1"]);
     }
 }

@@ -1,6 +1,6 @@
-//! `cargo xtask soak [--rounds N] [--write] [--anew]`: rounds of form, add, rejoin, remove and reset on three nodes by the
+//! `cargo xtask soak [--rounds N] [--write] [--restart]`: rounds of form, add, rejoin, remove and reset on three nodes by the
 //! playbooks, and after each a look for what has piled up. What was done is kept, so a run that was cut off goes on with the
-//! next round. Knows what to play and to time; what a leak is, is `figures`'.
+//! next round. Knows what to run and to time; what a leak is, is `figures`'.
 
 mod figures;
 mod record;
@@ -20,7 +20,7 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{stage, venv};
 
-const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--write] [--anew]";
+const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--write] [--restart]";
 const ROUNDS: usize = 50;
 /// Rounds of the covering selection: enough that nodes which were reset form a cluster again.
 const FEW: usize = 2;
@@ -37,7 +37,7 @@ const PROCESS_TIME: &str = "cat /sys/fs/cgroup/cpuacct/cpuacct.usage 2>/dev/null
 struct Options {
     rounds: usize,
     is_write: bool,
-    is_anew: bool,
+    is_restart: bool,
 }
 
 /// The command.
@@ -48,16 +48,19 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 
 /// What the test command runs: all rounds, or a few.
 pub fn layer(project: &Project, is_full: bool) -> Result<()> {
-    soak(project, &Options { rounds: if is_full { ROUNDS } else { FEW }, is_write: false, is_anew: !is_full })
+    soak(
+        project,
+        &Options { rounds: if is_full { ROUNDS } else { FEW }, is_write: false, is_restart: !is_full },
+    )
 }
 
 fn parse(args: &[String]) -> Result<Options> {
-    let mut options = Options { rounds: ROUNDS, is_write: false, is_anew: false };
+    let mut options = Options { rounds: ROUNDS, is_write: false, is_restart: false };
     let mut words = args.iter();
     while let Some(word) = words.next() {
         match word.as_str() {
             "--write" => options.is_write = true,
-            "--anew" => options.is_anew = true,
+            "--restart" => options.is_restart = true,
             "--rounds" => options.rounds = words.next().context(USAGE)?.parse().context(USAGE)?,
             _ => bail!(USAGE),
         }
@@ -71,7 +74,7 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
     venv::ensure(project)?;
     let lab = Lab::open(project)?;
     let bench = Bench::prepare(project, &lab)?;
-    let mut record = Record::open(bench.dir.join("record.json"), &tested(project)?, options.is_anew)?;
+    let mut record = Record::open(bench.dir.join("record.json"), &tested(project)?, options.is_restart)?;
     let outcome = match record.rounds.len() < options.rounds {
         true => go_on(project, options, &bench, &mut record),
         false => Ok(()),
@@ -85,7 +88,7 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Plays the rounds that are left.
+/// Runs the rounds that are left.
 fn go_on(project: &Project, options: &Options, bench: &Bench<'_>, record: &mut Record) -> Result<()> {
     bench.begin()?;
     let identity = bench.identity()?;
@@ -112,7 +115,7 @@ fn tested(project: &Project) -> Result<String> {
     Ok(sum.split_whitespace().next().unwrap_or_default().to_owned())
 }
 
-/// Where a round is played.
+/// Where a round is run.
 struct Bench<'a> {
     project: &'a Project,
     lab: &'a Lab<'a>,
@@ -142,13 +145,13 @@ impl<'a> Bench<'a> {
         let two: Vec<&str> = inventory.lines().filter(|line| !line.starts_with(&last)).collect();
         fs::write(&self.two, two.join("\n") + "\n")?;
         if self.play("begin", "reset.yml", 3, &[CONFIRM]).is_err() {
-            println!("the nodes can't be brought into no cluster: they are made anew");
+            println!("the nodes can't be brought into no cluster: they are recreated");
             self.lab.reset(&self.nodes)?;
         }
         Ok(())
     }
 
-    /// What tells these nodes from others of the same names: figures of others are no measure for theirs.
+    /// What distinguishes these nodes from others of the same names: figures of others are no measure for theirs.
     fn identity(&self) -> Result<String> {
         let ids = self.nodes.iter().map(|node| self.lab.succeed(*node, &["cat", "/etc/machine-id"]));
         Ok(ids.collect::<Result<Vec<_>>>()?.concat().split_whitespace().collect::<Vec<_>>().join(" "))
@@ -182,10 +185,11 @@ impl<'a> Bench<'a> {
         round.seconds = start.elapsed().as_secs_f64();
         round.process_seconds = self.process_time()? - before;
         round.load_after = load()?;
-        let told = |when: &'static str, leaks: Vec<String>| {
+        let reported = |when: &'static str, leaks: Vec<String>| {
             leaks.into_iter().map(move |leak| format!("{when}: {leak}"))
         };
-        round.leaks = told("as a cluster", together.1).chain(told("in no cluster", apart.1)).collect();
+        round.leaks =
+            reported("as a cluster", together.1).chain(reported("in no cluster", apart.1)).collect();
         (round.together, round.apart) = (together.0, apart.0);
         Ok(round)
     }
@@ -209,9 +213,9 @@ impl<'a> Bench<'a> {
     fn apart(&self) -> Result<()> {
         for node in &self.nodes {
             let line = format!("{}; ls /etc/pve/nodes; pgrep -x corosync", second_opinion::OF_A_CLUSTER);
-            let said = self.lab.exec(*node, &["sh", "-c", &line])?;
-            let said = String::from_utf8_lossy(&said.stdout).trim().to_owned();
-            ensure!(said == node.name(), "{node} was reset and has {said:?}");
+            let output = self.lab.exec(*node, &["sh", "-c", &line])?;
+            let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+            ensure!(output == node.name(), "{node} was reset and has {output:?}");
         }
         Ok(())
     }
@@ -241,8 +245,8 @@ impl<'a> Bench<'a> {
     fn process_time(&self) -> Result<f64> {
         let mut seconds = own_process_time()?;
         for node in &self.nodes {
-            let said = self.lab.succeed(*node, &["sh", "-c", PROCESS_TIME])?;
-            seconds += said.trim().parse::<f64>().context("process time of a node")? / 1e9;
+            let output = self.lab.succeed(*node, &["sh", "-c", PROCESS_TIME])?;
+            seconds += output.trim().parse::<f64>().context("process time of a node")? / 1e9;
         }
         Ok(seconds)
     }
@@ -271,7 +275,7 @@ mod tests {
     #[test]
     fn the_command_line_is_read() {
         let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let wanted = Options { rounds: 7, is_write: true, is_anew: false };
+        let wanted = Options { rounds: 7, is_write: true, is_restart: false };
         assert_eq!(parse(&words("--rounds 7 --write")).unwrap(), wanted);
         assert_eq!(parse(&[]).unwrap().rounds, ROUNDS);
         for wrong in ["--rounds", "--rounds x", "--rounds 0", "more"] {

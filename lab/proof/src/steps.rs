@@ -10,7 +10,7 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 
 const CALLBACK: &str = "lab/proof/bench/callback";
-/// A step that takes less is told only as a part of its file's time.
+/// A step that takes less is reported only as a part of its file's time.
 const WORTH_A_LINE: Duration = Duration::from_millis(300);
 
 /// A task that ran.
@@ -23,7 +23,7 @@ pub struct Step {
     name: String,
 }
 
-/// Runs `ansible-playbook` as the caller likes, and tells its steps.
+/// Runs `ansible-playbook` as the caller likes, and reports its steps.
 pub fn timed(project: &Project, play: Cmd, run: impl FnOnce(Cmd) -> Result<()>) -> Result<Vec<Step>> {
     let times = project.lab().join("task-times.txt");
     // Not those of the play before, when this one writes none.
@@ -69,7 +69,7 @@ mod tests {
         let lines = ["2500.0\tcluster/trust\tMend", "100\tcluster/trust\tLook\tagain", "90\tsite\tFind"];
         let steps: Vec<Step> = lines.iter().map(|line| read(line).unwrap()).collect();
         assert_eq!(steps[1].name, "Look\tagain");
-        assert_eq!(report(&steps), "    2.6 s  cluster/trust\n            2.5 s  Mend\n");
+        assert_eq!(report(&steps), "    2.6 s  cluster/trust\n            2.5 s  Repair\n");
         assert_eq!([read("x\ty\tz"), read("1\ty"), read("-1\ty\tz")], [None, None, None]);
     }
 }

@@ -82,7 +82,7 @@ print("nothing", flush=True)
 /// A watcher that lies in wait.
 pub struct Ahead {
     watcher: Child,
-    said: BufReader<ChildStdout>,
+    output: BufReader<ChildStdout>,
     node: Node,
 }
 
@@ -131,20 +131,20 @@ pub fn ahead(node: Node, kind: &str, step: impl Into<Step>, seconds: u64) -> Res
         .stdout(Stdio::piped())
         .spawn()
         .context("can't start docker")?;
-    let mut said = BufReader::new(watcher.stdout.take().context("the watcher has no output")?);
+    let mut output = BufReader::new(watcher.stdout.take().context("the watcher has no output")?);
     let mut line = String::new();
-    said.read_line(&mut line)?;
+    output.read_line(&mut line)?;
     if line.trim() != "ready" {
         bail!("no watcher on {node}: it said {line:?}");
     }
-    Ok(Ahead { watcher, said, node })
+    Ok(Ahead { watcher, output, node })
 }
 
 impl Ahead {
     /// The operation that was struck, nothing when it ended before it came to the step.
     pub fn struck(mut self) -> Result<Option<Struck>> {
         let mut text = String::new();
-        self.said.read_to_string(&mut text)?;
+        self.output.read_to_string(&mut text)?;
         self.watcher.wait()?;
         parse(&text).with_context(|| format!("{} came to no such step, and to no end", self.node))
     }
@@ -182,9 +182,9 @@ pub fn kill(lab: &Lab<'_>, node: Node) -> Result<()> {
 /// Until no operation runs on a node: each has a deadline of its own.
 pub fn await_ended(lab: &Lab<'_>, node: Node) -> Result<()> {
     let wait = format!("timeout 300 sh -c 'while systemctl is-active --quiet {UNIT}; do sleep 0.2; done'");
-    let said = lab.exec_within(node, &["sh", "-c", &wait], 310)?;
-    if !said.status.success() {
-        bail!("an operation on {node} does not end: {}", String::from_utf8_lossy(&said.stderr).trim());
+    let output = lab.exec_within(node, &["sh", "-c", &wait], 310)?;
+    if !output.status.success() {
+        bail!("an operation on {node} does not end: {}", String::from_utf8_lossy(&output.stderr).trim());
     }
     Ok(())
 }

@@ -40,6 +40,17 @@ pub fn of_page(source: &Source) -> Vec<(usize, String)> {
     found
 }
 
+/// What the lab's programs print, and their comments.
+pub fn of_lab(source: &Source) -> Vec<(usize, String)> {
+    if !source.is("rs") || !source.path.starts_with("lab/") {
+        return Vec::new();
+    }
+    let comments = source.lines().filter(|(_, line)| line.trim_start().starts_with("//"));
+    let texts = comments.map(|(number, line)| (number, line.to_owned())).chain(literals(source));
+    // A text that begins with a new line is a script.
+    texts.filter(|(_, text)| text.contains(' ') && !text.starts_with('\n')).collect()
+}
+
 /// A text with `value` in place of each placeholder of Rust or Jinja.
 pub fn filled(text: &str, value: &str) -> String {
     let (mut filled, mut depth) = (String::new(), 0_usize);

@@ -51,9 +51,10 @@ const FOREIGN_IN_NAMES: &[(&str, &str)] = &[
 /// A message fits into so many lines of so many columns.
 const SCREEN: (usize, usize) = (3, 100);
 
-/// No text of the product or of its pages has one of the words that only its authors understand.
+/// No text of the product, its pages or the lab has one of the words that only its authors understand.
 pub fn plain_words(sources: &[Source]) -> Vec<Finding> {
-    let all = |source: &Source| [texts::of_product(source), texts::of_page(source)].concat();
+    let all =
+        |source: &Source| [texts::of_product(source), texts::of_page(source), texts::of_lab(source)].concat();
     findings(sources, all, |_, text| {
         // Jinja has texts within its placeholders, too.
         let within = text.split("{{").chain(text.split("{%")).filter(|part| part.len() < text.len());
@@ -66,9 +67,10 @@ pub fn plain_words(sources: &[Source]) -> Vec<Finding> {
     })
 }
 
-/// Neither has a name that the product or the build tool declares.
+/// Neither has a name that the product, the build tool or the lab declares.
 pub fn plain_names(sources: &[Source]) -> Vec<Finding> {
-    let is_ours = |source: &Source| ["modules/", "xtask/"].iter().any(|top| source.path.starts_with(top));
+    let is_ours =
+        |source: &Source| ["modules/", "xtask/", "lab/"].iter().any(|top| source.path.starts_with(top));
     let names = |source: &Source| {
         let lines = source.lines().filter(|_| source.is("rs") && is_ours(source));
         lines.filter_map(|(number, line)| Some((number, declared(line)?.to_owned()))).collect()
@@ -233,6 +235,8 @@ mod tests {
             (MODULE, "//! Is told.\nf(\"taken \\\n  back {}\");"),
             ("playbooks/x.yml", "# told\nmsg: >-\n  it was taken\n  back\n"),
             ("playbooks/templates/x.j2", "{# is told #}\n{{ 'it is mended' if a }}"),
+            ("lab/proof/src/x.rs", "f();\nf(\"it is not told\");"),
+            ("lab/emulator/src/x.rs", "f();\n/// Made anew."),
             ("collection/plugins/x.py", "told = \"told\"\nf(\"it shall be\")"),
         ] {
             assert_eq!(found(plain_words, path, text), [2], "{path}");
@@ -259,7 +263,9 @@ mod tests {
     fn foreign_words_are_found_in_names() {
         let text =
             "let mut told = 1;\npub(super) fn is_taken_back() {}\nlet foretold = \"said\";\nstruct Sight;";
-        assert_eq!(found(plain_names, MODULE, text), [1, 2, 4]);
+        for path in [MODULE, "lab/proof/src/x.rs"] {
+            assert_eq!(found(plain_names, path, text), [1, 2, 4], "{path}");
+        }
     }
 
     #[test]

@@ -253,7 +253,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PveNodeMissing", node="pve2", cluster="c"}', value: 1}
 
-  - name: corosync that runs nowhere tells of no votes, and there is no quorum all the same
+  - name: corosync that runs nowhere reports no votes, and there is no quorum all the same
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -332,7 +332,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: a monitoring host that restarts, and reaches nobody at first, tells nothing
+  - name: a monitoring host that restarts, and reaches nobody at first, sends nothing
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x20 _x20 0x4 1x80}

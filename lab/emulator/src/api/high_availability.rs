@@ -49,7 +49,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         ("GET", ["resources"]) => {
             let all = config::resources(host);
             let asked = all.iter().filter(|one| params.get("type").is_none_or(|kind| *kind == one.kind));
-            Ok(asked.map(|section| config::told(host, section)).collect::<Value>().into())
+            Ok(asked.map(|section| config::reported(host, section)).collect::<Value>().into())
         }
         ("POST", ["resources"]) => {
             schema::verify(&RESOURCE, params)?;
@@ -60,7 +60,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
             let all = config::resources(host);
             let known = all.iter().find(|section| section.sid() == sid);
             let section = known.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
-            Ok(config::told(host, section).into())
+            Ok(config::reported(host, section).into())
         }
         ("PUT", ["resources", sid]) => {
             schema::verify(&[&RESOURCE[1..], &CHANGE[..]].concat(), params)?;

@@ -15,9 +15,9 @@ pub fn join_over_ssh(host: &Host, task: &Task, params: &Params) -> Result<(), St
     ssh_keys::unmerge_known_hosts(host).map_err(|error| error.to_string())?;
     let peer = params["hostname"].as_str();
     copy_ssh_id(host, peer)?;
-    let said = host.run(&["ssh", peer, "-o", "BatchMode=yes", "pvecm", "apiver"]);
+    let output = host.run(&["ssh", peer, "-o", "BatchMode=yes", "pvecm", "apiver"]);
     // A member that does not answer counts as one of version 0, which may be joined still.
-    let version = said.stdout.trim().parse::<u32>().unwrap_or(0);
+    let version = output.stdout.trim().parse::<u32>().unwrap_or(0);
     add_node(host, task, params, version)?;
     task.line("copy corosync auth key");
     let directory = format!("/var/lib/pve-cluster/.pvecm_add.tmp.{}", std::process::id());

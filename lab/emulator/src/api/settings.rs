@@ -1,4 +1,4 @@
-//! What the API tells and sets of a node and the datacenter beside the cluster: DNS, hosts, time, network,
+//! What the API reports and sets of a node and the datacenter beside the cluster: DNS, hosts, time, network,
 //! services, certificates, datacenter options, storage.
 
 use ring::digest;

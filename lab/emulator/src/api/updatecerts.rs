@@ -52,7 +52,7 @@ fn cluster_files(host: &Host) -> io::Result<()> {
     Ok(())
 }
 
-/// All of it, telling `say` what is done. True when the node has a new certificate.
+/// All of it, reporting to `say` what is done. True when the node has a new certificate.
 pub fn run(host: &Host, force: bool, say: &dyn Fn(&str)) -> io::Result<bool> {
     ssh_keys::ensure_root_key(host)?;
     host.create_dir("/etc/pve/priv", 0o700)?;

@@ -18,7 +18,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The output as JSON; null when it is none.
+    /// The output as JSON; null when it is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.output).unwrap_or_default()
     }
@@ -47,9 +47,9 @@ impl Silence {
 pub fn ask_all(host: &Host, commands: &[Value]) -> Result<Vec<Answer>, Silence> {
     let asked: Vec<Value> = commands.iter().map(with_format).collect();
     let argv = ["python3", "-I", "-c", ASK];
-    let said = host.system.run(&argv, Some(Value::from(asked).to_string().as_bytes()));
-    let silent = |errno| Silence { errno, noise: said.stderr.clone() };
-    match serde_json::from_str(said.stdout.trim()).unwrap_or_default() {
+    let printed = host.system.run(&argv, Some(Value::from(asked).to_string().as_bytes()));
+    let silent = |errno| Silence { errno, noise: printed.stderr.clone() };
+    match serde_json::from_str(printed.stdout.trim()).unwrap_or_default() {
         Value::Array(list) => Ok(list
             .iter()
             .map(|answer| Answer {
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_is_told_as_pve_tells_it() {
+    fn silence_is_reported_as_pve_reports_it() {
         let error = |errno| Silence { errno, noise: String::new() }.error();
         assert_eq!(error(TIMED_OUT), ApiError::errno("got timeout\n", 4));
         assert_eq!(error(2), ApiError::die("rados_connect failed - No such file or directory\n"));

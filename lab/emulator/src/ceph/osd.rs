@@ -53,7 +53,7 @@ pub fn create(request: &Request<'_>) -> Answer {
             wanted.insert(name.to_owned(), disks::block_device(path)?);
         }
     }
-    // Whatever the reason, PVE waits for its time to be up and tells no other.
+    // Whatever the reason, PVE waits for its time to be up and gives no other.
     monitors::ask_all(host, &[json!({"prefix": "mon stat"})])
         .map_err(|_| ApiError::errno("got timeout\n", 4))?;
     let has_volumes = volumes::are_possible(host);

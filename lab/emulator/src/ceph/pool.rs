@@ -1,4 +1,4 @@
-//! Pools: `pveceph pool create`, `set`, `destroy`, `ls` and `get`. What fails inside a task is told there and nowhere else:
+//! Pools: `pveceph pool create`, `set`, `destroy`, `ls` and `get`. What fails inside a task is reported there and nowhere else:
 //! the command still ends with 0.
 
 use serde_json::{Map, Value, json};

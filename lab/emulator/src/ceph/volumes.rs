@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_tells_its_disk_and_its_osd() {
+    fn a_volume_names_its_disk_and_its_osd() {
         let line = "  /dev/vdb(0);osd-block-0b27;ceph.block_device=/dev/x,ceph.encrypted=1,ceph.osd_id=12,ceph.type=block";
         let (device, part) = parse(line).unwrap();
         assert_eq!((device.as_str(), part.kind, part.id.as_str()), ("/dev/vdb", "block", "12"));

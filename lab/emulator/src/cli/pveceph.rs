@@ -15,7 +15,7 @@ use crate::tasks::{self, Upid};
 
 const FAILED: Status = 255;
 
-/// One word of PVE's table: method, path with the name of the parameter that ends it, and whether its exit status tells
+/// One word of PVE's table: method, path with the name of the parameter that ends it, and whether its exit status reports
 /// how the task ended.
 struct Call {
     method: &'static str,
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_told_as_pve_tells_them() {
+    fn sizes_are_shown_as_pve_shows_them() {
         assert_eq!(size(0.0), "0.00 B");
         assert_eq!(size(1_388_544.0), "1.32 MiB");
     }

@@ -43,16 +43,16 @@ fn percent(used: u64, total: u64) -> f64 {
 }
 
 fn directory(host: &Host, path: &str) -> Room {
-    let said = host.run(&["df", "--block-size=1", "--output=size,used,avail", path]).stdout;
+    let printed = host.run(&["df", "--block-size=1", "--output=size,used,avail", path]).stdout;
     let numbers: Vec<u64> =
-        said.lines().nth(1)?.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+        printed.lines().nth(1)?.split_whitespace().filter_map(|word| word.parse().ok()).collect();
     numbers.try_into().ok()
 }
 
 fn pool_room(host: &Host, pool: &str) -> Room {
-    let said: Value =
+    let printed: Value =
         serde_json::from_str(&host.run(&["timeout", "10", "ceph", "df", "-f", "json"]).stdout).ok()?;
-    let found = said["pools"].as_array()?.iter().find(|one| one["name"] == pool)?;
+    let found = printed["pools"].as_array()?.iter().find(|one| one["name"] == pool)?;
     let (stored, free) = (found["stats"]["stored"].as_u64()?, found["stats"]["max_avail"].as_u64()?);
     Some([stored + free, stored, free])
 }

@@ -139,7 +139,7 @@ pub fn set(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     })
 }
 
-/// Takes a resource out of the configuration, and out of its rules unless told otherwise.
+/// Takes a resource out of the configuration, and out of its rules by default.
 pub fn remove(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     let sid = parse_sid(host, sid)?;
     if !resources(host).iter().any(|section| section.sid() == sid) {
@@ -163,8 +163,8 @@ pub fn remove(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     })
 }
 
-/// A resource as the API tells it.
-pub fn told(host: &Host, section: &Section) -> Value {
+/// A resource as the API reports it.
+pub fn reported(host: &Host, section: &Section) -> Value {
     let mut map = Map::new();
     for (key, value) in &section.values {
         let number = value.parse::<u64>().ok().filter(|_| key != "comment");

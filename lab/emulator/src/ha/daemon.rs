@@ -19,10 +19,10 @@ use crate::tasks::epoch;
 /// Where it is written down that the node reset itself, and when.
 const RESETS: &str = "/var/lib/pve-lab/resets";
 
-/// Until it is told to end.
+/// Until it is asked to end.
 pub fn run(host: &Host) -> ExitCode {
-    let is_told = Arc::new(AtomicBool::new(false));
-    if let Err(error) = signal_hook::flag::register(SIGTERM, is_told.clone()) {
+    let is_reported = Arc::new(AtomicBool::new(false));
+    if let Err(error) = signal_hook::flag::register(SIGTERM, is_reported.clone()) {
         eprintln!("pve-ha-crm: {error}");
         return ExitCode::FAILURE;
     }
@@ -31,7 +31,7 @@ pub fn run(host: &Host) -> ExitCode {
     loop {
         let begin = Instant::now();
         while begin.elapsed() < host.delays.length(Step::HaRound) {
-            if is_told.load(Ordering::Relaxed) {
+            if is_reported.load(Ordering::Relaxed) {
                 resign(host);
                 return ExitCode::SUCCESS;
             }

@@ -1,7 +1,7 @@
 //! The local resource manager (LRM): does on its node what the master wants of it, and holds the node's watchdog while it has resources
 //! (PVE/HA/LRM.pm).
 
-use super::{LrmStatus, ManagerStatus, Outcome, Service, lrm_status, manager, told};
+use super::{LrmStatus, ManagerStatus, Outcome, Service, lrm_status, manager, reported};
 use crate::guests::{self, Guest};
 use crate::host::Host;
 use crate::migration::{self, Options};
@@ -22,7 +22,7 @@ fn is_active(service: &Service) -> bool {
 }
 
 impl Lrm {
-    /// One look; tells whether it holds the watchdog.
+    /// One look; reports whether it holds the watchdog.
     pub fn round(&mut self, host: &Host) -> bool {
         let (own, status) = (host.nodename(), manager(host));
         let mut lrm = lrm_status(host, &own);
@@ -40,7 +40,7 @@ impl Lrm {
         let mine = || status.service_status.iter().filter(|(_, service)| service.node == own);
         // An answer is kept as long as its order stands.
         lrm.results.retain(|uid, _| mine().any(|(_, service)| service.uid == *uid));
-        tell(host, &own, &mut lrm);
+        publish(host, &own, &mut lrm);
         if lrm.state != "wait_for_agent_lock" {
             for (sid, service) in mine() {
                 serve(host, &own, sid, service, &mut lrm);
@@ -85,7 +85,7 @@ fn serve(host: &Host, own: &str, sid: &str, service: &Service, lrm: &mut LrmStat
             std::thread::scope(|scope| {
                 let way = scope.spawn(|| migration::migrate(host, guest, target, options).is_ok());
                 while !way.is_finished() {
-                    tell(host, own, lrm);
+                    publish(host, own, lrm);
                     std::thread::sleep(std::time::Duration::from_millis(500));
                 }
                 way.join().unwrap_or(false)
@@ -95,11 +95,12 @@ fn serve(host: &Host, own: &str, sid: &str, service: &Service, lrm: &mut LrmStat
     };
     let outcome = Outcome { sid: sid.to_owned(), state: service.state.clone(), exit_code: u8::from(!done) };
     if lrm.results.insert(service.uid.clone(), outcome).is_none() {
-        tell(host, own, lrm);
+        publish(host, own, lrm);
     }
 }
 
-fn tell(host: &Host, own: &str, lrm: &mut LrmStatus) {
+fn publish(host: &Host, own: &str, lrm: &mut LrmStatus) {
     lrm.timestamp = epoch();
-    let _ = host.write(&format!("/etc/pve/nodes/{own}/lrm_status"), told(lrm).to_string().as_bytes(), 0o640);
+    let _ =
+        host.write(&format!("/etc/pve/nodes/{own}/lrm_status"), reported(lrm).to_string().as_bytes(), 0o640);
 }

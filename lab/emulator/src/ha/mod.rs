@@ -1,5 +1,5 @@
 //! High availability: its files below /etc/pve/ha, and what changes them. `crm` decides what becomes of each resource, `lrm` does it on its
-//! node, `daemon` has both at work, and `status` tells of them.
+//! node, `daemon` has both at work, and `status` reports them.
 
 pub mod config;
 mod crm;
@@ -40,7 +40,7 @@ pub struct ManagerStatus {
     pub disarm: Option<Disarm>,
 }
 
-/// High availability that was told to rest.
+/// High availability that was disarmed.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Disarm {
     /// `freeze` or `ignore`.
@@ -145,7 +145,7 @@ pub fn lrm_status(host: &Host, node: &str) -> LrmStatus {
     serde_json::from_str(&text(host, &format!("/etc/pve/nodes/{node}/lrm_status"))).unwrap_or_default()
 }
 
-/// Anything of these as the API tells it.
-fn told(value: impl Serialize) -> Value {
+/// Anything of these as the API reports it.
+fn reported(value: impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }

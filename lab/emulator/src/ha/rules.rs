@@ -160,7 +160,7 @@ pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
     })
 }
 
-/// All rules as the API tells them, or those about a resource or of a type.
+/// All rules as the API reports them, or those about a resource or of a type.
 pub fn list(host: &Host, params: &Params) -> Vec<Value> {
     let (all, count) = (rules(host), nodes(host).len());
     let is_asked = |rule: &Section| {

@@ -161,7 +161,7 @@ pub fn restart(host: &Host, name: &str) -> ExitCode {
     }
 }
 
-/// Writes the process id where PVE's tools look for it, and tells systemd.
+/// Writes the process id where PVE's tools look for it, and notifies systemd.
 fn announce(host: &Host, pid_file: &str) {
     if let Err(error) = host.write(pid_file, format!("{}\n", std::process::id()).as_bytes(), 0o644) {
         eprintln!("{pid_file}: {error}");
@@ -169,7 +169,7 @@ fn announce(host: &Host, pid_file: &str) {
     notify_ready();
 }
 
-/// Tells systemd that the service is up (sd_notify(3)).
+/// Notifies systemd that the service is up (sd_notify(3)).
 fn notify_ready() {
     let Ok(path) = std::env::var("NOTIFY_SOCKET") else { return };
     let sent = UnixDatagram::unbound().and_then(|socket| match path.strip_prefix('@') {
@@ -181,7 +181,7 @@ fn notify_ready() {
         None => socket.send_to(b"READY=1", &path),
     });
     if let Err(error) = sent {
-        eprintln!("can't tell systemd: {error}");
+        eprintln!("can't notify systemd: {error}");
     }
 }
 

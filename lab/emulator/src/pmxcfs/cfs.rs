@@ -49,7 +49,7 @@ pub struct State {
     pub members_version: u64,
     pub debug: bool,
     pub log: Vec<String>,
-    /// A write of the database failed: from then on every change is refused, until pmxcfs is started anew (pve-cluster
+    /// A write of the database failed: from then on every change is refused, until pmxcfs is restarted (pve-cluster
     /// `src/pmxcfs/memdb.c`, `memdb->errors`).
     is_broken: bool,
 }

@@ -39,12 +39,12 @@ pub fn run(host: Host, args: &[String]) -> ExitCode {
     }
 }
 
-/// Starts itself anew in the foreground and waits until that one has mounted. What it says until then is passed on;
+/// Restarts itself in the foreground and waits until that one has mounted. What it says until then is passed on;
 /// later it has nobody to speak to, and keeps none of the caller's streams.
 fn start_in_background(force_local: bool) -> ExitCode {
     match background(force_local) {
-        Ok((is_ready, said)) => {
-            eprint!("{said}");
+        Ok((is_ready, output)) => {
+            eprint!("{output}");
             if is_ready { ExitCode::SUCCESS } else { ExitCode::from(255) }
         }
         Err(error) => {
@@ -57,19 +57,19 @@ fn start_in_background(force_local: bool) -> ExitCode {
 fn background(force_local: bool) -> std::io::Result<(bool, String)> {
     // A file, and not a pipe: nobody reads on once this process has ended.
     let path = format!("/run/pmxcfs-{}.said", std::process::id());
-    let mut said = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+    let mut output = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
     std::fs::remove_file(&path)?;
     let mut command = Command::new("/usr/bin/pmxcfs");
     command.arg("-f").args(force_local.then_some("-l")).current_dir("/");
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(said.try_clone()?);
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(output.try_clone()?);
     let mut child = std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn()?;
     let mut line = String::new();
     if let Some(stdout) = child.stdout.take() {
         BufReader::new(stdout).read_line(&mut line)?;
     }
     let mut text = String::new();
-    said.rewind()?;
-    said.read_to_string(&mut text)?;
+    output.rewind()?;
+    output.read_to_string(&mut text)?;
     Ok((line == "ready\n", text))
 }
 

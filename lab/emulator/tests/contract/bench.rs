@@ -1,4 +1,4 @@
-//! What a scenario needs of the nodes it plays on. Two benches offer it: namespaces of this machine with fake
+//! What a scenario needs of the nodes it runs on. Two benches offer it: namespaces of this machine with fake
 //! corosync and systemd, and the lab's containers with genuine ones.
 
 use std::process::Command;

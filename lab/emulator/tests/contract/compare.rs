@@ -105,9 +105,9 @@ fn feed(mut command: Command, input: &[u8]) -> Output {
 fn exchange(bench: &dyn Bench, address: &str, request: &str) -> Outcome {
     let output = feed(bench.https(address), bench.here(request).as_bytes());
     let answer = bench.recorded(&String::from_utf8_lossy(&output.stdout));
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     let Some((head, body)) = answer.split_once("\r\n\r\n") else {
-        return Outcome { exit: "no answer".to_owned(), stdout: answer, stderr: said };
+        return Outcome { exit: "no answer".to_owned(), stdout: answer, stderr: printed };
     };
     let status = head.split(' ').nth(1).unwrap_or_default();
     Outcome { exit: format!("HTTP {status}"), stdout: head.replace('\r', ""), stderr: body.to_owned() }
@@ -204,7 +204,7 @@ fn current(bench: &dyn Bench, known: &Known, text: &str) -> String {
 }
 
 impl Known {
-    /// Forgets tickets: a node that joined or was made anew takes none of before.
+    /// Forgets tickets: a node that joined or was recreated takes none of before.
     pub fn forget(&mut self) {
         self.tickets.clear();
     }

@@ -1,5 +1,5 @@
 //! Nodes as the lab's containers (`cargo xtask lab`), with genuine corosync and systemd. The lab must have an image;
-//! its nodes pve1 to pve4 are taken over and made anew. SDDC_PVE_LAB tells which lab, as everywhere.
+//! its nodes pve1 to pve4 are taken over and recreated. SDDC_PVE_LAB reports which lab, as everywhere.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The emulator held against what genuine Proxmox VE answered (`../golden`). Plays scenarios on nodes of its own,
+//! The emulator held against what genuine Proxmox VE answered (`../golden`). Runs scenarios on nodes of its own,
 //! runs each recorded command there and compares; every transcript is run by a scenario or listed with a reason in
 //! `not_modelled.txt`. `cargo test -p pve-lab --test contract -- NAME` plays the scenarios whose name has NAME.
 //! With `PVE_LAB=1` the nodes are the lab's containers, with genuine corosync and systemd: it takes them over.

@@ -107,10 +107,10 @@ impl<'a> Namespaces<'a> {
             .stdout(Stdio::piped())
             .spawn()
             .expect("unshare (util-linux) is installed");
-        let mut said = String::new();
+        let mut output = String::new();
         let mut lines = BufReader::new(world.stdout.take().expect("piped"));
-        lines.read_line(&mut said).expect("the world speaks");
-        assert_eq!(said, "ready\n", "the namespaces for the test network can't be made: run as root");
+        lines.read_line(&mut output).expect("the world speaks");
+        assert_eq!(output, "ready\n", "the namespaces for the test network can't be made: run as root");
         Namespaces { disks, folder, world, nodes: BTreeMap::new() }
     }
 
@@ -171,11 +171,11 @@ impl Bench for Namespaces<'_> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file);
         let mut child = command.spawn().expect("nsenter is installed");
         let life = child.stdin.take();
-        let mut said = String::new();
+        let mut output = String::new();
         let mut lines = BufReader::new(child.stdout.take().expect("piped"));
-        lines.read_line(&mut said).expect("the node speaks");
+        lines.read_line(&mut output).expect("the node speaks");
         let log = fs::read_to_string(log).unwrap_or_default();
-        assert_eq!(said, "booted\n", "{node} does not boot: {log}");
+        assert_eq!(output, "booted\n", "{node} does not boot: {log}");
         let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", child.id()));
         let pid = children.ok().and_then(|pids| pids.trim().parse().ok()).expect("unshare has one child");
         self.nodes.insert(node.to_owned(), Node { child, _life: life, pid });

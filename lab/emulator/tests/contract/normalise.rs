@@ -106,7 +106,7 @@ const TEXTS: &[(&str, &str, &str)] = &[
     (
         r"(line \d+, )?<(?:DATA|STDIN|\$fh)> line \d+",
         "$1<HANDLE> line <NUMBER>",
-        "Perl tells how far it has read in some file",
+        "Perl reports how far it has read in some file",
     ),
     (
         r" at /usr/share/perl5/([A-Za-z0-9/]+)\.pm line \d+",
@@ -275,7 +275,7 @@ fn cells(text: &str) -> String {
     CELLS.replace_all(text, settled).into_owned()
 }
 
-/// Perl orders the keys of a hash anew in each process, and what it lists from one; whether the text is indented
+/// Perl orders the keys of a hash again in each process, and what it lists from one; whether the text is indented
 /// stays a difference.
 fn json(value: &Value, is_indented: bool) -> String {
     let mut value = value.clone();

@@ -166,8 +166,8 @@ impl<'a> Session<'a> {
         let fingerprint = fingerprint(self.bench.as_ref(), &peer).expect("the peer serves");
         let command = format!("pvecm add {peer} --fingerprint {fingerprint} {options}");
         let outcome = shell(self.bench.as_ref(), node, &command, "Secret123!\n");
-        let said = format!("{}{}", outcome.stdout, outcome.stderr);
-        assert!(said.contains("successfully added node"), "{node}: {command}: {said}");
+        let output = format!("{}{}", outcome.stdout, outcome.stderr);
+        assert!(output.contains("successfully added node"), "{node}: {command}: {output}");
         self.until(node, "grep -q '\"quorate\": 1' /etc/pve/.members");
     }
 }

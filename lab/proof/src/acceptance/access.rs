@@ -76,7 +76,7 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
     scene.lab.slow(joiner, Some("3"))?;
-    // Told apart from what else plays on this machine.
+    // Distinguished from what else runs on this machine.
     let mark = format!("controller={}", scene.dir().display());
     let outcome = thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("site.yml", "dies").args(["-e", &mark]).run());
@@ -103,7 +103,7 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
     scene.lab.slow(joiner, None)
 }
 
-/// The join's own process is told to end, and undoes; and it is killed: the next run finishes or undoes. It ends with a
+/// The join's own process is asked to end, and undoes; and it is killed: the next run finishes or undoes. It ends with a
 /// healthy cluster.
 pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
@@ -121,10 +121,10 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
         scene.lab.slow(joiner, None)?;
         Ok(run)
     };
-    let run = strike("told-to-end", &format!("systemctl stop {UNIT}"))?;
-    ensure!(run.output.contains("it was stopped (SIGTERM)"), "not told why: {}", run.messages());
+    let run = strike("asked-to-end", &format!("systemctl stop {UNIT}"))?;
+    ensure!(run.output.contains("it was stopped (SIGTERM)"), "not reported why: {}", run.messages());
     let left = scene.sh(joiner, second_opinion::OF_A_CLUSTER)?;
-    ensure!(left.is_empty(), "{left} is left of the join that was told to end");
+    ensure!(left.is_empty(), "{left} is left of the join that was asked to end");
     // What came to its end by itself is no earlier operation for the next strike.
     scene.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;
     strike("killed", &format!("systemctl kill --signal=KILL {UNIT}"))?;
@@ -132,7 +132,7 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     scene.healthy(&nodes)
 }
 
-/// The module itself is told to end while its operation runs: it says so in one JSON object, the operation goes on,
+/// The module itself is asked to end while its operation runs: it says so in one JSON object, the operation goes on,
 /// and the next run attaches to it.
 pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
     let node = scene.fresh(2)?[0];
@@ -141,10 +141,10 @@ pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
     for (signal, name) in [("TERM", "SIGTERM"), ("HUP", "SIGHUP")] {
         scene.lab.slow(node, Some("3"))?;
         scene.sh(node, &TERMINATED.replace("SIGNAL", signal))?;
-        let said = scene.sh(node, "cat /root/said; test ! -s /root/errors")?;
-        let result: serde_json::Value =
-            serde_json::from_str(&said).map_err(|error| anyhow!("not one JSON object: {error}: {said:?}"))?;
-        ensure!(result["failed"] == true, "the interrupted module does not say that it failed: {said}");
+        let output = scene.sh(node, "cat /root/said; test ! -s /root/errors")?;
+        let result: serde_json::Value = serde_json::from_str(&output)
+            .map_err(|error| anyhow!("not one JSON object: {error}: {output:?}"))?;
+        ensure!(result["failed"] == true, "the interrupted module does not say that it failed: {output}");
         let msg = result["msg"].as_str().unwrap_or_default();
         ensure!(msg.contains(name), "the failure does not name {name}: {msg}");
         let state = scene.sh(node, &format!("systemctl is-active {UNIT} || true"))?;
@@ -182,7 +182,8 @@ pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
     scene.sh(joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /etc/corosync")?;
     let run = scene.play("site.yml", "full").run()?;
     ensure!(!run.is_success, "the join succeeded without room for its files");
-    ensure!(run.messages().contains("No space left"), "the failure does not say why: {}", run.messages());
+    let reasons = run.messages().matches("No space left").count();
+    ensure!(reasons == 1, "the failure says why {reasons} times: {}", run.messages());
     let left =
         scene.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
     same("what the failed join left", &"inactive\nactive\n".to_owned(), &left)?;
@@ -199,8 +200,8 @@ fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_over: impl Fn()
     let look = format!("systemctl is-active {UNIT}; grep -ls '{kind}' /var/lib/sddc-pve/operations/*.json");
     loop {
         let is_last = is_over();
-        let said = scene.lab.exec(node, &["sh", "-c", &look])?;
-        let text = String::from_utf8_lossy(&said.stdout).into_owned();
+        let output = scene.lab.exec(node, &["sh", "-c", &look])?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if text.starts_with("active") && text.contains("/operations/") {
             return Ok(());
         }

@@ -1,5 +1,5 @@
 //! ceph.yml: bare disks become a healthy pool that keeps what is written to it, and no disk with anything on it is touched. Ceph's own
-//! programs and its library tell whether that is so.
+//! programs and its library report whether that is so.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "ceph-faults",
-        what: "another network, a full disk, a node that is off and a disk that fails are told, and no object is lost",
+        what: "another network, a full disk, a node that is off and a disk that fails are reported, and no object is lost",
         is_long: true,
         run: faults,
     },
@@ -95,7 +95,7 @@ fn refuses(scene: &Scene<'_>, label: &str, osds: &Value, words: &[&str]) -> Resu
     let run = scene.play("ceph.yml", label).args(["-e", &variables]).run()?;
     ensure!(!run.is_success, "{label}: it was not refused");
     for word in words {
-        ensure!(run.output.contains(word), "{label}: {word:?} is not told:\n{}", run.output);
+        ensure!(run.output.contains(word), "{label}: {word:?} is not reported:\n{}", run.output);
     }
     same("changes", &Vec::<String>::new(), &run.changed)
 }
@@ -122,9 +122,9 @@ fn healthy_pool(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn set_up(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let foretold = scene.play("ceph.yml", "check").args(["--check"]).succeed()?;
+    let predicted = scene.play("ceph.yml", "check").args(["--check"]).succeed()?;
     for node in nodes {
-        ensure!(foretold.output.contains(&disk(*node, 2)), "{} is not told", disk(*node, 2));
+        ensure!(predicted.output.contains(&disk(*node, 2)), "{} is not reported", disk(*node, 2));
     }
     let (last, precious) = (nodes[2], disk(nodes[2], 2));
     scene.sh(last, &format!("echo precious | dd of={precious} bs=1M seek=100 conv=notrunc status=none"))?;
@@ -170,33 +170,33 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = begin(scene, 3)?;
     scene.play("ceph.yml", "ceph").args(["-e", &wanted(&nodes)]).succeed()?;
     let written = objects(&scene, nodes[0], "write")?;
-    let told = |label: &str, more: &[&str], word: &str| -> Result<()> {
+    let reported = |label: &str, more: &[&str], word: &str| -> Result<()> {
         let mut osds = serde_json::from_str::<Value>(&wanted(&nodes))?;
         osds["pve_ceph_osds"]["pve1"] = json!([disk(nodes[0], 1), disk(nodes[0], 2)]);
         let run =
             scene.play("ceph.yml", label).args(["-e", &osds.to_string()]).args(more.iter().copied()).run()?;
         ensure!(
             !run.is_success && run.output.contains(word),
-            "{label}: {word:?} is not told:\n{}",
+            "{label}: {word:?} is not reported:\n{}",
             run.output
         );
         same("OSDs", &"3", &scene.sh(nodes[0], "ceph osd ls | wc -l")?.trim())?;
         same(&format!("objects with {label}"), &written, &objects(&scene, nodes[0], "read")?)
     };
-    told("another-network", &["-e", "pve_ceph_network=10.99.0.0/24"], "ceph-networks")?;
+    reported("another-network", &["-e", "pve_ceph_network=10.99.0.0/24"], "ceph-networks")?;
 
     // Where operations are written down before they begin.
     let journal = "/var/lib/sddc-pve/operations";
     let fill = format!("mount -t tmpfs -o size=4k tmpfs {journal} && head -c 4k /dev/zero >{journal}/full");
     scene.sh(nodes[0], &fill)?;
-    told("full-disk", &[], "No space left on device")?;
+    reported("full-disk", &[], "No space left on device")?;
     scene.sh(nodes[0], &format!("umount {journal}"))?;
 
     scene.lab.kill(nodes[2])?;
     await_members(&scene, nodes[0], 2)?;
     let check = scene.play("check.yml", "check-node-off").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run()?;
     one_cause(&check, "node-off", &[&nodes[2].name(), "ceph-monitors", "ceph-osds"])?;
-    told("node-off", &[], nodes[2].name().as_str())?;
+    reported("node-off", &[], nodes[2].name().as_str())?;
     scene.lab.start(nodes[2])?;
     scene.healthy(&nodes)?;
     scene.play("ceph.yml", "back").args(["-e", &wanted(&nodes)]).succeed()?;
@@ -206,7 +206,7 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     let run = scene.play("check.yml", "disk-failed").run()?;
     ensure!(
         !run.is_success && run.output.contains("ceph-"),
-        "check.yml tells nothing of the disk:\n{}",
+        "check.yml says nothing of the disk:\n{}",
         run.output
     );
     same("objects without a disk", &written, &objects(&scene, nodes[2], "read")?)?;

@@ -56,9 +56,9 @@ fn files(scene: &Scene<'_>, node: Node, verb: &str) -> Result<String> {
 
 /// Every OSD has its database on another disk, and its class.
 fn has_databases(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> {
-    let told: Value = serde_json::from_str(&scene.sh(node, "ceph osd metadata --format json")?)?;
+    let reported: Value = serde_json::from_str(&scene.sh(node, "ceph osd metadata --format json")?)?;
     let of_own =
-        told.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
+        reported.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
     same("OSDs with a database on another disk", &count, &of_own)?;
     let of_class = scene.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
     same("OSDs of the class", &count.to_string().as_str(), &of_class.trim())
@@ -91,8 +91,9 @@ fn filesystem(scene: &Scene<'_>) -> Result<()> {
     same("files", &written, &files(&scene, nodes[3], "read")?)?;
 
     // The node whose metadata server is at work.
-    let told: Value = serde_json::from_str(&scene.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
-    let active = told["mdsmap"].as_array().into_iter().flatten().find(|one| one["state"] == "active");
+    let reported: Value =
+        serde_json::from_str(&scene.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
+    let active = reported["mdsmap"].as_array().into_iter().flatten().find(|one| one["state"] == "active");
     let active = active.and_then(|one| one["name"].as_str()).unwrap_or_default();
     println!("  the metadata server of {active} works, and its node is emptied");
     play("drain", &other, &json!({ "pve_ceph_drain": active }))?;

@@ -42,7 +42,7 @@ pub(super) fn killed(
     Ok(run)
 }
 
-/// Killed while it makes an OSD, a run leaves a disk that is none yet and not empty any more: then the next one says what frees it.
+/// Killed while it makes an OSD, a run leaves a disk that is no OSD yet and not empty any more: then the next one says what frees it.
 pub(super) fn killed_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
     killed(scene, node, "make an OSD", "killed-disk", variables)?;
     let next = scene.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
@@ -50,7 +50,7 @@ pub(super) fn killed_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> 
         return Ok(());
     }
     let command = next.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
-    let command = command.ok_or_else(|| anyhow!("no remedy is told:\n{}", next.output))?;
+    let command = command.ok_or_else(|| anyhow!("no remedy is reported:\n{}", next.output))?;
     // What is shown is JSON.
     let command = command.trim_end_matches('\\');
     println!("  the next run refuses, and says {command:?}");
@@ -73,7 +73,7 @@ fn at_each_step(scene: &Scene<'_>) -> Result<()> {
     more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }]);
     variables = more.to_string();
     killed_at_disk(&scene, first, &variables)?;
-    // What was cut off is made anew: a pool that Ceph has by now is there with all that belongs to it.
+    // What was cut off is recreated: a pool that Ceph has by now is there with all that belongs to it.
     more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);
     variables = more.to_string();
     killed(&scene, first, "make pool", "make-pool", &variables)?;

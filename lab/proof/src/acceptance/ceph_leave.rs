@@ -1,4 +1,4 @@
-//! ceph.yml after the first day: a disk is replaced, a node emptied, removed, installed anew and used again, and all of Ceph taken away.
+//! ceph.yml after the first day: a disk is replaced, a node emptied, removed, reinstalled and used again, and all of Ceph taken away.
 //! Meanwhile somebody writes to the pool, and looks whether any of it can't be written to.
 
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// Writes objects until it is told to end, and asks for the state of the data every second. Prints what it saw.
+/// Writes objects until it is asked to end, and asks for the state of the data every second. Prints what it saw.
 const LOAD: &str = r#"
 import hashlib, json, rados, signal, time
 ends, count, slowest, faults, next_look = [], 0, 0.0, set(), 0.0
@@ -39,8 +39,8 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
         count, slowest = count + 1, max(slowest, time.monotonic() - began)
         if began >= next_look:
             next_look = began + 1
-            _, told, _ = cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")
-            states = {state["state_name"] for state in json.loads(told)["pgmap"].get("pgs_by_state", [])}
+            _, reported, _ = cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")
+            states = {state["state_name"] for state in json.loads(reported)["pgmap"].get("pgs_by_state", [])}
             # So Ceph calls data of which fewer copies are there than the pool's min_size.
             faults |= {state for state in states if "peered" in state or "incomplete" in state or "down" in state}
         time.sleep(0.02)
@@ -138,11 +138,11 @@ fn ends(scene: &Scene<'_>) -> Result<()> {
     refused(&wrong, &["ceph-fsid"], Duration::from_secs(120))?;
     let fsid = scene.sh(nodes[0], "ceph fsid")?;
     scene.play("ceph.yml", "destroy").args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()?;
-    let foretold = scene.play("ceph.yml", "free").args(["--check"]).succeed()?;
+    let predicted = scene.play("ceph.yml", "free").args(["--check"]).succeed()?;
     for node in nodes {
         ensure!(!scene.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} has a ceph.conf");
-        let free = |number| foretold.output.contains(&format!("- {}", disk(node, number)));
-        ensure!(free(1), "disk 1 of {node} can't be used again:\n{}", foretold.output);
+        let free = |number| predicted.output.contains(&format!("- {}", disk(node, number)));
+        ensure!(free(1), "disk 1 of {node} can't be used again:\n{}", predicted.output);
     }
     scene.play("reset.yml", "reset").args(["-e", "pve_reset_confirm=sddc-cluster"]).succeed()?;
     scene.lab.down(false)

@@ -1,5 +1,5 @@
 //! ceph.yml on a node whose kernel has device-mapper: OSDs are encrypted, share a disk, have databases on another, and leave the disks
-//! empty. Ceph's and LVM's own programs tell.
+//! empty. Ceph's and LVM's own programs report.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};

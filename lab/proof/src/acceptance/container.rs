@@ -1,4 +1,4 @@
-//! A controller in a container of the nodes' own image, with an ansible-core of its own. Knows nothing of what is played.
+//! A controller in a container of the nodes' own image, with an ansible-core of its own. Knows nothing of what is run.
 
 use std::fs;
 use std::path::PathBuf;

@@ -16,7 +16,7 @@ use xtask::project::Project;
 use xtask::tree::{self, Tree};
 use xtask::venv;
 
-/// Debian 13 as controller, with the newest ansible-core and the one before. All other scenarios are played by the
+/// Debian 13 as controller, with the newest ansible-core and the one before. All other scenarios are run by the
 /// version of `target/venv`, which is the newest for Python 3.11 and the oldest that is still maintained; newer ones
 /// need a newer Python: that of the nodes' own Debian.
 pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
@@ -33,7 +33,7 @@ pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Installed from the tarball into an empty place, and played from there by the name of its playbook.
+/// Installed from the tarball into an empty place, and run from there by the name of its playbook.
 pub fn installed(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     let place = scene.dir();
@@ -101,9 +101,9 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
         .args([&home, &worker, &back, &scene.dir()])
         .env("PATH", format!("{}:{path}", scene.project.venv().join("bin").display()))
         .output()?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    fs::write(scene.dir().join("runner.log"), &said)?;
-    ensure!(output.status.success(), "ansible-runner: {}\n{}", output.status, xtask::command::tail(&said));
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    fs::write(scene.dir().join("runner.log"), &printed)?;
+    ensure!(output.status.success(), "ansible-runner: {}\n{}", output.status, xtask::command::tail(&printed));
     let artifacts = back.join("artifacts");
     let files = tree::list(&artifacts)?;
     let read = |name: &str| {

@@ -84,12 +84,12 @@ pub fn token(scene: &Scene<'_>) -> Result<()> {
         newcomer.address(LINKS[0]),
         newcomer.address(LINKS[1])
     );
-    let said = scene.sh(newcomer, &line)?;
-    let said: Value = serde_json::from_str(&said).with_context(|| said.clone())?;
+    let output = scene.sh(newcomer, &line)?;
+    let output: Value = serde_json::from_str(&output).with_context(|| output.clone())?;
     same(
         "members after a join without a controller",
         &json!(["pve1", "pve2", "pve3", "pve4"]),
-        &said["members"],
+        &output["members"],
     )?;
     scene.healthy(&all)?;
     let again: Value = serde_json::from_str(&scene.sh(newcomer, &line)?)?;
@@ -139,7 +139,7 @@ fn key(number: u8) -> String {
     SAMPLE_KEY.replacen('A', &char::from(b'B' + number).to_string(), 1)
 }
 
-/// Twenty at once, each with a name and a key, use one token on two members: one wins, and is taken off the list again.
+/// Twenty at once, each with a name and a key, use one token on two members: one wins, and is removed again.
 fn race(
     scene: &Scene<'_>,
     member: Node,
@@ -219,15 +219,21 @@ fn key_serves_for_nothing_else(scene: &Scene<'_>, member: Node, joiner: Node, te
         ("a command as input", format!("echo id | {ssh} sh")),
         ("sftp", format!("echo 'get /etc/shadow' | timeout 20 {} ", ssh.replacen("ssh ", "sftp -b - ", 1))),
     ] {
-        let said = scene.sh(joiner, &format!("timeout 20 {line} 2>&1; true"))?;
-        ensure!(!said.contains("uid=0") && !said.contains("root:"), "the token's key gave {what}: {said}");
+        let output = scene.sh(joiner, &format!("timeout 20 {line} 2>&1; true"))?;
+        ensure!(
+            !output.contains("uid=0") && !output.contains("root:"),
+            "the token's key gave {what}: {output}"
+        );
     }
     let tunnel = format!(
         "timeout 10 {ssh} -N -L 18006:127.0.0.1:8006 & sleep 3; \
         curl -ks --max-time 4 https://127.0.0.1:18006/api2/json/version; echo ended $?; wait; true"
     );
-    let said = scene.sh(joiner, &tunnel)?;
-    ensure!(said.contains("ended") && !said.contains("ended 0"), "the token's key gave a tunnel: {said}");
+    let output = scene.sh(joiner, &tunnel)?;
+    ensure!(
+        output.contains("ended") && !output.contains("ended 0"),
+        "the token's key gave a tunnel: {output}"
+    );
     scene.sh(joiner, "rm -f /root/stolen /root/stolen.hosts").map(drop)
 }
 
@@ -266,8 +272,8 @@ pub(super) fn issue(scene: &Scene<'_>, member: Node, label: &str, more: Value) -
     let line = format!(
         "p=$(ls -t /usr/local/lib/sddc-pve/*/pve /root/.ansible/*/*/pve 2>/dev/null | head -1); echo '{args}' | $p pve_join_credential -"
     );
-    let said: Value = serde_json::from_str(&scene.sh(member, &line)?)?;
-    said["join_string"].as_str().map(str::to_owned).with_context(|| format!("{label}: {said}"))
+    let output: Value = serde_json::from_str(&scene.sh(member, &line)?)?;
+    output["join_string"].as_str().map(str::to_owned).with_context(|| format!("{label}: {output}"))
 }
 
 pub(super) fn links(node: Node) -> Value {

@@ -21,7 +21,7 @@ echo 'carol ALL=(ALL) ALL' >/etc/sudoers.d/carol";
 const SUDO_PASSWORD: &str = "Open-Sesame-7";
 /// An argument that the module's table calls a secret.
 const SECRET: &str = "Hunter-2-Hunter";
-/// Where the plugin keeps the binary unless told otherwise.
+/// Where the plugin keeps the binary by default.
 const CACHE: &str = "/root/.ansible/tmp/sddc.pve-*";
 
 /// A way for modules to travel: what it is, and the variables of the controller that make Ansible take it.
@@ -159,7 +159,7 @@ fn prepared(scene: &Scene<'_>) -> Result<Vec<Node>> {
     }
     nodes.truncate(2);
     let member = "test -e /etc/pve/corosync.conf && echo member; true";
-    if nodes.iter().any(|node| scene.sh(*node, member).is_ok_and(|said| !said.is_empty())) {
+    if nodes.iter().any(|node| scene.sh(*node, member).is_ok_and(|output| !output.is_empty())) {
         scene.lab.reset(&nodes)?;
     }
     for node in &nodes {
@@ -233,7 +233,7 @@ fn check(rows: &Map<String, Value>, run: &Run) -> Result<()> {
         &"pve1",
         &rows["once_elsewhere"]["info"]["node"].as_str().unwrap_or_default(),
     )?;
-    ensure!(rows["check"]["changed"] == true, "check mode foretells nothing: {}", rows["check"]);
+    ensure!(rows["check"]["changed"] == true, "check mode predicts nothing: {}", rows["check"]);
     ensure!(rows["check"].get("diff").is_none(), "a diff that was not asked for");
     ensure!(!rows["diff"]["diff"].is_null(), "no diff: {}", rows["diff"]);
     let user = |row: &str| rows[row]["checks"][0]["finding"].as_str().unwrap_or_default().to_owned();
@@ -255,7 +255,7 @@ fn check(rows: &Map<String, Value>, run: &Run) -> Result<()> {
     Ok(())
 }
 
-/// Plays the rows on both nodes at -vv; returns what they registered on the first.
+/// Runs the rows on both nodes at -vv; returns what they registered on the first.
 fn play(
     scene: &Scene<'_>,
     label: &str,
@@ -312,7 +312,7 @@ pub fn equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<
 
 /// A result without what no two runs have in common.
 pub fn settled(value: &Value) -> Value {
-    // A key for a join or for a probe is made anew for each; what a link took is of that moment.
+    // A key for a join or for a probe is recreated for each; what a link took is of that moment.
     const PASSING: [&str; 11] = [
         "elapsed",
         "looks",
@@ -356,10 +356,10 @@ fn is_ansibles_own(key: &str, value: &Value) -> bool {
 }
 
 fn says(result: &Value, words: &[&str]) -> Result<()> {
-    let said = result["msg"].as_str().unwrap_or_default();
+    let output = result["msg"].as_str().unwrap_or_default();
     ensure!(result["failed"] == true, "it did not fail: {result}");
     for word in words {
-        ensure!(said.contains(word), "the failure does not say {word:?}: {said}");
+        ensure!(output.contains(word), "the failure does not say {word:?}: {output}");
     }
     Ok(())
 }

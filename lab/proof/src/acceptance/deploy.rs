@@ -40,8 +40,8 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
         let play = scene.play("deploy.yml", label).inventory(site.clone()).args(["-e", &variables]);
         play.args(more.iter().copied()).succeed()
     };
-    let foretold = play("check", &["--check"])?;
-    ensure!(foretold.output.contains("cluster: none yet"), "the check run sums up nothing");
+    let predicted = play("check", &["--check"])?;
+    ensure!(predicted.output.contains("cluster: none yet"), "the check run sums up nothing");
     let run = play("deploy", &[])?;
     println!("  the whole site in {:.0} s", run.elapsed.as_secs_f64());
     scene.healthy(nodes)?;

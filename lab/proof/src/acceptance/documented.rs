@@ -209,11 +209,7 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
         "ansible-playbook -i hosts.ini sddc.pve.recover",
         &["stuck-members"],
     ),
-    (
-        "nobody gets in since `site` changed the firewall",
-        "nothing: wait two minutes",
-        &["firewall-taken-back"],
-    ),
+    ("nobody gets in since `site` changed the firewall", "nothing: wait two minutes", &["firewall-undone"]),
     ("Ceph is not healthy", "ansible-playbook -i hosts.ini sddc.pve.check", &["ceph-faults"]),
     (
         "a disk of Ceph died",
@@ -346,8 +342,8 @@ impl<'s, 'a> Reader<'s, 'a> {
                 typed = typed.replace("=ID", &format!("={}", id.trim()));
             }
             let start = std::time::Instant::now();
-            let said = self.user.types(&typed)?;
-            fs::write(self.scene.dir().join("last.log"), said)?;
+            let output = self.user.types(&typed)?;
+            fs::write(self.scene.dir().join("last.log"), output)?;
             println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), line.typed);
         }
         Ok(())
@@ -371,8 +367,8 @@ fn begins(scene: &Scene<'_>) -> Result<()> {
     for page in pages(scene.project.root())? {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {
             reader.writes("hosts.ini", &reader.own(documented)?)?;
-            let said = reader.user.types("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
-            ensure!(said.contains("changed=0"), "{documented} is another cluster: {said}");
+            let output = reader.user.types("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
+            ensure!(output.contains("changed=0"), "{documented} is another cluster: {output}");
         }
     }
     Ok(())

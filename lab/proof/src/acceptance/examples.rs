@@ -1,4 +1,4 @@
-//! The examples of every module's documentation, played on the lab in check mode: by the collection, and by modules
+//! The examples of every module's documentation, run on the lab in check mode: by the collection, and by modules
 //! that are files in a role's `library/` with no collection installed. Both return the same.
 
 use std::collections::BTreeMap;
@@ -92,8 +92,8 @@ fn verdict(title: &str, result: &Value) -> Result<Option<String>> {
 fn examples(scene: &Scene<'_>) -> Result<BTreeMap<String, String>> {
     let doc = |args: &[&str]| -> Result<Value> {
         let doc = venv::program(scene.project, "ansible-doc").args(["--json"]).args(args);
-        let said = doc.env("ANSIBLE_COLLECTIONS_PATH", scene.project.collections()).read()?;
-        serde_json::from_str(&said).context("ansible-doc --json")
+        let output = doc.env("ANSIBLE_COLLECTIONS_PATH", scene.project.collections()).read()?;
+        serde_json::from_str(&output).context("ansible-doc --json")
     };
     let listed = doc(&["--list", COLLECTION.trim_end_matches('.')])?;
     let names: Vec<&str> = listed.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
@@ -131,7 +131,7 @@ fn action(task: &Value) -> Option<&str> {
     task.as_object()?.keys().map(String::as_str).find(|key| key.starts_with(COLLECTION))
 }
 
-/// Plays the tasks on the first node in check mode; returns their results in order.
+/// Runs the tasks on the first node in check mode; returns their results in order.
 fn play(scene: &Scene<'_>, label: &str, tasks: &[Value], is_library: bool) -> Result<Map<String, Value>> {
     let (folder, file) = (scene.dir().join(label), scene.dir().join(format!("{label}.json")));
     let role = folder.join("roles/mine");

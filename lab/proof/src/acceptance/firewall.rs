@@ -36,7 +36,7 @@ fn prepare(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
     scene.tasks(label, play, args)
 }
 
-/// It succeeds, changes nothing when played again, and lets new connections in.
+/// It succeeds, changes nothing when run again, and lets new connections in.
 fn prepared(scene: &Scene<'_>, node: Node, label: &str) -> Result<()> {
     let run = prepare(scene, label, &[])?;
     ensure!(run.is_success, "{label}: the role failed: {}", run.messages());
@@ -47,12 +47,12 @@ fn prepared(scene: &Scene<'_>, node: Node, label: &str) -> Result<()> {
     same("changes of the second run", &Vec::<String>::new(), &again.changed)
 }
 
-/// Check mode foretells a change and makes none.
-fn foretold(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Check mode predicts a change and makes none.
+fn predicted(scene: &Scene<'_>, node: Node) -> Result<()> {
     let rules = || scene.sh(node, "iptables -w -S; ip6tables -w -S");
     let before = (scene.untouched(&[node])?, rules()?);
     let run = prepare(scene, "check", &["--check", "--diff"])?;
-    ensure!(run.is_success && !run.changed.is_empty(), "nothing was foretold: {}", run.messages());
+    ensure!(run.is_success && !run.changed.is_empty(), "nothing was predicted: {}", run.messages());
     scene.still(&before.0)?;
     same("rules after check mode", &before.1, &rules()?)
 }
@@ -77,7 +77,7 @@ pub fn lets_in_who_got_in(scene: &Scene<'_>) -> Result<()> {
         "systemctl daemon-reload; systemctl enable --now sddc-pve-firewall; systemctl enable --now own-firewall",
     )?;
     gets_in(scene, node, "before")?;
-    foretold(scene, node)?;
+    predicted(scene, node)?;
     prepared(scene, node, "own")?;
     scene.lab.kill(node)?;
     scene.lab.start(node)?;
@@ -140,7 +140,7 @@ fn waits_for_no_other(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 /// Proxmox VE's firewall drops the controller, which a chain had let in: the node takes the change back.
-pub fn takes_it_back(scene: &Scene<'_>) -> Result<()> {
+pub fn undoes_it(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(2)?;
     waits_for_no_other(scene, &nodes)?;
     let node = nodes[0];
@@ -157,9 +157,9 @@ pub fn takes_it_back(scene: &Scene<'_>) -> Result<()> {
         ensure!(run.messages().contains(word), "the failure does not say {word:?}: {}", run.messages());
     }
     let back = format!("timeout 130 sh -c 'while [ -e {TRIAL} ]; do sleep 0.5; done'");
-    let said = scene.lab.exec_within(node, &["sh", "-c", &back], 140)?;
-    ensure!(said.status.success(), "the former rules did not come back within two minutes");
-    gets_in(scene, node, "after it was taken back")
+    let output = scene.lab.exec_within(node, &["sh", "-c", &back], 140)?;
+    ensure!(output.status.success(), "the former rules did not come back within two minutes");
+    gets_in(scene, node, "after it was undone")
 }
 
 /// Has Proxmox VE's firewall filter the node, beside the unit that is there.
@@ -179,7 +179,7 @@ fn filtered(scene: &Scene<'_>, node: Node, rules: &str) -> Result<()> {
         node,
         &format!(
             "ipset create {MANAGEMENT} hash:net; ipset add {MANAGEMENT} 10.99.0.0/16; \
-             systemd-run --quiet --unit=played-pve-firewall sh -c \"while sleep 1; do {filter}; done\""
+             systemd-run --quiet --unit=run-pve-firewall sh -c \"while sleep 1; do {filter}; done\""
         ),
     )?;
     let loaded = "timeout 20 sh -c 'until iptables -w -S | grep -q PVEFW-HOST-IN; do sleep 0.2; done'";

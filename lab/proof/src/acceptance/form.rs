@@ -55,14 +55,14 @@ pub fn check_mode(scene: &Scene<'_>) -> Result<()> {
         ensure!(run.output.contains(word), "the check run does not show {word:?}");
     }
     let would = |task: &str| run.changed.iter().filter(|line| line.ends_with(task)).count();
-    same("creations foretold", &1, &would("Create the cluster"))?;
-    same("joins foretold", &2, &would("Join the cluster"))?;
+    same("creations predicted", &1, &would("Create the cluster"))?;
+    same("joins predicted", &2, &would("Join the cluster"))?;
 
     scene.site("form", &[])?;
     scene.healthy(&nodes)?;
     let formed = scene.untouched(&nodes)?;
     let run = scene.site("check-formed", &["--check", "--diff"])?;
-    same("changes foretold on a formed cluster", &Vec::<String>::new(), &run.changed)?;
+    same("changes predicted on a formed cluster", &Vec::<String>::new(), &run.changed)?;
     scene.still(&formed)
 }
 
@@ -73,10 +73,10 @@ pub fn fourth(scene: &Scene<'_>) -> Result<()> {
     scene.lab.up(4)?;
     let all = Node::first(4);
     let before = scene.untouched(&all)?;
-    let foretold = scene.site("fourth-check", &["--check", "--diff"])?;
+    let predicted = scene.site("fourth-check", &["--check", "--diff"])?;
     scene.still(&before)?;
-    let joins = foretold.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
-    same("joins foretold", &1, &joins)?;
+    let joins = predicted.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
+    same("joins predicted", &1, &joins)?;
     quorum_watch::start(&scene.lab, &members, quorum_watch::OFTEN)?;
     let run = scene.site("fourth", &[])?;
     scene.healthy(&all)?;
@@ -156,8 +156,8 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
             .filter(|line| line.starts_with('/') || line.contains("pve"))
             .collect();
         same("what is left", &vec![node.name(), format!("root@{node}")], &left)?;
-        let said = scene.lab.exec(*node, &["pvecm", "status"])?;
-        same("exit status of pvecm status", &Some(2), &said.status.code())?;
+        let output = scene.lab.exec(*node, &["pvecm", "status"])?;
+        same("exit status of pvecm status", &Some(2), &output.status.code())?;
     }
     let again = play("reset-again", &confirm)?;
     same("changes of the second reset", &Vec::<String>::new(), &again.changed)?;
@@ -208,7 +208,8 @@ struct Lab<'n>(&'n [Node]);
 
 impl Lab<'_> {
     fn running(&self, scene: &Scene<'_>) -> Result<Vec<Node>> {
-        let runs = |node: &&Node| scene.lab.exec(**node, &["true"]).is_ok_and(|said| said.status.success());
+        let runs =
+            |node: &&Node| scene.lab.exec(**node, &["true"]).is_ok_and(|output| output.status.success());
         Ok(self.0.iter().filter(runs).copied().collect())
     }
 }
@@ -217,8 +218,8 @@ impl Lab<'_> {
 pub fn await_members(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
-        let said = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
-        let text = String::from_utf8_lossy(&said.stdout).into_owned();
+        let output = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let nodes = text.lines().find_map(|line| line.strip_prefix("Nodes:")).map(str::trim);
         if nodes == Some(count.to_string().as_str()) {
             return Ok(());

@@ -45,11 +45,11 @@ struct Fault {
     resource: Option<&'static str>,
     args: &'static [&'static str],
     make: fn(&Scene<'_>, Node) -> Result<()>,
-    mend: fn(&Scene<'_>, Node) -> Result<()>,
+    repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
 const PLAIN: Fault =
-    Fault { id: "", word: "", resource: None, args: &[], make: |_, _| Ok(()), mend: |_, _| Ok(()) };
+    Fault { id: "", word: "", resource: None, args: &[], make: |_, _| Ok(()), repair: |_, _| Ok(()) };
 const FAULTS: [Fault; 6] = [
     Fault { id: "ha-guests", word: "scsi0 on local", resource: Some("vm:102"), ..PLAIN },
     Fault { id: "ha-rules", word: "no guest vm:777", resource: Some("vm:777"), ..PLAIN },
@@ -58,14 +58,14 @@ const FAULTS: [Fault; 6] = [
         id: "ha-services",
         word: "pve-ha-crm is inactive",
         make: |scene, node| scene.sh(node, "systemctl stop pve-ha-crm").map(drop),
-        mend: |scene, node| scene.sh(node, "systemctl start pve-ha-crm").map(drop),
+        repair: |scene, node| scene.sh(node, "systemctl start pve-ha-crm").map(drop),
         ..PLAIN
     },
     Fault {
         id: "ha-mail",
         word: "does not answer",
         make: |scene, node| scene.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
-        mend: |scene, node| scene.sh(node, MAIL).map(drop),
+        repair: |scene, node| scene.sh(node, MAIL).map(drop),
         ..PLAIN
     },
     Fault {
@@ -77,7 +77,7 @@ const FAULTS: [Fault; 6] = [
                 "timeout 60 sh -c 'until corosync-cfgtool -s | grep -q disconnected; do sleep 0.2; done'";
             scene.sh(node, until).map(drop)
         },
-        mend: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+        repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
         ..PLAIN
     },
 ];
@@ -140,7 +140,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
         (fault.make)(scene, nodes[2])?;
         let run = play(fault.id, fault.resource, fault.args).run();
-        (fault.mend)(scene, nodes[2])?;
+        (fault.repair)(scene, nodes[2])?;
         refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.word], LIMIT)?;
         let after =
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
@@ -149,8 +149,8 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     }
     scene.healthy(&nodes)?;
 
-    let foretold = play("check", None, &["--check", "--diff"]).succeed()?;
-    ensure!(foretold.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", foretold.output);
+    let predicted = play("check", None, &["--check", "--diff"]).succeed()?;
+    ensure!(predicted.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", predicted.output);
     let done = play("set-up", None, &[]).succeed()?;
     println!("  set up in {:.1} s", done.elapsed.as_secs_f64());
     scene.sh(nodes[1], "grep -q 'affinity negative' /etc/pve/ha/rules.cfg && grep -q shutdown_policy=migrate /etc/pve/datacenter.cfg")?;
@@ -163,11 +163,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[0], "ha-manager crm-command disarm-ha freeze")?;
     awaited(scene, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
     let run = scene.play("check.yml", "disarmed").run()?;
-    ensure!(
-        !run.is_success && run.output.contains("[ha-manager"),
-        "check.yml tells nothing:\n{}",
-        run.output
-    );
+    ensure!(!run.is_success && run.output.contains("[ha-manager"), "check.yml says nothing:\n{}", run.output);
     scene.lab.down(false)
 }
 
@@ -179,7 +175,7 @@ fn node_lost(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = scene.play("check.yml", "node-off").run()?;
     ensure!(
         !run.is_success && run.output.contains("[node-off") && run.output.contains("ha-links"),
-        "check.yml tells nothing:\n{}",
+        "check.yml says nothing:\n{}",
         run.output
     );
     scene.lab.start(nodes[1])?;

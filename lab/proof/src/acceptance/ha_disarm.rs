@@ -196,9 +196,9 @@ fn rejoin(scene: &Scene<'_>) -> Result<()> {
 
 /// It names cause and remedy, site.yml in the lines before the failure.
 fn refused(run: &Run) -> Result<()> {
-    let is_told =
+    let is_reported =
         ["high availability is active", "pve_ha_disarm=true"].iter().all(|words| run.output.contains(words));
-    ensure!(!run.is_success && is_told && run.elapsed < LIMIT, "no such refusal: {}", run.messages());
+    ensure!(!run.is_success && is_reported && run.elapsed < LIMIT, "no such refusal: {}", run.messages());
     Ok(())
 }
 
@@ -240,7 +240,7 @@ fn at_each_step(
     bail!("no end after {STEPS} steps")
 }
 
-/// High availability is armed, has the guest run, and nothing is left that would arm it.
+/// High availability is armed, keeps the guest running, and nothing is left that would arm it.
 fn armed(scene: &Scene<'_>, node: Node) -> Result<()> {
     let line = format!(
         "for i in $(seq 90); do ha-manager status >/tmp/status; if grep -q 'fencing armed' /tmp/status && \

@@ -26,8 +26,8 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
     let again = play("site.yml", "again").succeed()?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
     play("check.yml", "check-yml").succeed()?;
-    let told = play("recover.yml", "recover").succeed()?;
-    ensure!(!told.output.contains("by hand"), "a healthy cluster is ill: {}", told.output);
+    let reported = play("recover.yml", "recover").succeed()?;
+    ensure!(!reported.output.contains("by hand"), "a healthy cluster is ill: {}", reported.output);
 
     // It leaves and joins again by a method that speaks to the member's API at its IPv6 address.
     let secrets = scene.dir().join("secrets.yml");
@@ -86,13 +86,13 @@ fn probed(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -> Res
 fn over_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.healthy(nodes)?;
     for node in nodes {
-        let said = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
-        let (own, all) = (node.address_v6(LINKS[0]), said.lines().count());
-        ensure!(said.contains(&format!("({own}%")), "{node} is not at {own}: {said}");
+        let output = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
+        let (own, all) = (node.address_v6(LINKS[0]), output.lines().count());
+        ensure!(output.contains(&format!("({own}%")), "{node} is not at {own}: {output}");
         same(
             "links over IPv6",
             &(2 * (nodes.len() - 1)),
-            &said.lines().filter(|line| line.contains("fd00:")).count(),
+            &output.lines().filter(|line| line.contains("fd00:")).count(),
         )?;
         same("links", &(2 * (nodes.len() - 1)), &all)?;
     }

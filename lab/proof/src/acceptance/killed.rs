@@ -222,7 +222,7 @@ fn strike(
 ) -> Result<Option<String>> {
     let joiner = nodes[1];
     let ahead = stop_at_step::ahead(joiner, "join", step, 240)?;
-    // Told apart from what else plays on this machine.
+    // Distinguished from what else runs on this machine.
     let mark = format!("controller={}", scene.dir().display());
     // A cluster that lists a node which did not join is not waited for: it does not become well by itself.
     let more = ["-e", &mark, "-e", "pve_validate_timeout=20"];
@@ -294,7 +294,7 @@ fn whole_again(
 ) -> Result<()> {
     if victim == Victim::Member {
         scene.lab.start(nodes[0])?;
-        // Members find each other within seconds; one that lists a node which is none yet stays without quorum.
+        // Members find each other within seconds; one that lists a node which is no member yet stays without quorum.
         scene.sh(nodes[0], "timeout 20 sh -c 'until corosync-quorumtool -s | grep -q \"Quorate: *Yes\"; do sleep 0.3; done'; true")?;
     }
     let again = join(&format!("{step}-again"), &[])?;
@@ -306,8 +306,8 @@ fn whole_again(
     scene.healthy(nodes)?;
     nothing_left(scene, nodes)?;
     let running = "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true";
-    let said = scene.sh(nodes[1], running)?;
-    ensure!(said.trim() == "0", "an operation is left unended: {said}");
+    let output = scene.sh(nodes[1], running)?;
+    ensure!(output.trim() == "0", "an operation is left unended: {output}");
     Ok(())
 }
 
@@ -319,10 +319,10 @@ fn remedied(
     refused: &Run,
     join: &(dyn Fn(&str, &[&str]) -> Result<Run> + Sync),
 ) -> Result<()> {
-    let said = refused.messages();
+    let output = refused.messages();
     let expected = "pvecm expected 1";
     let delnode = format!("pvecm delnode {}", nodes[1]);
-    ensure!(said.contains(expected) && said.contains(&delnode), "the remedy is not named: {said}");
+    ensure!(output.contains(expected) && output.contains(&delnode), "the remedy is not named: {output}");
     delist(scene, nodes[0], nodes[1])?;
     println!("    a person had to say {expected:?} and {delnode:?}");
     let again = join(&format!("{step}-remedied"), &[])?;

@@ -65,12 +65,12 @@ pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
     let play = |label: &str, args: &[&str]| {
         scene.play("rejoin.yml", label).args(["-e", "pve_rejoin=pve3"]).args(args.iter().copied()).run()
     };
-    let foretold = play("check", &["--check", "--diff"])?;
-    ensure!(foretold.is_success, "the check run failed: {}", foretold.messages());
+    let predicted = play("check", &["--check", "--diff"])?;
+    ensure!(predicted.is_success, "the check run failed: {}", predicted.messages());
     ensure!(
-        foretold.changed.iter().any(|line| line.starts_with("pve3") && line.ends_with("its own connection")),
-        "the check run foretells nothing: {:?}",
-        foretold.changed
+        predicted.changed.iter().any(|line| line.starts_with("pve3") && line.ends_with("its own connection")),
+        "the check run predicts nothing: {:?}",
+        predicted.changed
     );
     scene.still(&before)?;
     let guest = "/etc/pve/nodes/pve3/qemu-server/103.conf";
@@ -174,7 +174,7 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             .try_for_each(|node| scene.sh(*node, &format!("systemctl {verb} pve-ha-crm")).map(drop))
     };
     managers("stop")?;
-    for (id, word, args, make, take_back) in cases {
+    for (id, word, args, make, undo) in cases {
         scene.sh(first, &make).context(id)?;
         let run = absent(scene, id, first, serde_json::from_str(args)?)?;
         refused(&run, &[&format!("[{id}]"), word], LIMIT)?;
@@ -188,7 +188,7 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             )?;
             ensure!(run.is_success, "replication can't be ignored: {}", run.messages());
         }
-        scene.sh(first, &take_back).context(id)?;
+        scene.sh(first, &undo).context(id)?;
     }
     managers("start")
 }
@@ -254,7 +254,7 @@ fn kept(scene: &Scene<'_>, member: Node) -> Result<()> {
     let audit = scene.sh(member, "grep '\"operation\":\"remove\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         audit.contains("\"refused\"") && audit.contains("\"succeeded\""),
-        "the trail does not tell: {audit}"
+        "the trail does not report: {audit}"
     );
     Ok(())
 }

@@ -50,15 +50,15 @@ fn probe(scene: &Scene<'_>, label: &str, nodes: &[Node], count: u32) -> Result<R
 }
 
 /// All that a run says, in one line, so that a warning that is wrapped is found too.
-fn said(run: &Run) -> String {
+fn output(run: &Run) -> String {
     format!("{} {}", run.messages(), run.output).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 pub(super) fn named(run: &Run, is_refused: bool, words: &[&str]) -> Result<()> {
-    let said = said(run);
-    ensure!(run.is_success != is_refused, "refused: {}, expected: {is_refused}: {said}", !run.is_success);
+    let output = output(run);
+    ensure!(run.is_success != is_refused, "refused: {}, expected: {is_refused}: {output}", !run.is_success);
     for word in words {
-        ensure!(said.contains(word), "it does not say {word:?}: {said}");
+        ensure!(output.contains(word), "it does not say {word:?}: {output}");
     }
     Ok(())
 }
@@ -66,7 +66,7 @@ pub(super) fn named(run: &Run, is_refused: bool, words: &[&str]) -> Result<()> {
 fn good(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(scene, "good", nodes, 20)?;
     named(&run, false, &["12 paths between 3 nodes are fit for corosync", "GRADE", "2/2", "1500"])?;
-    ensure!(!said(&run).contains("[ERROR"), "a good network is complained of: {}", run.output);
+    ensure!(!output(&run).contains("[ERROR"), "a good network is complained of: {}", run.output);
     nothing_listens(scene, nodes)
 }
 
@@ -76,7 +76,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let at = |node: Node, link: usize| node.address(LINKS[link]);
     let before = scene.untouched(nodes)?;
     let spoil = || BadNetworks::new(&scene.lab);
-    let told = |run: &Run, is_refused: bool, what: &str, words: &[&str]| -> Result<()> {
+    let reported = |run: &Run, is_refused: bool, what: &str, words: &[&str]| -> Result<()> {
         named(run, is_refused, words).with_context(|| what.to_owned())?;
         scene.still_but(&before, &["/root/.ansible"]).with_context(|| what.to_owned())?;
         println!("  {what}: {}", words.join(" … "));
@@ -87,13 +87,18 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     bad.delay(one, two, 15, 0)?;
     let run = probe(scene, "delay", nodes, 20)?;
     drop(bad);
-    told(&run, true, "delay", &["[ERROR link-latency] link 0: pve1 - pve2 ", "ms at best", "below 5 ms"])?;
+    reported(
+        &run,
+        true,
+        "delay",
+        &["[ERROR link-latency] link 0: pve1 - pve2 ", "ms at best", "below 5 ms"],
+    )?;
 
     let mut bad = spoil()?;
     bad.delay(one, two, 1, 40)?;
     let run = probe(scene, "jitter", nodes, 50)?;
     drop(bad);
-    told(&run, false, "jitter", &["[WARNING link-jitter] link 0: pve1 - pve2 differ by"])?;
+    reported(&run, false, "jitter", &["[WARNING link-jitter] link 0: pve1 - pve2 differ by"])?;
 
     let bad = spoil()?;
     bad.drop_matching(&format!(
@@ -103,7 +108,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ))?;
     let run = probe(scene, "loss", nodes, 100)?;
     drop(bad);
-    told(&run, true, "loss", &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"])?;
+    reported(&run, true, "loss", &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"])?;
 
     let bad = spoil()?;
     bad.drop_matching(&format!("ip daddr {} udp dport 5405", at(three, 0)))?;
@@ -113,7 +118,12 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "nothing from pve1, pve2 reaches pve3 ({}, UDP 5405), though the other way passes",
         at(three, 0)
     );
-    told(&run, true, "blocked port", &["[ERROR links-pass] link 0: ", &blocked, "let UDP 5405 to 5412 in"])?;
+    reported(
+        &run,
+        true,
+        "blocked port",
+        &["[ERROR links-pass] link 0: ", &blocked, "let UDP 5405 to 5412 in"],
+    )?;
 
     let bad = spoil()?;
     bad.drop_matching(&format!("ip saddr {} ip daddr {}", at(two, 1), at(one, 1)))?;
@@ -123,8 +133,8 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "link 1: nothing from pve2 reaches pve1 ({}, UDP 5406), though the other way passes",
         at(one, 1)
     );
-    told(&run, true, "one-way block", &[&blocked, "1 of 6 checks failed"])?;
-    ensure!(!said(&run).contains("nothing from pve1"), "the way that passes is named, too: {}", run.output);
+    reported(&run, true, "one-way block", &[&blocked, "1 of 6 checks failed"])?;
+    ensure!(!output(&run).contains("nothing from pve1"), "the way that passes is named, too: {}", run.output);
 
     let mut bad = spoil()?;
     bad.narrow(three, LINKS[1], 1400)?;
@@ -135,7 +145,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "[ERROR path-mtu] link 1: packets of more than 140",
         "bytes from pve1, pve2 are lost on the way to pve3",
     ];
-    told(&run, true, "MTU 1400", &[narrow[0], narrow[1], "interface sends 1500"])?;
+    reported(&run, true, "MTU 1400", &[narrow[0], narrow[1], "interface sends 1500"])?;
 
     scene.lab.cut(three, Some(LINKS[1]))?;
     // Who was there a moment ago is remembered for some seconds.
@@ -145,10 +155,10 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(scene, "cut", nodes, 20);
     scene.lab.heal(three, Some(LINKS[1]))?;
     let cut = format!("the address of {three}: it is up, so its cable, VLAN or address is not right");
-    told(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut])
+    reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut])
 }
 
-/// A node that dies after it began to listen is told from one whose port is blocked.
+/// A node that dies after it began to listen is distinguished from one whose port is blocked.
 fn dead_host(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (living, dead) = (&nodes[..2], nodes[2]);
     let mut listen = plays(nodes, 20);
@@ -163,13 +173,13 @@ fn dead_host(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     plays[0]["tasks"][1]["sddc.pve.pve_link_probe"] = measure;
     let run = scene.tasks("dead", plays, &[]);
     scene.lab.start(dead)?;
-    let told = "took no part";
-    named(&run?, true, &["[ERROR links-pass]", told, "pve3", "down or cut off"])?;
-    println!("  dead host: {told} … down or cut off");
+    let reported = "took no part";
+    named(&run?, true, &["[ERROR links-pass]", reported, "pve3", "down or cut off"])?;
+    println!("  dead host: {reported} … down or cut off");
     Ok(())
 }
 
-/// Where a node listens, as the module tells it.
+/// Where a node listens, as the module reports it.
 fn listener(node: Node) -> Value {
     let ears: Vec<Value> = LINKS
         .iter()
@@ -235,14 +245,14 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         json!({ "state": "probed", "node": "pve2", "listeners": listeners, "key": KEY, "count": 1 });
     let run = scene.task("trap", two, "pve_link_probe", &measure, &[])?;
     ensure!(run.is_success, "the question was not asked: {}", run.messages());
-    let told = scene.sh(two, "timeout 30 sh -c 'until grep -q replayed /dev/shm/replayed; do sleep 0.2; done'; cat /dev/shm/replayed")?;
-    let lines: Vec<&str> = told.lines().collect();
-    let [forged, good, replayed] = lines[..] else { anyhow::bail!("the replay did not end: {told}") };
+    let reported = scene.sh(two, "timeout 30 sh -c 'until grep -q replayed /dev/shm/replayed; do sleep 0.2; done'; cat /dev/shm/replayed")?;
+    let lines: Vec<&str> = reported.lines().collect();
+    let [forged, good, replayed] = lines[..] else { anyhow::bail!("the replay did not end: {reported}") };
     same("answers to forged questions", &"forged None None None", &forged)?;
     same("answers to the same question again", &"replayed None None", &replayed)?;
     let words: Vec<&str> = good.split(' ').collect();
     let lengths = [words[1], words[3]].map(str::parse::<usize>);
-    let [Ok(answer), Ok(ask)] = lengths else { anyhow::bail!("the question was not answered: {told}") };
+    let [Ok(answer), Ok(ask)] = lengths else { anyhow::bail!("the question was not answered: {reported}") };
     ensure!(answer <= ask, "an answer of {answer} bytes to a question of {ask}");
     println!("  responder: {forged}; {good}; {replayed}");
 
@@ -304,10 +314,10 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn beside_corosync(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let look = "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412' | sort; corosync-cfgtool -s; corosync-quorumtool -s | \
                 grep -v ^Date; systemctl show --property=MainPID,ActiveEnterTimestampMonotonic corosync";
-    let sights = || nodes.iter().map(|node| scene.sh(*node, look)).collect::<Result<Vec<_>>>();
-    let before = sights()?;
+    let views = || nodes.iter().map(|node| scene.sh(*node, look)).collect::<Result<Vec<_>>>();
+    let before = views()?;
     ensure!(
-        before.iter().all(|sight| sight.contains("corosync\"") && sight.contains("connected")),
+        before.iter().all(|view| view.contains("corosync\"") && view.contains("connected")),
         "{before:?}"
     );
     let run = probe(scene, "beside", nodes, 100)?;
@@ -316,7 +326,7 @@ fn beside_corosync(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "pve1 runs corosync, which says that link 1 connects 2 of 2 nodes",
     ];
     named(&run, false, &words)?;
-    same("corosync after the probe", &before, &sights()?)?;
+    same("corosync after the probe", &before, &views()?)?;
     scene.healthy(nodes)?;
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": nodes[0].address(LINKS[0]) }], "key": KEY });
     scene.task("beside-listen", nodes[0], "pve_link_probe", &listen, &[])?;
@@ -326,7 +336,7 @@ fn beside_corosync(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "it does not listen beside: {sockets}"
     );
     scene.task("beside-stop", nodes[0], "pve_link_probe", &json!({ "state": "absent" }), &[])?;
-    same("corosync in the end", &before, &sights()?)?;
+    same("corosync in the end", &before, &views()?)?;
     println!("  beside corosync: UDP 5412, its sockets, ring and links as before");
     Ok(())
 }

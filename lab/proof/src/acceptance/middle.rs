@@ -14,7 +14,7 @@ use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
 const LIMIT: Duration = Duration::from_secs(60);
-/// Speaks TLS on port 8006 of its own address with a certificate of its own, and writes down all that it is told.
+/// Speaks TLS on port 8006 of its own address with a certificate of its own, and writes down all that it receives.
 const LISTENER: &str = r#"
 import socket, ssl, threading
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -23,13 +23,13 @@ heard = open("/root/heard", "ab", 0)
 def serve(plain):
     try:
         plain.settimeout(20)
-        with context.wrap_socket(plain, server_side=True) as told:
-            told.settimeout(2)
+        with context.wrap_socket(plain, server_side=True) as reported:
+            reported.settimeout(2)
             try:
-                while data := told.recv(65536):
+                while data := reported.recv(65536):
                     heard.write(data)
             except TimeoutError:
-                told.sendall(b"HTTP/1.1 401 authentication failure\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+                reported.sendall(b"HTTP/1.1 401 authentication failure\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
     except OSError:
         pass
 listening = socket.create_server(("", 9006))
@@ -51,7 +51,7 @@ struct Cast<'s, 'p> {
     middle: Node,
 }
 
-/// Nobody is told a secret who is not the member.
+/// Nobody gets a secret who is not the member.
 pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let cast = Cast { scene, member: nodes[0], joiner: nodes[1], middle: nodes[2] };
@@ -73,9 +73,9 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
     old_tickets(&cast, &right)?;
     cast.redirect("-A")?;
 
-    // Who pins the listener's certificate tells it the password: so it would be heard.
-    let told = cast.api("told", "api", &theirs, json!({ "password": PASSWORD }))?;
-    refused(&told, &["password"], LIMIT)?;
+    // Who pins the listener's certificate gives it the password: so it would be heard.
+    let reported = cast.api("reported", "api", &theirs, json!({ "password": PASSWORD }))?;
+    refused(&reported, &["password"], LIMIT)?;
     ensure!(cast.heard()?.contains("Secret123"), "the listener is deaf: {}", cast.heard()?);
     scene.sh(middle, ": >/root/heard")?;
 
@@ -92,7 +92,7 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
         refused(&run, &["certificate", &theirs], LIMIT)?;
     }
     let heard = cast.heard()?;
-    ensure!(heard.is_empty(), "somebody in the middle was told: {heard}");
+    ensure!(heard.is_empty(), "somebody in the middle received: {heard}");
 
     // The same of ssh: that a key was shown would be in the journal, as it is when the host key is not looked at.
     let shown = format!(
@@ -106,7 +106,7 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
         member.address(LINKS[0])
     );
     scene.sh(joiner, &careless)?;
-    ensure!(scene.sh(middle, &shown)?.trim() != "0", "the journal would not tell that a key was shown");
+    ensure!(scene.sh(middle, &shown)?.trim() != "0", "the journal would not report that a key was shown");
 
     // With nobody in the middle the same token is taken.
     cast.redirect("-D")?;

@@ -65,7 +65,7 @@ const TRACES: &str = "ls -d /etc/systemd/system/sddc-pve-metrics* /etc/systemd/s
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "monitoring",
-        what: "monitoring.yml has every node tell how it is, and a message of a cut link arrives",
+        what: "monitoring.yml gets metrics from every node, and a message of a cut link arrives",
         is_long: false,
         run: sample,
     },
@@ -77,28 +77,28 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// Something that goes wrong, and who tells of it.
+/// Something that goes wrong, and who reports it.
 struct Fault {
     alert: &'static str,
     /// Seconds that it must last, beside the two looks.
     lasts: u64,
     make: fn(&Scene<'_>, Node) -> Result<()>,
-    mend: fn(&Scene<'_>, Node) -> Result<()>,
+    repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
-/// What happens to a node that has just come back is not told: that one comes last.
+/// What happens to a node that has just come back is not reported: that one comes last.
 const FAULTS: [Fault; 4] = [
     Fault {
         alert: "PveLinkDown",
         lasts: 30,
         make: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
-        mend: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+        repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
     },
     Fault {
         alert: "PveCheckFailed",
         lasts: 180,
         make: |scene, node| scene.sh(node, "systemctl disable corosync").map(drop),
-        mend: |scene, node| scene.sh(node, "systemctl enable corosync").map(drop),
+        repair: |scene, node| scene.sh(node, "systemctl enable corosync").map(drop),
     },
     Fault {
         alert: "PveCertificateEnds",
@@ -113,7 +113,7 @@ const FAULTS: [Fault; 4] = [
                 )
                 .map(drop)
         },
-        mend: |scene, node| {
+        repair: |scene, node| {
             scene
                 .sh(node, "cat /root/pve-ssl.pem >/etc/pve/local/pve-ssl.pem && systemctl reload-or-restart pveproxy")
                 .map(drop)
@@ -123,7 +123,7 @@ const FAULTS: [Fault; 4] = [
         alert: "PveNodeMissing",
         lasts: 0,
         make: |scene, node| scene.lab.kill(node),
-        mend: |scene, node| scene.lab.start(node),
+        repair: |scene, node| scene.lab.start(node),
     },
 ];
 
@@ -208,9 +208,9 @@ impl<'s, 'a> Watched<'s, 'a> {
             "curl --silent --get --data-urlencode 'query={}' http://127.0.0.1:9090/api/v1/query",
             query.replace('\'', "'\\''")
         );
-        let said: Value = serde_json::from_str(&self.scene.sh(self.host, &line)?)?;
-        same(query, &"success", &said["status"].as_str().unwrap_or_default())?;
-        Ok(said["data"]["result"].as_array().cloned().unwrap_or_default())
+        let output: Value = serde_json::from_str(&self.scene.sh(self.host, &line)?)?;
+        same(query, &"success", &output["status"].as_str().unwrap_or_default())?;
+        Ok(output["data"]["result"].as_array().cloned().unwrap_or_default())
     }
 
     /// Names of the alerts that Prometheus raises.
@@ -241,7 +241,7 @@ impl<'s, 'a> Watched<'s, 'a> {
     }
 
     /// `mail` is waited for while the fault lasts: Alertmanager sends nothing of an alert that is over within half a minute.
-    fn told(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
+    fn reported(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
         (fault.make)(self.scene, node)?;
         let raised =
             self.until_alerts(&[fault.alert], 2 * INTERVAL + 5 + fault.lasts).context(fault.alert)?;
@@ -254,7 +254,7 @@ impl<'s, 'a> Watched<'s, 'a> {
                 &format!("timeout 60 sh -c 'until grep -q \"{text}\" /root/mail; do sleep 0.5; done'"),
             )?;
         }
-        (fault.mend)(self.scene, node)?;
+        (fault.repair)(self.scene, node)?;
         self.scene.healthy(&self.nodes)?;
         let cleared = self.until_alerts(&[], 4 * INTERVAL).context(fault.alert)?;
         println!(
@@ -270,13 +270,13 @@ impl<'s, 'a> Watched<'s, 'a> {
 fn sample(scene: &Scene<'_>) -> Result<()> {
     let watched = Watched::begin(scene)?;
     watched.set_up()?;
-    watched.told(&FAULTS[0], watched.nodes[1], Some("Link 1 of corosync is down"))?;
+    watched.reported(&FAULTS[0], watched.nodes[1], Some("Link 1 of corosync is down"))?;
     typed(scene, watched.nodes[0], &["metrics"])?;
     typed(scene, watched.host, &["packages"])?;
     scene.lab.down(false)
 }
 
-/// A node without power is one message within a minute, and one when it is back. One in maintenance is none.
+/// A node without power is one message within a minute, and one when it is back. One in maintenance is no fault.
 fn messages(watched: &Watched<'_, '_>) -> Result<()> {
     let (scene, node) = (watched.scene, watched.nodes[2]);
     let play = |state: &str| {
@@ -297,7 +297,7 @@ fn messages(watched: &Watched<'_, '_>) -> Result<()> {
 
     let start = Instant::now();
     scene.lab.kill(node)?;
-    let told = |count: usize| -> Result<Vec<String>> {
+    let reported = |count: usize| -> Result<Vec<String>> {
         let limit = Instant::now() + Duration::from_secs(60);
         loop {
             let mut subjects = watched.subjects()?;
@@ -308,18 +308,18 @@ fn messages(watched: &Watched<'_, '_>) -> Result<()> {
         }
     };
     let missing = format!("{node} is off, or cut off from the other nodes");
-    let first = told(1)?;
-    println!("  a node without power is told after {:.0} s", start.elapsed().as_secs_f64());
-    ensure!(first.len() == 1 && first[0].ends_with(&missing), "{first:?} was told, not that {missing}");
-    // All that follows from it would be told by now.
+    let first = reported(1)?;
+    println!("  a node without power is reported after {:.0} s", start.elapsed().as_secs_f64());
+    ensure!(first.len() == 1 && first[0].ends_with(&missing), "{first:?} was reported, not that {missing}");
+    // All that follows from it would be reported by now.
     std::thread::sleep(Duration::from_secs(300));
     scene.lab.start(node)?;
     scene.healthy(&watched.nodes)?;
     std::thread::sleep(Duration::from_secs(90));
-    let all = told(2)?;
+    let all = reported(2)?;
     ensure!(
         all.len() == 2 && all[1].contains("resolved: ") && all[1].ends_with(&missing),
-        "{all:?} was told of one node without power"
+        "{all:?} was reported for one node without power"
     );
     Ok(())
 }
@@ -340,7 +340,7 @@ fn all(scene: &Scene<'_>) -> Result<()> {
     println!("  {} queries of the dashboard have data", queries.len());
     messages(&watched)?;
     for fault in &FAULTS {
-        watched.told(fault, watched.nodes[1], None)?;
+        watched.reported(fault, watched.nodes[1], None)?;
     }
     let gone = watched.play("absent", &["-e", "pve_monitoring_state=absent"])?;
     ensure!(gone.is_success, "it could not be taken away: {}", gone.messages());

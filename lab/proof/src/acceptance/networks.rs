@@ -50,8 +50,8 @@ pub fn chosen(scene: &Scene<'_>) -> Result<()> {
 
 /// The addresses of a link as the running corosync has them.
 fn ring_addresses(scene: &Scene<'_>, node: Node, link: u8) -> Result<Vec<String>> {
-    let said = scene.sh(node, &format!("corosync-cmapctl nodelist. | grep ring{link}_addr"))?;
-    said.lines().map(|line| line.rsplit(' ').next().map(str::to_owned).context("no address")).collect()
+    let output = scene.sh(node, &format!("corosync-cmapctl nodelist. | grep ring{link}_addr"))?;
+    output.lines().map(|line| line.rsplit(' ').next().map(str::to_owned).context("no address")).collect()
 }
 
 /// The lab's inventory without a word of links.

@@ -29,11 +29,11 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
     };
     let first = must("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
     let first = issued(&first)?;
-    ensure!(scene.sh(member, KEYS)?.contains(&first), "sshd was not told of token {first}");
+    ensure!(scene.sh(member, KEYS)?.contains(&first), "sshd does not have token {first}");
     let listed = must("list", &[])?;
     ensure!(listed.output.contains(&first) && !listed.output.contains("proxmox."), "the list is not right");
 
-    // Reasons are told though results are not.
+    // Reasons are reported though results are not.
     for (label, args, words) in [
         ("rotate-another", &["pve_token=rotate", "pve_token_id=k3x9mqp2ab"][..], "k3x9mqp2ab"),
         ("too-long", &["pve_token=issue", "pve_token_ttl=604801"], "60 to 604800"),

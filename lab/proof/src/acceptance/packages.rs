@@ -50,8 +50,8 @@ pub fn every_way(scene: &Scene<'_>) -> Result<()> {
         let lines = readme_commands(scene.project, install)?;
         let line =
             lines.iter().find(|line| name != "checkout" || *line == install).context("no such line")?;
-        let told = if name == "url" { Some(says_what_to_run(&user, &url, line)?) } else { None };
-        user.types_in(&present, &told.as_ref().unwrap_or(line).replace("git+URL", &url))?;
+        let reported = if name == "url" { Some(says_what_to_run(&user, &url, line)?) } else { None };
+        user.types_in(&present, &reported.as_ref().unwrap_or(line).replace("git+URL", &url))?;
         forms(scene, &mut user, &present).with_context(|| format!("installed from the {name}"))?;
         user.types(uninstall)?;
         user.types("rm -rf checkout sddc?pve-*")?;
@@ -65,9 +65,9 @@ pub fn every_way(scene: &Scene<'_>) -> Result<()> {
 /// removes the copy and ends like the README's line.
 fn says_what_to_run(user: &Newcomer, url: &str, line: &str) -> Result<String> {
     user.types(&format!("ansible-galaxy collection install {url}"))?;
-    let said = user.types("! ansible-playbook sddc.pve.site")?;
-    let command = said.lines().find_map(|line| Some(line.split_once("run `")?.1.split_once('`')?.0));
-    let command = command.with_context(|| format!("the first task says no command: {said}"))?;
+    let output = user.types("! ansible-playbook sddc.pve.site")?;
+    let command = output.lines().find_map(|line| Some(line.split_once("run `")?.1.split_once('`')?.0));
+    let command = command.with_context(|| format!("the first task says no command: {output}"))?;
     ensure!(command.ends_with(line), "the first task says {command:?}, the README {line:?}");
     Ok(command.to_owned())
 }

@@ -47,16 +47,16 @@ pub fn auto(scene: &Scene<'_>) -> Result<()> {
     until("the boot", || clean(2))?;
     until("the timer", || clean(0))?;
 
-    // passwd and its like hold the system's lock of passwords: it is waited for, and not for ever.
+    // passwd and its like hold the system's lock of passwords: it is waited for, and not forever.
     scene.sh(nodes[0], HOLD)?;
-    let said = scene.sh(nodes[0], &command(60))?;
-    ensure!(said.contains("lock of passwords"), "the lock was not respected: {said}");
+    let output = scene.sh(nodes[0], &command(60))?;
+    ensure!(output.contains("lock of passwords"), "the lock was not respected: {output}");
     scene.sh(nodes[0], "systemctl stop hold")?;
     clean(0)?;
 
     scene.sh(nodes[0], FACTOR)?;
-    let said = scene.sh(nodes[0], &command(60))?;
-    ensure!(said.contains("second factor") && said.contains("ticket"), "not refused: {said}");
+    let output = scene.sh(nodes[0], &command(60))?;
+    ensure!(output.contains("second factor") && output.contains("ticket"), "not refused: {output}");
     clean(0)
 }
 
@@ -127,8 +127,8 @@ pub(super) fn shadow(scene: &Scene<'_>, node: Node) -> Result<String> {
 }
 
 fn issue(scene: &Scene<'_>, node: Node, ttl: u32) -> Result<()> {
-    let said: Value = serde_json::from_str(&scene.sh(node, &command(ttl))?)?;
-    ensure!(said["changed"] == true, "no temporary password on {node}: {said}");
+    let output: Value = serde_json::from_str(&scene.sh(node, &command(ttl))?)?;
+    ensure!(output["changed"] == true, "no temporary password on {node}: {output}");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Plays a playbook over the lab as a user would, and reads from what it prints who changed, who failed and why.
+//! Runs a playbook over the lab as a user would, and reads from what it prints who changed, who failed and why.
 //! Knows nothing of what the playbooks do.
 
 use std::collections::BTreeMap;
@@ -80,7 +80,7 @@ impl<'a> Play<'a> {
         self
     }
 
-    /// Played by a container in place of this machine.
+    /// Run by a container in place of this machine.
     pub fn by(mut self, container: Option<Container>) -> Play<'a> {
         self.container = container;
         self
@@ -110,7 +110,7 @@ impl<'a> Play<'a> {
         Ok(cmd.env("PWD", self.dir.display().to_string()).dir(&self.dir))
     }
 
-    /// Plays it to its end.
+    /// Runs it to its end.
     pub fn run(self) -> Result<Run> {
         let start = Instant::now();
         if let Some(dir) = self.log.parent() {
@@ -130,7 +130,7 @@ impl<'a> Play<'a> {
         Ok(run)
     }
 
-    /// Plays it, which must succeed.
+    /// Runs it, which must succeed.
     pub fn succeed(self) -> Result<Run> {
         let log = self.log.clone();
         let run = self.run()?;

@@ -25,12 +25,12 @@ pub fn lost(scene: &Scene<'_>) -> Result<()> {
         killed.map(|()| run)
     })?;
     ensure!(!run.is_success, "the play succeeded though {joiner} lost its power");
-    let said = run.messages();
+    let output = run.messages();
     ensure!(
-        said.contains(&format!("{joiner} could not be reached any more while joining")),
-        "the run does not end by naming {joiner}: {said}"
+        output.contains(&format!("{joiner} could not be reached any more while joining")),
+        "the run does not end by naming {joiner}: {output}"
     );
-    ensure!(!said.contains("members-complete"), "the others' findings are told as well: {said}");
+    ensure!(!output.contains("members-complete"), "the others' findings are reported as well: {output}");
     scene.lab.start(joiner)?;
     scene.site("once-more", &[])?;
     scene.healthy(&nodes)

@@ -1,4 +1,4 @@
-//! provision.yml: three machines, played by nodes of the lab, ask the service as Proxmox VE's installer does and report what it reports.
+//! provision.yml: three machines, run by nodes of the lab, ask the service as Proxmox VE's installer does and report what it reports.
 //! A fourth node stands for the host beside them.
 
 use std::fs;
@@ -22,7 +22,7 @@ const GUEST: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "provision",
-    what: "each machine gets its own answer once, is reached under the host keys that it reported, and is told of where it is silent",
+    what: "each machine gets its own answer once, is reached under the host keys that it reported, and is named if it stays silent",
     is_long: false,
     run: three_machines,
 }];
@@ -65,7 +65,7 @@ impl Site<'_> {
         Ok(run)
     }
 
-    /// Plays while the machines do what they do.
+    /// Runs while the machines do what they do.
     fn play_with(&self, label: &str, machines: impl FnOnce() -> Result<()>) -> Result<Run> {
         thread::scope(|threads| {
             let play = threads.spawn(|| self.play(label, &json!({}), &[]));
@@ -92,8 +92,8 @@ impl Site<'_> {
             "curl -sk -w '\\n%{{http_code}}' -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json; charset=utf-8' \
              -H 'Accept: application/json, application/toml;q=0.5' --data-binary '{body}' '{url}'"
         );
-        let said = self.scene.sh(from, &line)?;
-        let (answer, code) = said.rsplit_once('\n').context("curl says nothing")?;
+        let output = self.scene.sh(from, &line)?;
+        let (answer, code) = output.rsplit_once('\n').context("curl says nothing")?;
         Ok((code.to_owned(), answer.to_owned()))
     }
 
@@ -204,7 +204,7 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)
 }
 
-/// Everything is told at once, and nothing has changed.
+/// Everything is reported at once, and nothing has changed.
 fn refusals(site: &Site<'_>) -> Result<()> {
     let (scene, one) = (site.scene, site.machines[0]);
     scene.sh(one, &format!("printf 'memory: 64\\n' >{GUEST}"))?;

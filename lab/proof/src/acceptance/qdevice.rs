@@ -22,7 +22,7 @@ const TRACES: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/n
 /// Copies of a key that was to stay in its database.
 const KEYS: &str = "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
 
-/// Plays a playbook over the two nodes: its name, a label, arguments.
+/// Runs a playbook over the two nodes: its name, a label, arguments.
 type Plays<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
 
 /// One cluster through all of it.
@@ -54,9 +54,9 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         let run = play("qdevice.yml", label, &["-e", &format!("pve_qdevice_address={address}")])?;
         refused(&run, &[id], LIMIT)?;
     }
-    let foretold = succeeded("qdevice.yml", "check", &["--check", "--diff"])?;
-    ensure!(foretold.output.contains("algorithm: ffsplit"), "the check run shows no corosync.conf");
-    ensure!(!foretold.changed.is_empty(), "the check run foretells nothing");
+    let predicted = succeeded("qdevice.yml", "check", &["--check", "--diff"])?;
+    ensure!(predicted.output.contains("algorithm: ffsplit"), "the check run shows no corosync.conf");
+    ensure!(!predicted.changed.is_empty(), "the check run predicts nothing");
     scene.still(&before)?;
 
     start(&scene.lab, pair, OFTEN)?;
@@ -157,7 +157,7 @@ fn certified(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
     let trail = scene.sh(pair[0], "grep '\"operation\":\"qdevice\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         trail.contains("\"refused\"") || trail.contains("\"succeeded\""),
-        "the trail does not tell: {trail}"
+        "the trail does not report: {trail}"
     );
     Ok(())
 }
@@ -177,8 +177,8 @@ pub fn gone(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
 fn awaited(scene: &Scene<'_>, node: Node, is_so: impl Fn(&str) -> bool) -> Result<String> {
     let deadline = Instant::now() + Duration::from_secs(90);
     loop {
-        let said = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
-        let text = String::from_utf8_lossy(&said.stdout).into_owned();
+        let output = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if is_so(&text) {
             return Ok(text);
         }

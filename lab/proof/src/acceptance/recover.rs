@@ -1,4 +1,4 @@
-//! Broken clusters: recover.yml names each stuck state, changes nothing by itself, and told to it brings back those that
+//! Broken clusters: recover.yml names each stuck state, changes nothing by itself, and on request it brings back those that
 //! can be brought back without guessing. Proven with corosync's own tools.
 
 use anyhow::{Result, ensure};
@@ -18,7 +18,7 @@ const RAISE: &str = "sed 's/config_version: \\([0-9]*\\)/config_version: 9\\1/' 
 /// One stuck state after the other.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let healthy = tell(scene, "healthy", &nodes)?;
+    let healthy = diagnose(scene, "healthy", &nodes)?;
     ensure!(
         !healthy.output.contains("by hand") && !healthy.output.contains("safe to apply"),
         "a healthy cluster is ill"
@@ -33,18 +33,18 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     half(scene, &nodes)
 }
 
-/// Tells, and changes nothing.
-pub(super) fn tell(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<Run> {
+/// Reports, and changes nothing.
+pub(super) fn diagnose(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<Run> {
     let before = scene.untouched(nodes)?;
-    let run = scene.play("recover.yml", &format!("tell-{label}")).succeed()?;
-    ensure!(run.changed.is_empty(), "telling changed something: {:?}", run.changed);
+    let run = scene.play("recover.yml", &format!("report-{label}")).succeed()?;
+    ensure!(run.changed.is_empty(), "the diagnosis changed something: {:?}", run.changed);
     scene.still(&before)?;
     Ok(run)
 }
 
 pub(super) fn named(run: &Run, words: &[&str]) -> Result<()> {
     for word in words {
-        ensure!(run.output.contains(word), "{word:?} is not told: {}", run.output);
+        ensure!(run.output.contains(word), "{word:?} is not reported: {}", run.output);
     }
     Ok(())
 }
@@ -68,11 +68,14 @@ pub(super) fn apply(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()
 fn services(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(nodes[1], "systemctl kill --signal=KILL corosync; systemctl stop pveproxy corosync")?;
     await_members(scene, nodes[0], 2)?;
-    named(&tell(scene, "services", nodes)?, &["pve2 [service-down]", "systemctl start corosync pveproxy"])?;
+    named(
+        &diagnose(scene, "services", nodes)?,
+        &["pve2 [service-down]", "systemctl start corosync pveproxy"],
+    )?;
     apply(scene, "services", nodes)
 }
 
-/// The file came to a member after all corosyncs were told to read it: its own runs with the older one, and is joined.
+/// The file came to a member after all corosyncs were asked to read it: its own runs with the older one, and is joined.
 fn behind(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, late) = (nodes[0], nodes[1]);
     let file = "/etc/corosync/corosync.conf";
@@ -87,7 +90,10 @@ fn behind(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(first, &format!("timeout 30 sh -c \"until {}; do sleep 0.2; done\"", runs("1")))?;
     scene.sh(late, &format!("umount {file} && cat /etc/pve/corosync.conf >{file}"))?;
     ensure!(scene.sh(first, &runs("2")).is_err(), "corosync of {late} has the new file");
-    named(&tell(scene, "behind", nodes)?, &["pve2 [not-reloaded]", "safe to apply: corosync-cfgtool -R"])?;
+    named(
+        &diagnose(scene, "behind", nodes)?,
+        &["pve2 [not-reloaded]", "safe to apply: corosync-cfgtool -R"],
+    )?;
     apply(scene, "behind", nodes)?;
     scene.sh(first, &runs("2")).map(drop)
 }
@@ -105,7 +111,7 @@ fn older(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         last,
         "timeout 60 sh -c 'until test $(systemctl is-active corosync) = failed; do sleep 0.3; done'",
     )?;
-    named(&tell(scene, "older", nodes)?, &["pve3 [older-configuration]", "safe to apply"])?;
+    named(&diagnose(scene, "older", nodes)?, &["pve3 [older-configuration]", "safe to apply"])?;
     apply(scene, "older", nodes)?;
     let version = |node: Node| scene.config_version(node);
     ensure!(version(last)? == version(nodes[0])?, "the versions differ still");
@@ -131,7 +137,7 @@ fn killed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     })?;
     let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;
     ensure!(locks.contains("sddc-pve-nodelist"), "the killed admission holds no lock: {locks}");
-    named(&tell(scene, "killed", nodes)?, &["pve1 [unfinished-operation] admit of pve7"])?;
+    named(&diagnose(scene, "killed", nodes)?, &["pve1 [unfinished-operation] admit of pve7"])?;
     // pvesh goes on, or died with it: in either case nobody of that name ever comes up.
     let run = scene.play("recover.yml", "apply-killed").args(["-e", "pve_recover=apply"]).run()?;
     named(&run, &["was interrupted"])?;
@@ -158,7 +164,7 @@ fn half(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         &format!("pvesh create /cluster/config/nodes/{joiner} {} --apiversion 1", words.join(" ")),
     )?;
     let all = Node::first(4);
-    named(&tell(scene, "half", &all)?, &["pve4 [half-member]", "safe to apply"])?;
+    named(&diagnose(scene, "half", &all)?, &["pve4 [half-member]", "safe to apply"])?;
     apply(scene, "half", nodes)?;
     let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
     ensure!(!conf.contains("pve4"), "the half member is listed still: {conf}");
@@ -172,8 +178,8 @@ fn no_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         scene.lab.kill(*node)?;
     }
     await_members(scene, nodes[0], 1)?;
-    let told = scene.play("recover.yml", "no-quorum").run()?;
-    named(&told, &["[no-quorum]", "pvecm expected 1", "pvecm delnode pve3", "pve2 [unreachable]"])?;
+    let reported = scene.play("recover.yml", "no-quorum").run()?;
+    named(&reported, &["[no-quorum]", "pvecm expected 1", "pvecm delnode pve3", "pve2 [unreachable]"])?;
     let before = scene.untouched(&nodes[..1])?;
     let run = scene.play("recover.yml", "apply-no-quorum").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success && run.changed.is_empty(), "something was changed: {:?}", run.changed);
@@ -195,7 +201,7 @@ fn partition(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(last, &drop("-A"))?;
     await_members(scene, nodes[0], 2)?;
     await_members(scene, last, 1)?;
-    named(&tell(scene, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
+    named(&diagnose(scene, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
     let run = scene.play("recover.yml", "apply-partition").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success && run.changed.is_empty(), "something was changed: {:?}", run.changed);
     scene.sh(last, &drop("-D"))?;
@@ -209,7 +215,7 @@ fn removed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     await_members(scene, nodes[0], 2)?;
     scene.sh(nodes[0], "pvecm delnode pve3")?;
     scene.lab.start(last)?;
-    named(&tell(scene, "removed", nodes)?, &["pve3 [removed]", "rejoin.yml -e pve_rejoin=pve3"])?;
+    named(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "rejoin.yml -e pve_rejoin=pve3"])?;
     scene.play("rejoin.yml", "rejoin").args(["-e", "pve_rejoin=pve3"]).succeed()?;
     scene.healthy(nodes)
 }

@@ -1,4 +1,4 @@
-//! The report: written whatever the nodes answer, with the figures that corosync and openssl tell as well, and with what a
+//! The report: written whatever the nodes answer, with the figures that corosync and openssl report as well, and with what a
 //! hostile node or inventory says as text.
 
 use std::fs;
@@ -48,7 +48,7 @@ pub fn of_every_state(scene: &Scene<'_>) -> Result<()> {
     scene.healthy(&nodes)
 }
 
-/// Nodes that are no members yet tell of no link; measured, they do, and no responder stays.
+/// Nodes that are no members yet report no link; measured, they do, and no responder stays.
 fn fresh(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let before = scene.untouched(&nodes)?;
@@ -65,7 +65,7 @@ fn fresh(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Plays report.yml, which never fails for what it finds; the file is for the eyes of its owner only.
+/// Runs report.yml, which never fails for what it finds; the file is for the eyes of its owner only.
 fn write(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
     use std::os::unix::fs::PermissionsExt;
     let file = scene.dir().join(format!("{label}.html"));
@@ -85,7 +85,7 @@ fn says(report: &str, words: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// What others tell of the same: votes, configuration, end of certificates, paths and their round trips, operations.
+/// What others report the same: votes, configuration, end of certificates, paths and their round trips, operations.
 fn figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()> {
     let version = format!("corosync.conf version {}", scene.config_version(nodes[0])?);
     says(
@@ -97,9 +97,9 @@ fn figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()> {
                     echo $((($(date -d \"$end\" +%s) - $(date +%s)) / 86400))";
         let days: i64 = scene.sh(*node, line)?.trim().parse().context("no days")?;
         let row = format!("{node}<small>pve-ssl.pem</small></th>\n<td class=\"number\">");
-        let told = report.split_once(&row).and_then(|(_, rest)| rest.split_once(" days"));
-        let told: i64 = told.context("no days of the certificate")?.0.parse()?;
-        ensure!((told - days).abs() <= 1, "{node}: {told} days in the report, {days} says openssl");
+        let reported = report.split_once(&row).and_then(|(_, rest)| rest.split_once(" days"));
+        let reported: i64 = reported.context("no days of the certificate")?.0.parse()?;
+        ensure!((reported - days).abs() <= 1, "{node}: {reported} days in the report, {days} says openssl");
     }
     // knet's averages move; none is ever this far off, in a lab or in the report.
     let averages = scene

@@ -68,7 +68,7 @@ impl Rival {
     }
 }
 
-/// Plays all of them, each with connections and temporary files of its own; returns what each printed.
+/// Runs all of them, each with connections and temporary files of its own; returns what each printed.
 pub fn at_once(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
     let runs: Vec<Result<Run>> = thread::scope(|threads| {
         let started: Vec<_> = rivals.iter().map(|rival| threads.spawn(move || play(scene, rival))).collect();
@@ -79,9 +79,9 @@ pub fn at_once(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
     });
     let runs = runs.into_iter().collect::<Result<Vec<_>>>()?;
     for (rival, run) in rivals.iter().zip(&runs) {
-        let said = run.messages();
+        let output = run.messages();
         let verdict =
-            if run.is_success { "ended well".to_owned() } else { format!("says: {}", first_line(&said)) };
+            if run.is_success { "ended well".to_owned() } else { format!("says: {}", first_line(&output)) };
         println!(
             "  {}: {:.1} s, {} changes, {verdict}",
             rival.label,
@@ -89,9 +89,9 @@ pub fn at_once(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
             run.changed.len()
         );
         for word in NEVER {
-            ensure!(!run.output.contains(word), "{} says {word:?}: {said}", rival.label);
+            ensure!(!run.output.contains(word), "{} says {word:?}: {output}", rival.label);
         }
-        ensure!(run.is_success || !said.is_empty(), "{} failed without a reason", rival.label);
+        ensure!(run.is_success || !output.is_empty(), "{} failed without a reason", rival.label);
     }
     Ok(runs)
 }
@@ -113,8 +113,8 @@ fn play(scene: &Scene<'_>, rival: &Rival) -> Result<Run> {
     play.run()
 }
 
-fn first_line(said: &str) -> &str {
-    said.lines().next().unwrap_or_default()
+fn first_line(output: &str) -> &str {
+    output.lines().next().unwrap_or_default()
 }
 
 /// An inventory of the lab with its nodes in another order, or with some of them only.
@@ -162,9 +162,9 @@ pub fn one_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
     Ok(parts.iter().filter(|(_, part)| is_member(part)).map(|(node, _)| *node).collect())
 }
 
-fn read(said: &str) -> Part {
+fn read(output: &str) -> Part {
     let mut part = Part::default();
-    for line in said.lines() {
+    for line in output.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
             ["toolQuorate:", value] => part.quorate = Some(value.to_owned()),
@@ -250,12 +250,12 @@ mod tests {
         let alone = "pve/pve-root-ca.pem dd  -\n";
         assert!(found(&[MEMBER, MEMBER, alone]).is_empty(), "{:?}", found(&[MEMBER, MEMBER, alone]));
         assert!(found(&[alone, alone]).is_empty());
-        let told = |texts: &[&str], word: &str| found(texts).iter().any(|fault| fault.contains(word));
-        assert!(told(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
-        assert!(told(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
-        assert!(told(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));
-        assert!(told(&[MEMBER, &MEMBER.replace("Yes", "No")], "not quorate"));
-        assert!(told(&[MEMBER, MEMBER, MEMBER], "3 nodes have a cluster"));
-        assert!(told(&[MEMBER, "corosync/authkey aa  -\n"], "not there"));
+        let reported = |texts: &[&str], word: &str| found(texts).iter().any(|fault| fault.contains(word));
+        assert!(reported(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
+        assert!(reported(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
+        assert!(reported(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));
+        assert!(reported(&[MEMBER, &MEMBER.replace("Yes", "No")], "not quorate"));
+        assert!(reported(&[MEMBER, MEMBER, MEMBER], "3 nodes have a cluster"));
+        assert!(reported(&[MEMBER, "corosync/authkey aa  -\n"], "not there"));
     }
 }

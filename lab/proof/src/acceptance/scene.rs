@@ -50,7 +50,7 @@ impl<'a> Scene<'a> {
         Ok(scene)
     }
 
-    /// The same scenario, played by a container.
+    /// The same scenario, run by a container.
     pub fn by(&self, container: Container) -> Result<Scene<'a>> {
         let lab = Lab::open(self.project)?;
         Ok(Scene { project: self.project, lab, name: self.name, container: Some(container) })
@@ -84,12 +84,12 @@ impl<'a> Scene<'a> {
         Ok(nodes)
     }
 
-    /// The first nodes as one healthy cluster: what an earlier scenario left, if it is that, else formed anew.
+    /// The first nodes as one healthy cluster: what an earlier scenario left, if it is that, else formed again.
     pub fn formed(&self, count: u8) -> Result<Vec<Node>> {
         let nodes = Node::first(count);
         if Lab::nodes()? == nodes
             && second_opinion::look(&self.lab, &nodes)
-                .is_ok_and(|sights| second_opinion::faults(&sights, LINKS).is_empty())
+                .is_ok_and(|views| second_opinion::faults(&views, LINKS).is_empty())
         {
             return Ok(nodes);
         }
@@ -191,8 +191,8 @@ impl<'a> Scene<'a> {
 
     /// Votes and members as corosync has them, without the date; the reason where it does not answer.
     fn membership(&self, node: Node) -> Result<String> {
-        let said = self.lab.exec(node, &["corosync-quorumtool", "-s"])?;
-        let text = String::from_utf8_lossy(&said.stdout).into_owned();
+        let output = self.lab.exec(node, &["corosync-quorumtool", "-s"])?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let kept = |line: &&str| !line.starts_with("Date:") && !line.starts_with("Ring ID:");
         Ok(text.lines().filter(kept).map(|line| format!("{line}\n")).collect())
     }
@@ -228,17 +228,17 @@ impl<'a> Scene<'a> {
 
 /// A refusal says all these things, and says them in time.
 pub fn refused(run: &Run, words: &[&str], limit: Duration) -> Result<()> {
-    let said = run.messages();
+    let output = run.messages();
     ensure!(!run.is_success, "it was not refused");
     // Where there are several reasons, they stand above the failure.
     let shown = run.output.to_lowercase();
     for word in words {
         // The output has text as JSON.
-        let is_said = said.to_lowercase().contains(&word.to_lowercase())
+        let is_shown = output.to_lowercase().contains(&word.to_lowercase())
             || shown.contains(&word.to_lowercase().replace('"', "\\\""));
-        ensure!(is_said, "the refusal does not say {word:?}: {said}");
+        ensure!(is_shown, "the refusal does not say {word:?}: {output}");
     }
-    ensure!(run.elapsed <= limit, "the refusal took {:?}, more than {limit:?}: {said}", run.elapsed);
+    ensure!(run.elapsed <= limit, "the refusal took {:?}, more than {limit:?}: {output}", run.elapsed);
     Ok(())
 }
 

@@ -168,9 +168,9 @@ fn caught(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Vec<String>
 
 /// Whether a word is in the memory of a node's pmxcfs.
 fn is_in_memory(scene: &Scene<'_>, node: Node, word: &str) -> Result<bool> {
-    let said = scene.lab.succeed(node, &["python3", "-c", MEMORY, word])?;
-    ensure!(said.contains("read True"), "the memory of pmxcfs can't be read on {node}: {said}");
-    Ok(said.contains("found"))
+    let output = scene.lab.succeed(node, &["python3", "-c", MEMORY, word])?;
+    ensure!(output.contains("read True"), "the memory of pmxcfs can't be read on {node}: {output}");
+    Ok(output.contains("found"))
 }
 
 /// Where a word stands on a node.

@@ -28,8 +28,8 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     let before = scene.untouched(&nodes)?;
     let check = scene.site("check", &[&METHOD[..], &["--check", "--diff"]].concat())?;
     scene.still(&before)?;
-    let foretold = check.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
-    same("joins foretold", &2, &foretold)?;
+    let predicted = check.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
+    same("joins predicted", &2, &predicted)?;
 
     let traces: Vec<String> = traces(scene, &nodes)?;
     let run = scene.play("site.yml", "other-host-key").args(METHOD).args(["-e", OTHER_KEY]).run()?;
@@ -46,11 +46,14 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     scene.healthy(&nodes)?;
     ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv has a key");
     ensure!(!logins(scene, nodes[0], nodes[1])?.is_empty(), "pve2 joined without ssh");
-    let told = scene.sh(
+    let reported = scene.sh(
         nodes[1],
         "journalctl --no-pager -u sddc-pve-operation; cat /var/log/pve/tasks/*/*clusterjoin*",
     )?;
-    ensure!(told.contains("copy corosync auth key"), "pvecm add --use_ssh was not what joined: {told}");
+    ensure!(
+        reported.contains("copy corosync auth key"),
+        "pvecm add --use_ssh was not what joined: {reported}"
+    );
     let again = scene.site("again", &METHOD)?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
     nothing_left(scene, &nodes)?;
@@ -77,8 +80,8 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
          -o UserKnownHostsFile=/root/stolen.hosts root@{}",
         member.address(LINKS[0])
     );
-    let said = scene.sh(thief, &format!("{ssh} pvecm apiver </dev/null"))?;
-    same("what it is for", &"1", &said.trim())?;
+    let output = scene.sh(thief, &format!("{ssh} pvecm apiver </dev/null"))?;
+    same("what it is for", &"1", &output.trim())?;
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
     let fetch = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
     for (what, line) in [
@@ -104,10 +107,10 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
             ),
         ),
     ] {
-        let said = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
+        let output = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
         ensure!(
-            !said.contains("uid=0") && !said.contains("root:") && !said.contains("LET IN"),
-            "it gave {what}: {said}"
+            !output.contains("uid=0") && !output.contains("root:") && !output.contains("LET IN"),
+            "it gave {what}: {output}"
         );
     }
     ensure!(scene.sh(thief, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(), "it gave /etc/shadow");
@@ -150,7 +153,7 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
         grep -v '^restrict,command=\\|^#' /var/lib/sddc-pve-admin/.ssh/authorized_keys; true";
     same("further keys, and lines without a command", &"2", &scene.sh(nodes[0], free)?.trim())?;
     same("changes of the second run", &Vec::<String>::new(), &admin("again", &["-e", &keys])?.changed)?;
-    // A second line in what a node tells as its key would be a login without a command.
+    // A second line in what a node reports as its key would be a login without a command.
     scene.sh(nodes[1], &format!("echo '{FURTHER_KEY} c' >>/etc/sddc-pve/admin/key.pub"))?;
     same("changes of a second line", &Vec::<String>::new(), &admin("second-line", &["-e", &keys])?.changed)?;
     same("further keys, and lines without a command", &"2", &scene.sh(nodes[0], free)?.trim())?;
@@ -222,8 +225,8 @@ fn escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
         "su -c id".to_owned(),
     ] {
         let line = format!("echo '{module}' | timeout 20 runuser -u clusteradmin -- {attempt} 2>&1 && echo LET IN; true");
-        let said = scene.sh(node, &line)?;
-        ensure!(!said.contains("LET IN") && !said.contains("uid=0"), "{attempt} was let through: {said}");
+        let output = scene.sh(node, &line)?;
+        ensure!(!output.contains("LET IN") && !output.contains("uid=0"), "{attempt} was let through: {output}");
     }
     let text = scene.sh(
         node,
@@ -257,26 +260,26 @@ fn doors(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
         ),
         ("root", format!("{} id </dev/null", ssh.replace("clusteradmin@", "root@"))),
     ] {
-        let said = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
+        let output = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
         ensure!(
-            !said.contains("uid=") && !said.contains("root:") && !said.contains("LET IN"),
-            "the key gave {what}: {said}"
+            !output.contains("uid=") && !output.contains("root:") && !output.contains("LET IN"),
+            "the key gave {what}: {output}"
         );
     }
     let tunnel = format!(
         "timeout 10 {ssh} -N -L 18006:127.0.0.1:8006 & sleep 3; \
         curl -ks --max-time 4 https://127.0.0.1:18006/api2/json/version; echo ended $?; wait; true"
     );
-    let said = scene.sh(thief, &tunnel)?;
-    ensure!(said.contains("ended") && !said.contains("ended 0"), "the key gave a tunnel: {said}");
+    let output = scene.sh(thief, &tunnel)?;
+    ensure!(output.contains("ended") && !output.contains("ended 0"), "the key gave a tunnel: {output}");
     // The key of another node, from an address that is not that node's.
     let copied = scene.sh(member, &format!("base64 -w0 {admin}/key"))?;
     let line = format!(
         "umask 077; echo {copied} | base64 -d >/root/stolen; echo '{{}}' | timeout 20 {} 2>&1; rm /root/stolen; true",
         ssh.replace(&format!("{admin}/key"), "/root/stolen")
     );
-    let said = scene.sh(thief, &line)?;
-    ensure!(said.contains("Permission denied"), "another node's key from here: {said}");
+    let output = scene.sh(thief, &line)?;
+    ensure!(output.contains("Permission denied"), "another node's key from here: {output}");
     Ok(())
 }
 

@@ -5,14 +5,14 @@
 //! |---|---|---|---|
 //! | 03 link0-not-local | `pvecm create` on an address of nobody | `address-not-local` | printed: reset.yml, then site.yml |
 //! | 03 link0-unresolvable | `pvecm create` on a name that nobody knows | `address-not-local`, `no-quorum` | printed: the same |
-//! | 07 nodeid-taken, the member's corosync started anew | `pvecm add --nodeid` of the only member, restart | `duplicate-nodeid`, `no-quorum` | applied, then printed: rejoin.yml |
+//! | 07 nodeid-taken, the member's corosync restarted | `pvecm add --nodeid` of the only member, restart | `duplicate-nodeid`, `no-quorum` | applied, then printed: rejoin.yml |
 //! | 07 nodeid-taken | `pvecm add --nodeid` of one of three | `duplicate-nodeid` | printed: rejoin.yml, which stops nobody |
 //! | 14, 17 removed while off | `recover`: off, `delnode`, on | `removed` | printed: rejoin.yml |
 //! | 15 no quorum | all others lose their power for good | `no-quorum`, `unreachable` | printed: `pvecm expected`, `pvecm delnode` |
-//! | 15, a partition | `recover`: links dropped | `cut-off` | a person mends the network |
+//! | 15, a partition | `recover`: links dropped | `cut-off` | a person repairs the network |
 //! | 17 delnode of an online node | `pvecm delnode` | `removed` | printed: remove.yml |
 //! | 18 separated without reinstall | its commands | `half-member`, `remnants` | printed: rejoin.yml |
-//! | 19 the same name installed anew | the node is made anew, and listed | `half-member` | printed: rejoin.yml |
+//! | 19 the same name reinstalled | the node is recreated, and listed | `half-member` | printed: rejoin.yml |
 //! | 19, 21 a joiner that never came | `pvesh create …/nodes/X` on a cluster of one | `no-quorum`, `half-member` | printed: `pvecm expected`, `pvecm delnode` |
 //! | the same, admitted by us | `pve_cluster_member` | the same | applied, since its journal shows it |
 //! | 22 older corosync.conf | a joiner is given the list before the last | `unreachable`, then `older-configuration`, `incomplete-member` | its console as printed, then applied |
@@ -25,7 +25,7 @@ use serde_json::json;
 use super::credentials::links;
 use super::form::await_members;
 use super::play::Run;
-use super::recover::{apply, named, tell};
+use super::recover::{apply, diagnose, named};
 use super::scene::{PASSWORD, Scene};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
@@ -56,23 +56,23 @@ pub fn members(scene: &Scene<'_>) -> Result<()> {
     deleted_online(scene, &nodes, &all)?;
     hangs(scene, &all)?;
     separated(scene, &all)?;
-    anew(scene, &all)?;
+    recreate(scene, &all)?;
     alone(scene, &all)
 }
 
-/// The words are printed, and a playbook is played as they say.
-fn play_printed(scene: &Scene<'_>, told: &Run, words: &str) -> Result<()> {
-    named(told, &[&format!("playbooks/{words}")])?;
+/// The words are printed, and a playbook is run as they say.
+fn play_printed(scene: &Scene<'_>, reported: &Run, words: &str) -> Result<()> {
+    named(reported, &[&format!("playbooks/{words}")])?;
     let (playbook, args) = words.split_once(' ').context("no arguments")?;
     // Logs of plays of one name are to differ.
-    let label = format!("{}-{}", playbook.trim_end_matches(".yml"), told.output.len());
+    let label = format!("{}-{}", playbook.trim_end_matches(".yml"), reported.output.len());
     scene.play(playbook, &label).args(args.split(' ')).succeed().map(drop)
 }
 
 /// A command as it is printed between two texts, which Ansible prints as JSON.
-fn printed(told: &Run, from: &str, to: &str) -> Result<String> {
-    let text = told.output.replace("\\\"", "\u{1}").replace("\\\\", "\\");
-    let start = text.find(from).with_context(|| format!("{from:?} is not told: {text}"))? + from.len();
+fn printed(reported: &Run, from: &str, to: &str) -> Result<String> {
+    let text = reported.output.replace("\\\"", "\u{1}").replace("\\\\", "\\");
+    let start = text.find(from).with_context(|| format!("{from:?} is not reported: {text}"))? + from.len();
     let end = text[start..].find(to).with_context(|| format!("no {to:?} after {from:?}: {text}"))?;
     Ok(text[start..start + end].replace('\u{1}', "\""))
 }
@@ -101,11 +101,11 @@ fn add(scene: &Scene<'_>, joiner: Node, member: Node, more: &str) -> Result<()> 
     scene.sh(joiner, "pkill sshd-session; true").map(drop)
 }
 
-/// A join by hand took root's keys away: it is told how to get in, and that works.
+/// A join by hand took root's keys away: it learns how to get in, and that works.
 fn by_console(scene: &Scene<'_>, label: &str, node: Node, nodes: &[Node]) -> Result<()> {
-    let told = tell(scene, label, nodes)?;
+    let reported = diagnose(scene, label, nodes)?;
     named(
-        &told,
+        &reported,
         &[
             &format!("{node} [unreachable]"),
             "on its console, put your public key into /root/.ssh/authorized_keys2",
@@ -122,14 +122,14 @@ fn nowhere(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         scene.sh(first, &format!("pvecm create {CLUSTER} --link0 {address}"))?;
         let run = scene.play("site.yml", &format!("site-{label}")).run()?;
         ensure!(!run.is_success, "others joined a cluster that nobody reaches");
-        let told = tell(scene, label, nodes)?;
-        named(&told, &["pve1 [address-not-local]", &address])?;
+        let reported = diagnose(scene, label, nodes)?;
+        named(&reported, &["pve1 [address-not-local]", &address])?;
         ensure!(
-            !told.output.contains("safe to apply"),
+            !reported.output.contains("safe to apply"),
             "{label}: something is said to be safe: {}",
-            told.output
+            reported.output
         );
-        play_printed(scene, &told, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
+        play_printed(scene, &reported, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
         let left = scene.sh(first, second_opinion::OF_A_CLUSTER)?;
         ensure!(left.is_empty(), "{label}: {left} is left");
         println!("  {label}: taken apart as printed");
@@ -144,7 +144,7 @@ fn waits(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let admit = format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", options(second));
     scene.sh(first, &admit)?;
     scene.sh(first, READ_ONLY)?;
-    named(&tell(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
+    named(&diagnose(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
     let run = scene.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a node was taken off a list that somebody else had put it on");
     named(&run, &["no record of this node shows that it was alone before", "pvecm delnode pve2"])?;
@@ -168,21 +168,21 @@ fn waits(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = scene.tasks("admit-and-forget", plays, &[])?;
     ensure!(run.is_success, "not admitted: {}", run.messages());
     scene.sh(first, READ_ONLY)?;
-    named(&tell(scene, "waits-for-us", nodes)?, &["[no-quorum]", "pve2 [half-member]", "safe to apply"])?;
+    named(&diagnose(scene, "waits-for-us", nodes)?, &["[no-quorum]", "pve2 [half-member]", "safe to apply"])?;
     apply(scene, "waits-for-us", &nodes[..1])
 }
 
-/// 07: the second node takes the id of the first, whose corosync is then started anew.
+/// 07: the second node takes the id of the first, whose corosync is then restarted.
 fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     add(scene, second, first, "--nodeid 1")?;
     scene.sh(first, "systemctl restart corosync; test $(systemctl is-active corosync) = failed")?;
     scene.sh(first, READ_ONLY)?;
     by_console(scene, "both-broken-unreachable", second, nodes)?;
-    let told = tell(scene, "both-broken", nodes)?;
-    named(&told, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
+    let reported = diagnose(scene, "both-broken", nodes)?;
+    named(&reported, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
     let command = "safe to apply: playbooks/recover.yml -e pve_recover=apply";
-    named(&told, &[command])?;
+    named(&reported, &[command])?;
     // Whatever a user has Ansible print it in.
     let yaml =
         scene.play("recover.yml", "both-broken-yaml").env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
@@ -193,7 +193,7 @@ fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     await_members(scene, first, 1)?;
     scene.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
     scene.sh(first, MEMBER)?;
-    play_printed(scene, &told, "rejoin.yml -e pve_rejoin=pve2")?;
+    play_printed(scene, &reported, "rejoin.yml -e pve_rejoin=pve2")?;
     scene.healthy(nodes)?;
     println!("  both sides broken: repaired as printed");
     Ok(())
@@ -205,18 +205,18 @@ fn taken(scene: &Scene<'_>, nodes: &[Node], all: &[Node]) -> Result<()> {
     let id = scene.sh(nodes[2], "corosync-quorumtool -s | sed -n 's/^Node ID: *//p'")?;
     add(scene, last, nodes[0], &format!("--nodeid {}", id.trim()))?;
     by_console(scene, "taken-unreachable", last, all)?;
-    let told = tell(scene, "taken", all)?;
-    named(&told, &["pve4 [duplicate-nodeid]", "that of pve3"])?;
-    play_printed(scene, &told, "rejoin.yml -e pve_rejoin=pve4")?;
+    let reported = diagnose(scene, "taken", all)?;
+    named(&reported, &["pve4 [duplicate-nodeid]", "that of pve3"])?;
+    play_printed(scene, &reported, "rejoin.yml -e pve_rejoin=pve4")?;
     scene.healthy(all)?;
-    println!("  a taken node id: joined anew as printed");
+    println!("  a taken node id: rejoined as printed");
     Ok(())
 }
 
 /// 30/07: a member without certificate.
 fn certificate(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
     scene.sh(all[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
-    named(&tell(scene, "certificate", all)?, &["pve4 [incomplete-member]", "safe to apply"])?;
+    named(&diagnose(scene, "certificate", all)?, &["pve4 [incomplete-member]", "safe to apply"])?;
     apply(scene, "certificate", all)?;
     scene
         .sh(all[0], "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
@@ -230,10 +230,14 @@ fn garbage(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
         all[1],
         "echo garbage >/etc/pve/corosync.conf.new; mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf",
     )?;
-    let told = tell(scene, "garbage", all)?;
-    named(&told, &["pve1 [broken-configuration]", "pve4 [broken-configuration]"])?;
-    ensure!(!told.output.contains("[remnants]"), "members are taken for former ones: {}", told.output);
-    let command = printed(&told, "a good local copy: ", "; where /etc/pve")?;
+    let reported = diagnose(scene, "garbage", all)?;
+    named(&reported, &["pve1 [broken-configuration]", "pve4 [broken-configuration]"])?;
+    ensure!(
+        !reported.output.contains("[remnants]"),
+        "members are taken for former ones: {}",
+        reported.output
+    );
+    let command = printed(&reported, "a good local copy: ", "; where /etc/pve")?;
     scene.sh(all[0], &command).with_context(|| command.clone())?;
     scene.healthy(all)?;
     ensure!(scene.config_version(all[3])? > version, "the version is {version} still");
@@ -241,13 +245,13 @@ fn garbage(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// 17: taken off the list while it was online, so its corosync is killed and its configuration is the old one.
+/// 17: removed while it was online, so its corosync is killed and its configuration is the old one.
 fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all: &[Node]) -> Result<()> {
     scene.sh(nodes[0], "pvecm delnode pve4")?;
     await_members(scene, nodes[0], 3)?;
-    let told = tell(scene, "deleted-online", all)?;
-    named(&told, &["pve4 [removed]"])?;
-    play_printed(scene, &told, "remove.yml -e pve_remove=pve4")?;
+    let reported = diagnose(scene, "deleted-online", all)?;
+    named(&reported, &["pve4 [removed]"])?;
+    play_printed(scene, &reported, "remove.yml -e pve_remove=pve4")?;
     scene.healthy(nodes)?;
     let left = scene.sh(all[3], second_opinion::OF_A_CLUSTER)?;
     ensure!(left.is_empty(), "{left} is left on pve4");
@@ -284,7 +288,7 @@ fn hangs(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
         "timeout 60 sh -c 'until test $(systemctl is-active corosync) = failed; do sleep 0.3; done'",
     )?;
     by_console(scene, "hangs-unreachable", last, all)?;
-    named(&tell(scene, "hangs", all)?, &["pve4 [older-configuration]", "safe to apply"])?;
+    named(&diagnose(scene, "hangs", all)?, &["pve4 [older-configuration]", "safe to apply"])?;
     apply(scene, "hangs", all)?;
     scene
         .sh(first, "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
@@ -300,28 +304,28 @@ fn separated(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
          systemctl start pve-cluster; rm -f /var/lib/corosync/*",
     )?;
     await_members(scene, all[0], 3)?;
-    let told = tell(scene, "separated", all)?;
-    named(&told, &["pve4 [half-member]", "pve4 [remnants]"])?;
+    let reported = diagnose(scene, "separated", all)?;
+    named(&reported, &["pve4 [half-member]", "pve4 [remnants]"])?;
     let run = scene.play("recover.yml", "apply-separated").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was taken for one that never came up");
     play_printed(scene, &run, "rejoin.yml -e pve_rejoin=pve4")?;
     scene.healthy(all)?;
-    println!("  separated by hand: joined anew as printed");
+    println!("  separated by hand: rejoined as printed");
     Ok(())
 }
 
-/// 19: installed anew under its name.
-fn anew(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
+/// 19: reinstalled under its name.
+fn recreate(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
     scene.lab.reset(&all[3..])?;
     await_members(scene, all[0], 3)?;
-    let told = tell(scene, "anew", all)?;
-    named(&told, &["pve4 [half-member]"])?;
-    let run = scene.play("recover.yml", "apply-anew").args(["-e", "pve_recover=apply"]).run()?;
+    let reported = diagnose(scene, "again", all)?;
+    named(&reported, &["pve4 [half-member]"])?;
+    let run = scene.play("recover.yml", "apply-again").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was taken for one that never came up");
     named(&run, &["has been a member"])?;
     play_printed(scene, &run, "rejoin.yml -e pve_rejoin=pve4")?;
     scene.healthy(all)?;
-    println!("  installed anew: joined as printed");
+    println!("  reinstalled: joined as printed");
     Ok(())
 }
 
@@ -332,9 +336,9 @@ fn alone(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
         scene.lab.kill(*node)?;
     }
     await_members(scene, first, 1)?;
-    let told = scene.play("recover.yml", "alone").run()?;
-    named(&told, &["[no-quorum]", "pve4 [unreachable]"])?;
-    let command = printed(&told, "partition: on pve1 ", "\"")?;
+    let reported = scene.play("recover.yml", "alone").run()?;
+    named(&reported, &["[no-quorum]", "pve4 [unreachable]"])?;
+    let command = printed(&reported, "partition: on pve1 ", "\"")?;
     scene.sh(first, &command).with_context(|| command.clone())?;
     scene.sh(first, MEMBER)?;
     scene.healthy(&all[..1])?;

@@ -27,7 +27,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
     let text = issue(scene, member, "token", json!({ "node": joiner.name() }))?;
     let read_only = READ_ONLY.replace("LOG", LOG);
     let write_again = format!("umount {LOG}");
-    for (label, node, spoil, mend) in [
+    for (label, node, spoil, repair) in [
         ("read-only", joiner, read_only.as_str(), write_again.as_str()),
         ("full", joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /var/log", "umount /var/log"),
         ("member-read-only", member, &read_only, &write_again),
@@ -36,7 +36,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
         let before = scene.untouched(&[member])?;
         let refused =
             refuse(scene, label, joiner, &text, &["audit trail can't be written", "nothing was done"]);
-        scene.sh(node, mend)?;
+        scene.sh(node, repair)?;
         refused?;
         scene.still(&before)?;
     }
@@ -83,8 +83,8 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn verdict(scene: &Scene<'_>, node: Node, is_good: bool) -> Result<()> {
-    let said = scene.sh(node, VERIFY)?;
+    let output = scene.sh(node, VERIFY)?;
     let expected = if is_good { "status 0" } else { "status 1" };
-    ensure!(said.trim_end().ends_with(expected), "pve audit verify: expected {expected}, saw {said}");
+    ensure!(output.trim_end().ends_with(expected), "pve audit verify: expected {expected}, saw {output}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! By what members are trusted: each conflict is made, shown in check mode, mended by trust.yml, proven with ssh and openssl,
+//! By what members are trusted: each conflict is made, shown in check mode, repaired by trust.yml, proven with ssh and openssl,
 //! and not found again; lines and certificates of others stay byte for byte.
 
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ struct Spoilt {
     path: String,
     /// Hosts that it names wrongly.
     hosts: Vec<String>,
-    /// What it is once mended.
+    /// What it is once repaired.
     expected: String,
 }
 
@@ -55,8 +55,8 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     let run = trust(scene, "healthy", &[])?;
     same("changes of a healthy cluster", &Vec::<String>::new(), &run.changed)?;
     host_keys(scene, &nodes)?;
-    for (what, told, line) in CERTIFICATES {
-        certificate(scene, &nodes, what, told, line)
+    for (what, reported, line) in CERTIFICATES {
+        certificate(scene, &nodes, what, reported, line)
             .with_context(|| format!("a certificate that is {what}"))?;
     }
     root_keys(scene, &nodes)?;
@@ -70,8 +70,8 @@ fn trust(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
     scene.play("trust.yml", label).args(args.iter().copied()).succeed()
 }
 
-/// Check mode shows it and changes nothing, the run mends it on these nodes only, a second run finds nothing.
-fn mend(scene: &Scene<'_>, nodes: &[Node], label: &str, changed: &[Node], shown: &[&str]) -> Result<Run> {
+/// Check mode shows it and changes nothing, the run repairs it on these nodes only, a second run finds nothing.
+fn repair(scene: &Scene<'_>, nodes: &[Node], label: &str, changed: &[Node], shown: &[&str]) -> Result<Run> {
     let before = scene.untouched(nodes)?;
     let check = trust(scene, &format!("{label}-check"), &["--check", "--diff"])?;
     scene.still_but(&before, &["/root/.ansible", "/var/log", "/run"])?;
@@ -87,7 +87,7 @@ fn mend(scene: &Scene<'_>, nodes: &[Node], label: &str, changed: &[Node], shown:
     same("changed nodes", &changed.iter().map(|node| node.name()).collect::<Vec<_>>(), &seen)?;
     let again = trust(scene, &format!("{label}-again"), &[])?;
     same("changes of the second run", &Vec::<String>::new(), &hosts(&again))?;
-    println!("  mended: {label}");
+    println!("  repaired: {label}");
     Ok(run)
 }
 
@@ -126,13 +126,13 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "ssh-keygen -q -H -f /root/.ssh/known_hosts >/dev/null 2>&1; rm -f /root/.ssh/known_hosts.old; \
                       cat /root/.ssh/known_hosts",
     )?;
-    let mended: Vec<String> = hashed
+    let repaired: Vec<String> = hashed
         .lines()
         .enumerate()
         .map(|(at, line)| if at < 2 { line.replace(&wrong, &right) } else { line.to_owned() } + "\n")
         .collect();
     ensure!(hashed.lines().all(|line| line.starts_with("|1|")), "ssh-keygen hashed nothing: {hashed}");
-    spoilt.last_mut().context("a file")?.expected = mended.concat();
+    spoilt.last_mut().context("a file")?.expected = repaired.concat();
 
     for file in &spoilt {
         for host in &file.hosts {
@@ -144,7 +144,7 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         }
     }
     let shown: Vec<&str> = spoilt.iter().map(|file| file.path.as_str()).collect();
-    // What all share is mended by who comes first.
+    // What all share is repaired by who comes first.
     let before = scene.untouched(nodes)?;
     let check = trust(scene, "host-keys-check", &["--check", "--diff"])?;
     scene.still_but(&before, &["/root/.ansible", "/var/log", "/run"])?;
@@ -159,7 +159,7 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     );
     for file in &spoilt {
         let seen = scene.sh(here, &format!("cat {}", file.path))?;
-        same(&format!("{} once mended", file.path), &file.expected, &seen)?;
+        same(&format!("{} once repaired", file.path), &file.expected, &seen)?;
         for host in &file.hosts {
             ensure!(reaches(scene, here, host, &name, &file.path)?, "{}: {host} is not reached", file.path);
         }
@@ -167,7 +167,7 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let again = trust(scene, "host-keys-again", &[])?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
     scene.sh(here, "rm -f /root/.ssh/known_hosts /root/.ssh/known_hosts2 /root/w /root/w.pub")?;
-    println!("  mended: host keys in {} files", spoilt.len());
+    println!("  repaired: host keys in {} files", spoilt.len());
     Ok(())
 }
 
@@ -195,13 +195,13 @@ fn reaches(scene: &Scene<'_>, from: Node, host: &str, name: &str, file: &str) ->
     Ok(scene.lab.exec(from, &argv)?.status.success())
 }
 
-fn certificate(scene: &Scene<'_>, nodes: &[Node], what: &str, told: &str, line: &str) -> Result<()> {
+fn certificate(scene: &Scene<'_>, nodes: &[Node], what: &str, reported: &str, line: &str) -> Result<()> {
     let (here, subject) = (nodes[0], nodes[1]);
     let others =
         "sha256sum /etc/pve/nodes/pve[13]/pve-ssl.* /etc/pve/pve-root-ca.pem /etc/pve/priv/pve-root-ca.key";
     let before = scene.sh(here, others)?;
     scene.sh(subject, &format!("{SIGN}{line}"))?;
-    mend(scene, nodes, what, &[subject], &[told])?;
+    repair(scene, nodes, what, &[subject], &[reported])?;
     same("certificates of others", &before, &scene.sh(here, others)?)?;
     let own = format!("/etc/pve/nodes/{subject}");
     scene.sh(
@@ -241,7 +241,7 @@ fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     );
     scene.sh(subject, &spoil)?;
     let before = scene.sh(here, &format!("cat {SHARED_KEYS}"))?;
-    mend(scene, nodes, "authorised-keys", &[subject], &["a file of its own"])?;
+    repair(scene, nodes, "authorised-keys", &[subject], &["a file of its own"])?;
     same("root's file", &SHARED_KEYS, &scene.sh(subject, "readlink /root/.ssh/authorized_keys")?.trim())?;
     same("the cluster's keys", &before, &scene.sh(here, &format!("cat {SHARED_KEYS}"))?)?;
     scene
@@ -259,7 +259,7 @@ fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     let file = "/etc/pve/nodes/pve1/ssh_known_hosts";
     ensure!(!reaches(scene, subject, &here.name(), &here.name(), file)?, "it gets in without its key");
-    mend(scene, nodes, "own-key", &[subject], &["root's key of"])?;
+    repair(scene, nodes, "own-key", &[subject], &["root's key of"])?;
     ensure!(reaches(scene, subject, &here.name(), &here.name(), file)?, "its key does not let it in");
     Ok(())
 }

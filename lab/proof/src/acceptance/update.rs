@@ -33,7 +33,7 @@ const MOVE: Duration = Duration::from_secs(20);
 
 /// What was seen from outside at one moment.
 #[derive(Debug)]
-struct Sight {
+struct View {
     at: Duration,
     quorate: usize,
     running: Vec<bool>,
@@ -68,11 +68,11 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     publish(scene, nodes, "1")?;
     publish(scene, nodes, "2")?;
     let before = scene.untouched(nodes)?;
-    let foretold = scene.play("update.yml", "check").args(["--check"]).succeed()?;
+    let predicted = scene.play("update.yml", "check").args(["--check"]).succeed()?;
     ensure!(
-        foretold.output.contains("1 package (sddc-lab)"),
-        "the packages are not told:\n{}",
-        foretold.output
+        predicted.output.contains("1 package (sddc-lab)"),
+        "the packages are not reported:\n{}",
+        predicted.output
     );
     scene.still_but(&before, &["/etc/pve"])?;
 
@@ -109,8 +109,8 @@ fn struck(scene: &Scene<'_>, node: Node) -> Result<Run> {
     );
     thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("update.yml", "struck").run());
-        let said = scene.lab.exec_within(node, &["sh", "-c", &line], 180)?;
-        ensure!(said.status.success(), "no package was being configured on {node}");
+        let printed = scene.lab.exec_within(node, &["sh", "-c", &line], 180)?;
+        ensure!(printed.status.success(), "no package was being configured on {node}");
         play.join().map_err(|_| anyhow!("the play's thread panicked"))?
     })
 }
@@ -137,9 +137,9 @@ fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for (node, before) in nodes.iter().zip(&started) {
         ensure!(scene.sh(*node, STARTED)? != *before, "{node} was not rebooted");
     }
-    let lost: Vec<&Sight> = seen.iter().filter(|sight| sight.quorate < 2).collect();
+    let lost: Vec<&View> = seen.iter().filter(|view| view.quorate < 2).collect();
     ensure!(lost.is_empty(), "quorum was lost: {lost:?}");
-    ensure!(seen.iter().any(|sight| sight.quorate == 2), "nobody saw a node away");
+    ensure!(seen.iter().any(|view| view.quorate == 2), "nobody saw a node away");
     same("longest time that the VM was off", &Duration::ZERO, &longest_off(&seen, 0))?;
     let off = longest_off(&seen, 1);
     ensure!(off < MOVE, "the container was off for {off:?}");
@@ -185,13 +185,13 @@ fn watched<T: Send>(
     scene: &Scene<'_>,
     nodes: &[Node],
     work: impl FnOnce() -> Result<T> + Send,
-) -> Result<(T, Vec<Sight>)> {
+) -> Result<(T, Vec<View>)> {
     let is_over = AtomicBool::new(false);
     thread::scope(|threads| {
         let watcher = threads.spawn(|| {
             let (begin, mut seen) = (Instant::now(), Vec::new());
             while !is_over.load(Ordering::Relaxed) {
-                seen.push(sight(scene, nodes, begin));
+                seen.push(view(scene, nodes, begin));
                 thread::sleep(Duration::from_millis(500));
             }
             seen
@@ -203,31 +203,31 @@ fn watched<T: Send>(
     })
 }
 
-fn sight(scene: &Scene<'_>, nodes: &[Node], begin: Instant) -> Sight {
+fn view(scene: &Scene<'_>, nodes: &[Node], begin: Instant) -> View {
     let look = "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && echo quorate; ls /var/lib/pve-lab/shared/running/$(hostname)";
-    let said: Vec<String> = nodes
+    let printed: Vec<String> = nodes
         .iter()
         .filter_map(|node| scene.lab.exec(*node, &["sh", "-c", look]).ok())
         .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
         .collect();
-    let runs = |id: &str| said.iter().any(|text| text.lines().any(|line| line == id));
-    Sight {
+    let runs = |id: &str| printed.iter().any(|text| text.lines().any(|line| line == id));
+    View {
         at: begin.elapsed(),
-        quorate: said.iter().filter(|text| text.starts_with("quorate")).count(),
+        quorate: printed.iter().filter(|text| text.starts_with("quorate")).count(),
         running: vec![runs("100"), runs("101")],
     }
 }
 
-fn longest_off(seen: &[Sight], guest: usize) -> Duration {
+fn longest_off(seen: &[View], guest: usize) -> Duration {
     let (mut since, mut longest) = (None, Duration::ZERO);
-    for sight in seen {
-        if sight.running[guest] {
+    for view in seen {
+        if view.running[guest] {
             since = None;
             continue;
         }
-        let begun = *since.get_or_insert(sight.at);
-        // One look that found it between two nodes, which are asked one after the other, is none.
-        longest = longest.max(sight.at.saturating_sub(begun));
+        let begun = *since.get_or_insert(view.at);
+        // One look that found it between two nodes, which are asked one after the other, does not count.
+        longest = longest.max(view.at.saturating_sub(begun));
     }
     longest
 }

@@ -65,7 +65,7 @@ struct User {
     play: fn(&Home<'_, '_>, &[Node]) -> Result<()>,
 }
 
-/// Two members and two nodes that are none yet. All users play, whatever becomes of the others.
+/// Two members and two nodes that are no members yet. All users run, whatever becomes of the others.
 fn play(scene: &Scene<'_>, release: &str, users: &[User], is_upgraded: bool) -> Result<()> {
     let commit = format!("{release}^{{commit}}");
     if !Cmd::new("git").args(["cat-file", "-e", &commit]).dir(scene.project.root()).succeeds() {

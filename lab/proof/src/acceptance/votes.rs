@@ -78,8 +78,8 @@ fn each_cut(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         await_members(scene, *alone, 1)?;
         await_members(scene, others[0], others.len())?;
         for (node, is_quorate) in others.iter().map(|node| (*node, "Yes")).chain([(*alone, "No")]) {
-            let said = scene.sh(node, "corosync-quorumtool -s | sed -n 's/^Quorate: *//p'; true")?;
-            same(&format!("quorum of {node} while {alone} is cut off"), &is_quorate, &said.trim())?;
+            let output = scene.sh(node, "corosync-quorumtool -s | sed -n 's/^Quorate: *//p'; true")?;
+            same(&format!("quorum of {node} while {alone} is cut off"), &is_quorate, &output.trim())?;
         }
         ensure!(
             scene.sh(*alone, "touch /etc/pve/written 2>&1; true")?.contains("denied"),
@@ -135,16 +135,16 @@ pub fn absent(scene: &Scene<'_>) -> Result<()> {
 fn stays_out(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, "until systemctl is-active pve-cluster >/dev/null; do sleep 1; done")?;
     sleep(Duration::from_secs(15));
-    let said = scene
+    let output = scene
         .sh(node, "corosync-quorumtool -s 2>&1; journalctl -u corosync -b --no-pager | tail -5; true")?;
-    println!("  {node} with the older corosync.conf: {}", said.trim().lines().last().unwrap_or_default());
-    ensure!(!said.contains("Quorate:          Yes"), "{node} came back by itself: {said}");
+    println!("  {node} with the older corosync.conf: {}", output.trim().lines().last().unwrap_or_default());
+    ensure!(!output.contains("Quorate:          Yes"), "{node} came back by itself: {output}");
     Ok(())
 }
 
 fn quorum(scene: &Scene<'_>, node: Node) -> Result<String> {
-    let said = scene.sh(node, "corosync-quorumtool -s | sed -n 's/^Quorum: *//p'; true")?;
-    Ok(said.trim().to_owned())
+    let output = scene.sh(node, "corosync-quorumtool -s | sed -n 's/^Quorum: *//p'; true")?;
+    Ok(output.trim().to_owned())
 }
 
 /// Edits the cluster's corosync.conf as its manual says, and waits until each corosync runs with it.
@@ -160,8 +160,8 @@ fn by_hand(scene: &Scene<'_>, nodes: &[Node], edit: &str) -> Result<()> {
     let deadline = Instant::now() + LIMIT;
     for node in nodes {
         let is_loaded = || {
-            let said = scene.sh(*node, "corosync-cmapctl -g totem.config_version; true")?;
-            anyhow::Ok(said.trim().ends_with(&format!("= {version}")))
+            let output = scene.sh(*node, "corosync-cmapctl -g totem.config_version; true")?;
+            anyhow::Ok(output.trim().ends_with(&format!("= {version}")))
         };
         while !is_loaded()? {
             ensure!(

@@ -18,10 +18,10 @@ pub fn nine(scene: &Scene<'_>) -> Result<()> {
     let run = scene.play("site.yml", "wave-fails").run()?;
     ensure!(!run.is_success, "two nodes joined without corosync");
     for node in joiners {
-        let said = run.failed.get(&node.name()).map(|told| told.join("\n")).unwrap_or_default();
+        let output = run.failed.get(&node.name()).map(|reported| reported.join("\n")).unwrap_or_default();
         ensure!(
-            said.contains("did not join") && said.contains("were removed from cluster"),
-            "{node} says: {said}"
+            output.contains("did not join") && output.contains("were removed from cluster"),
+            "{node} says: {output}"
         );
         scene.sh(*node, "chmod 0755 /usr/sbin/corosync")?;
     }

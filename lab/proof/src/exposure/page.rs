@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 
-use super::sight::{File, Sight, Socket};
+use super::view::{File, Socket, View};
 
 /// The three tables.
 #[derive(Debug)]
@@ -71,27 +71,27 @@ impl Page {
     }
 
     /// What the machine shows and the page does not have.
-    pub fn findings(&self, sight: &Sight) -> Vec<String> {
-        let sockets = sight.sockets.iter().filter(|socket| !socket.is_local());
-        let sockets = sockets.filter_map(|socket| self.of_socket(socket, &sight.limited));
-        let files = sight.files.iter().filter_map(|file| self.of_file(file));
-        let units = sight.units.iter().filter_map(|unit| self.of_unit(unit));
+    pub fn findings(&self, view: &View) -> Vec<String> {
+        let sockets = view.sockets.iter().filter(|socket| !socket.is_local());
+        let sockets = sockets.filter_map(|socket| self.of_socket(socket, &view.limited));
+        let files = view.files.iter().filter_map(|file| self.of_file(file));
+        let units = view.units.iter().filter_map(|unit| self.of_unit(unit));
         sockets.chain(files).chain(units).collect()
     }
 
     fn of_socket(&self, socket: &Socket, limited: &[String]) -> Option<String> {
         let Socket { protocol, address, port } = socket;
-        let told = format!("{protocol} port {port} at {address}");
+        let reported = format!("{protocol} port {port} at {address}");
         let Some(row) = self.ports.iter().find(|row| row.has_port(protocol, *port)) else {
-            return Some(format!("{told} is in no table"));
+            return Some(format!("{reported} is in no table"));
         };
         let at = row.cell("listens at");
         if at == "loopback" || socket.is_everywhere() && at != "all addresses" {
-            return Some(format!("{told}: it listens at {at}, says the page"));
+            return Some(format!("{reported}: it listens at {at}, says the page"));
         }
         let unlimited =
             units(row.cell("who gets an answer")).find(|unit| !limited.iter().any(|has| has == unit));
-        unlimited.map(|unit| format!("{told}: {unit} does not limit who gets an answer"))
+        unlimited.map(|unit| format!("{reported}: {unit} does not limit who gets an answer"))
     }
 
     /// The row with the longest name counts.
@@ -208,7 +208,7 @@ mod tests {
 ";
 
     fn findings(seen: &str) -> Vec<String> {
-        Page::parse(PAGE).unwrap().findings(&Sight::parse(seen).unwrap())
+        Page::parse(PAGE).unwrap().findings(&View::parse(seen).unwrap())
     }
 
     #[test]

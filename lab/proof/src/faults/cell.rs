@@ -37,7 +37,7 @@ struct Cast<'g> {
     nonce: String,
 }
 
-/// Plays a cell; the group is in a known state afterwards, or known to be in none.
+/// Runs a cell; the group is in a known state afterwards, or known to be in none.
 pub fn play(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
     group.bring_to(row.operation.members().0)?;
     group.spoil();

@@ -189,7 +189,7 @@ pub fn without_small_disk(lab: &Lab<'_>, on: Node) -> Result<()> {
 }
 
 /// The jump itself, of the times that are stored on a node: the journals', the cluster's locks' and those that a journal
-/// tells of its lock. To who reads them, the clock has jumped the other way.
+/// reports its lock. To who reads them, the clock has jumped the other way.
 pub fn move_times(lab: &Lab<'_>, on: Node, seconds: i64) -> Result<()> {
     const MOVE: &str = r#"
 import glob, json, os, sys

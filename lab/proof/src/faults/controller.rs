@@ -33,7 +33,7 @@ struct State {
 
 /// What came of a call of a module.
 enum Answer {
-    Said(Value),
+    Replied(Value),
     Unreachable(String),
 }
 
@@ -43,13 +43,13 @@ pub struct Attempt {
     /// All calls succeeded.
     pub is_success: bool,
     /// Messages and warnings, in their order.
-    pub told: Vec<String>,
+    pub reported: Vec<String>,
 }
 
 impl Attempt {
     /// All on one line.
     pub fn text(&self) -> String {
-        self.told.join(" | ").replace('\n', " ")
+        self.reported.join(" | ").replace('\n', " ")
     }
 }
 
@@ -91,7 +91,7 @@ impl<'l> Controller<'l> {
         Ok(self.must(attempt, node, "pve_cluster_reset", args)?.is_some())
     }
 
-    /// Takes a node off the list, and what it leaves off each member; of one that has power its own reset is the proof.
+    /// Removes a node from the cluster, and its remains from each member; of one that has power its own reset is the proof.
     pub fn remove(
         &self,
         attempt: &mut Attempt,
@@ -114,11 +114,11 @@ impl<'l> Controller<'l> {
         let mut attempt = Attempt::default();
         let mut nodes = Vec::new();
         for member in members {
-            let Some(said) = self.must(&mut attempt, *member, "pve_cluster_info", json!({}))? else {
+            let Some(printed) = self.must(&mut attempt, *member, "pve_cluster_info", json!({}))? else {
                 return Ok(attempt);
             };
             let address = member.address(LINKS[0]);
-            nodes.push(json!({ "name": member.name(), "address": address, "links": links(*member), "info": said["info"] }));
+            nodes.push(json!({ "name": member.name(), "address": address, "links": links(*member), "info": printed["info"] }));
         }
         for member in members {
             let args = json!({ "cluster_name": CLUSTER, "apply": true, "nodes": nodes });
@@ -140,9 +140,9 @@ impl<'l> Controller<'l> {
             "public_key": request["join_request"]["public_key"] });
         let admission = json!({ "cluster_name": CLUSTER, "nodes": [newcomer] });
         let material = match self.call(member, "pve_cluster_member", admission)? {
-            Answer::Said(said) => {
-                attempt.hear(&said);
-                said["join_material"][joiner.name()].clone()
+            Answer::Replied(printed) => {
+                attempt.hear(&printed);
+                printed["join_material"][joiner.name()].clone()
             }
             Answer::Unreachable(why) => return attempt.end(why),
         };
@@ -151,13 +151,13 @@ impl<'l> Controller<'l> {
             args["material"] = material;
         }
         let stopped = match self.call(joiner, "pve_cluster_join", args)? {
-            Answer::Said(said) if said["failed"] != true => {
-                attempt.hear(&said);
+            Answer::Replied(printed) if printed["failed"] != true => {
+                attempt.hear(&printed);
                 return self.validated(attempt, &[member, joiner]);
             }
-            Answer::Said(said) => {
-                attempt.hear(&said);
-                said["stopped"] == true
+            Answer::Replied(printed) => {
+                attempt.hear(&printed);
+                printed["stopped"] == true
             }
             // Ansible's rescue is for who failed, not for who is gone.
             Answer::Unreachable(why) => return attempt.end(why),
@@ -165,8 +165,8 @@ impl<'l> Controller<'l> {
         let gone = json!([{ "name": joiner.name(), "proven_stopped": stopped }]);
         let args = json!({ "cluster_name": CLUSTER, "state": "absent", "only_pending": true, "nodes": gone });
         match self.call(member, "pve_cluster_member", args)? {
-            Answer::Said(said) => attempt.hear(&said),
-            Answer::Unreachable(why) => attempt.told.push(why),
+            Answer::Replied(printed) => attempt.hear(&printed),
+            Answer::Unreachable(why) => attempt.reported.push(why),
         }
         Ok(false)
     }
@@ -185,9 +185,9 @@ impl<'l> Controller<'l> {
     /// A call that must succeed for the next one to make sense.
     fn must(&self, attempt: &mut Attempt, node: Node, module: &str, args: Value) -> Result<Option<Value>> {
         match self.call(node, module, args)? {
-            Answer::Said(said) => {
-                attempt.hear(&said);
-                Ok((said["failed"] != true).then_some(said))
+            Answer::Replied(printed) => {
+                attempt.hear(&printed);
+                Ok((printed["failed"] != true).then_some(printed))
             }
             Answer::Unreachable(why) => attempt.end(why).map(|_| None),
         }
@@ -202,13 +202,13 @@ impl<'l> Controller<'l> {
         let Some(mut child) = self.connect(node)? else {
             return Ok(Answer::Unreachable("the controller is dead".to_owned()));
         };
-        // A connection that breaks at once has nobody to tell.
+        // A connection that breaks at once has nobody to answer.
         let _ = child.stdin.take().map(|mut input| input.write_all(args.to_string().as_bytes()));
         let output = child.wait_with_output()?;
         self.state.lock().unwrap_or_else(PoisonError::into_inner).connection = None;
         let text = String::from_utf8_lossy(&output.stdout);
         match serde_json::from_str(text.trim()) {
-            Ok(said) => Ok(Answer::Said(said)),
+            Ok(printed) => Ok(Answer::Replied(printed)),
             Err(_) => Ok(Answer::Unreachable(format!(
                 "{node} is unreachable: {} {}",
                 output.status,
@@ -231,14 +231,14 @@ impl<'l> Controller<'l> {
 }
 
 impl Attempt {
-    fn hear(&mut self, said: &Value) {
-        let warnings = said["warnings"].as_array().into_iter().flatten();
-        let lines = warnings.chain(std::iter::once(&said["msg"])).filter_map(Value::as_str);
-        self.told.extend(lines.filter(|line| !line.is_empty()).map(str::to_owned));
+    fn hear(&mut self, printed: &Value) {
+        let warnings = printed["warnings"].as_array().into_iter().flatten();
+        let lines = warnings.chain(std::iter::once(&printed["msg"])).filter_map(Value::as_str);
+        self.reported.extend(lines.filter(|line| !line.is_empty()).map(str::to_owned));
     }
 
     fn end(&mut self, why: String) -> Result<bool> {
-        self.told.push(why);
+        self.reported.push(why);
         Ok(false)
     }
 }

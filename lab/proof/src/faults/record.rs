@@ -22,7 +22,7 @@ pub enum Outcome {
     RolledBack,
     /// It was cut off; the rerun finished it.
     Finished,
-    /// It was cut off; the rerun took it back and did it anew.
+    /// It was cut off; the rerun undid it and did it again.
     Undone,
     /// It failed or was cut off, and kept what it had done; the rerun went on from there.
     WentOn,

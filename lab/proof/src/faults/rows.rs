@@ -15,7 +15,7 @@ pub enum Operation {
     JoinThird,
     /// One of three members leaves, by its own connection; the other two go on.
     Reset,
-    /// One of them takes it off the list, while nothing is heard of it.
+    /// One of them removes it, while nothing is heard of it.
     Remove,
 }
 

@@ -1,5 +1,5 @@
-//! A group of three nodes that cells are played on, and the way from the state that one cell left to that which the next
-//! one needs. Nothing is taken for granted: what is not proven whole is made anew.
+//! A group of three nodes that cells are run on, and the way from the state that one cell left to that which the next
+//! one needs. Nothing is taken for granted: what is not proven whole is recreated.
 
 use std::path::{Path, PathBuf};
 
@@ -58,7 +58,7 @@ impl<'l> Group<'l> {
     /// Makes the first so many a cluster, the others in none.
     pub fn bring_to(&mut self, members: usize) -> Result<()> {
         let Err(error) = self.go_to(members) else { return Ok(()) };
-        println!("  {} and its group are made anew: {error:#}", self.nodes[0]);
+        println!("  {} and its group are recreated: {error:#}", self.nodes[0]);
         self.spoil();
         self.go_to(members)
     }
@@ -86,7 +86,7 @@ impl<'l> Group<'l> {
 
     fn go_to(&mut self, members: usize) -> Result<()> {
         if self.members.is_none() {
-            self.anew(&self.nodes.clone())?;
+            self.recreate(&self.nodes.clone())?;
             self.members = Some(0);
         }
         while let Some(now) = self.members.filter(|now| *now != members) {
@@ -102,7 +102,7 @@ impl<'l> Group<'l> {
         Ok(())
     }
 
-    fn anew(&self, nodes: &[Node]) -> Result<()> {
+    fn recreate(&self, nodes: &[Node]) -> Result<()> {
         let there = Lab::nodes()?;
         let (old, new): (Vec<Node>, Vec<Node>) = nodes.iter().copied().partition(|node| there.contains(node));
         if !old.is_empty() {

@@ -31,7 +31,7 @@ pub fn write(project: &Project, record: &Record) -> Result<()> {
     let every = super::every();
     let known: Vec<Cell> = every.iter().filter_map(|(row, column)| record.of(*row, *column)).collect();
     if known.len() < every.len() {
-        println!("{} of {} cells have been played: {FILE} has the sums of all", known.len(), every.len());
+        println!("{} of {} cells have run: {FILE} has the sums of all", known.len(), every.len());
         return Ok(());
     }
     let path = project.path(FILE);

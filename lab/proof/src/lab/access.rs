@@ -48,7 +48,7 @@ impl Access {
         self.dir.join("authorized_keys")
     }
 
-    /// The public key itself, to tell this checkout's lab from another's.
+    /// The public key itself, to distinguish this checkout's lab from another's.
     pub fn public_key(&self) -> Result<String> {
         let text = fs::read_to_string(self.authorized_keys())?;
         text.split_whitespace().nth(1).map(str::to_owned).context("the lab's public key is damaged")
@@ -86,7 +86,7 @@ impl Access {
     /// Reads the host keys of these nodes and writes known_hosts and the inventory.
     /// A node that does not run keeps the keys that were read while it did.
     pub fn write(&self, nodes: &[Node]) -> Result<()> {
-        // Nodes may be made anew side by side, while others are logged in to.
+        // Nodes may be recreated side by side, while others are logged in to.
         static WRITING: Mutex<()> = Mutex::new(());
         let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
         let before = fs::read_to_string(self.known_hosts()).unwrap_or_default();

@@ -158,7 +158,7 @@ fn behind(device: &Path) -> Result<Option<String>> {
     match fs::read_to_string(format!("/sys/block/{name}/loop/backing_file")) {
         Ok(file) => Ok(Some(file.trim_end().to_owned())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("can't tell what is behind {}", device.display())),
+        Err(error) => Err(error).with_context(|| format!("can't see what is behind {}", device.display())),
     }
 }
 

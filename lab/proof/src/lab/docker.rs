@@ -26,7 +26,7 @@ pub struct Container {
     pub key: String,
 }
 
-/// The label that tells which key a container lets in.
+/// The label that reports which key a container lets in.
 pub const KEY_LABEL: &str = "sddc-pve.key";
 
 /// Every container of the lab.

@@ -20,9 +20,10 @@ pub fn add(node: Node, link: Link) -> Result<String> {
         "card=$(ip -o -4 address show to {} | cut -d' ' -f2); ip -6 address replace {address}/64 dev $card nodad",
         node.address(link)
     );
-    let said = docker::exec(&node.container(), &["sh", "-ec", &line], 10)?;
-    let problem = String::from_utf8_lossy(&said.stderr).trim().to_owned();
-    said.status
+    let output = docker::exec(&node.container(), &["sh", "-ec", &line], 10)?;
+    let problem = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    output
+        .status
         .success()
         .then_some(address)
         .with_context(|| format!("{node} takes no IPv6 address: {problem}"))

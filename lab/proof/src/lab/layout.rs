@@ -6,7 +6,7 @@ use std::str::FromStr;
 use anyhow::{Error, Result, bail};
 use xtask::lab_number::number;
 
-/// Nodes of a lab that is not told how many.
+/// Nodes of a lab that is given no number.
 pub const DEFAULT_NODES: u8 = 3;
 /// Where the store that pmxcfs of all nodes works on is mounted.
 pub const SHARED_MOUNT: &str = "/var/lib/pve-lab/shared";
@@ -25,7 +25,7 @@ pub fn prefix() -> String {
     }
 }
 
-/// What the nodes are told of their networks, as a shell reads it.
+/// What the nodes know of their networks, as a shell reads it.
 pub fn environment() -> String {
     let of = |link: Link| format!("LINK{}={}\n", link.0, link.range());
     format!("{}DOMAIN=sddc.test\n", LINKS.map(of).concat())

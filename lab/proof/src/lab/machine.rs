@@ -55,9 +55,9 @@ impl Machine {
         let process = command(&dir, node, disks, port)?.spawn().context("can't start qemu-system-x86_64")?;
         let machine = Machine { dir, process, port, key: access.key() };
         ready::wait("the virtual machine has booted", BOOT, || {
-            let said = machine.ssh("systemctl is-system-running --wait").output()?;
-            let state = String::from_utf8_lossy(&said.stdout).trim().to_owned();
-            let noise = String::from_utf8_lossy(&said.stderr).trim().to_owned();
+            let output = machine.ssh("systemctl is-system-running --wait").output()?;
+            let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+            let noise = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             Ok(if state == "running" { Ok(()) } else { Err(format!("{state} {noise}")) })
         })?;
         Ok(machine)

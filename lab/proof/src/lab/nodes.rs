@@ -43,13 +43,13 @@ const RIGHTS: &[&str] = &[
 /// A node that reboots ends with a status of its own, by which Docker starts it again.
 const REBOOTS: &str = "--restart=on-failure";
 
-/// One of this machine's labs: `layout` tells which.
+/// One of this machine's labs: `layout` reports which.
 pub struct Lab<'a> {
     pub(super) project: &'a Project,
     access: Access,
     /// An emulator to put into the image in place of building one.
     pub emulator: Option<PathBuf>,
-    /// Disks of nodes that are made from now on. None: as many as the node had that is made anew, else none.
+    /// Disks of nodes that are made from now on. None: as many as the node had that is recreated, else none.
     pub disks: Option<u8>,
     /// Whether programs are run on nodes by way of their namespaces, which is quicker.
     pub is_entered: bool,
@@ -88,7 +88,7 @@ impl<'a> Lab<'a> {
         let nodes = Node::first(count);
         let missing: Vec<Node> = nodes.iter().copied().filter(|node| state(node).is_none()).collect();
         self.forget_disks(&missing)?;
-        // Of each kind that the nodes have or shall have, the newest image.
+        // Of each kind that the nodes have or are to have, the newest image.
         let kinds = self.kinds(&nodes);
         let images: Vec<String> = kinds.iter().map(|kind| self.build_image(*kind)).collect::<Result<_>>()?;
         let mut booting = missing.clone();
@@ -117,7 +117,7 @@ impl<'a> Lab<'a> {
     pub fn add(&self, nodes: &[Node]) -> Result<()> {
         let there = Lab::nodes()?;
         if let Some(node) = nodes.iter().find(|node| there.contains(node)) {
-            bail!("{node} is there already: `cargo xtask lab reset {node}` makes it anew");
+            bail!("{node} is there already: `cargo xtask lab reset {node}` recreates it");
         }
         self.forget_disks(nodes)?;
         self.make(nodes)?;
@@ -125,7 +125,7 @@ impl<'a> Lab<'a> {
         self.until_reachable(nodes)
     }
 
-    /// Makes nodes anew: freshly installed, with another identity.
+    /// Recreates nodes: freshly installed, with another identity.
     pub fn reset(&self, nodes: &[Node]) -> Result<()> {
         if nodes.is_empty() {
             bail!("there is no node to reset: run `cargo xtask lab up`");
@@ -144,7 +144,7 @@ impl<'a> Lab<'a> {
         self.until_reachable(nodes)
     }
 
-    /// Removes everything that the lab made, at last the images when told so.
+    /// Removes everything that the lab made, at last the images on request.
     pub fn down(&self, with_images: bool) -> Result<()> {
         let nodes = Lab::nodes()?;
         if !nodes.is_empty() {
@@ -175,8 +175,8 @@ impl<'a> Lab<'a> {
         self.switch_on(node)?;
         ready::listening(node, 22, BOOT)?;
         ready::wait(&format!("pve-cluster is active on {node}"), BOOT, || {
-            let said = self.exec(node, &["systemctl", "is-active", "pve-cluster"])?;
-            let state = String::from_utf8_lossy(&said.stdout).trim().to_owned();
+            let output = self.exec(node, &["systemctl", "is-active", "pve-cluster"])?;
+            let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             Ok(if state == "active" { Ok(()) } else { Err(state) })
         })
     }

@@ -31,17 +31,17 @@ pub fn wait<T>(
 
 /// What systemd on the node says of itself: `starting`, `running`, `degraded`, …, or why it says nothing.
 pub fn system_state(node: Node) -> Result<String> {
-    let said = docker::exec(&node.container(), &["systemctl", "is-system-running"], 60)?;
-    let word = String::from_utf8_lossy(&said.stdout).trim().to_owned();
-    Ok(if word.is_empty() { String::from_utf8_lossy(&said.stderr).trim().to_owned() } else { word })
+    let output = docker::exec(&node.container(), &["systemctl", "is-system-running"], 60)?;
+    let word = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    Ok(if word.is_empty() { String::from_utf8_lossy(&output.stderr).trim().to_owned() } else { word })
 }
 
 /// Units that failed, with the end of their journal.
 pub fn failed_units(node: Node) -> Result<String> {
     let script = "for unit in $(systemctl --failed --plain --no-legend | cut -d' ' -f1); do \
                   echo \"$unit:\"; journalctl --no-pager -b -u \"$unit\" -n 8 -o cat; done";
-    let said = docker::exec(&node.container(), &["sh", "-c", script], 20)?;
-    Ok(String::from_utf8_lossy(&said.stdout).trim_end().to_owned())
+    let output = docker::exec(&node.container(), &["sh", "-c", script], 20)?;
+    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
 }
 
 /// Until systemd has started everything and nothing failed.
@@ -50,7 +50,7 @@ pub fn running(node: Node, limit: Duration) -> Result<()> {
         "running" => Ok(Ok(())),
         "degraded" => {
             bail!(
-                "{node} has booted, but not everything ran: `cargo xtask lab reset {node}` makes it anew: {}",
+                "{node} has booted, but not everything ran: `cargo xtask lab reset {node}` recreates it: {}",
                 failed_units(node)?
             )
         }
@@ -64,18 +64,18 @@ pub fn reachable(access: &Access, node: Node, limit: Duration) -> Result<()> {
     // sshd locks out who fails too often, and a node in the middle of a join has no keys for a while: few tries.
     let mut tries = 0;
     wait(&format!("{node} lets the lab's key in"), limit, || {
-        let said = access.ssh(node).arg("-oBatchMode=yes").arg("true").output()?;
-        if said.status.success() {
+        let output = access.ssh(node).arg("-oBatchMode=yes").arg("true").output()?;
+        if output.status.success() {
             return Ok(Ok(()));
         }
-        let said = String::from_utf8_lossy(&said.stderr).trim().to_owned();
-        tries += usize::from(said.contains("Permission denied"));
+        let output = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        tries += usize::from(output.contains("Permission denied"));
         if tries == 3 {
             bail!(
-                "{node} does not let the lab's key in: `cargo xtask lab reset {node}` makes it anew: {said}"
+                "{node} does not let the lab's key in: `cargo xtask lab reset {node}` recreates it: {output}"
             );
         }
-        Ok(Err(said))
+        Ok(Err(output))
     })
 }
 

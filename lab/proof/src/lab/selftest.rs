@@ -1,5 +1,5 @@
 //! Proves that the lab is what the tests above it take it for: hosts, networks and a corosync that notices when
-//! they break. Looks with the system's own tools. Makes pve1 to pve3 anew.
+//! they break. Looks with the system's own tools. Recreates pve1 to pve3.
 
 use std::collections::BTreeSet;
 use std::process::Output;
@@ -13,7 +13,7 @@ use super::ready::wait;
 
 /// What corosync may take to notice and to settle.
 const SETTLE: Duration = Duration::from_secs(40);
-/// What making a node anew may take on a machine that does a lot besides: 5 s where it does not.
+/// What recreating a node may take on a machine that does a lot besides: 5 s where it does not.
 const RESET: Duration = Duration::from_secs(60);
 
 type Check = (&'static str, fn(&Lab<'_>, &[Node]) -> Result<()>);
@@ -30,7 +30,7 @@ const CHECKS: &[Check] = &[
     ("a node without network loses quorum, the others keep it", lonely_node_loses_quorum),
     ("a node that lost its power comes back by itself", power_loss_heals),
     ("a node that was shut down comes back by itself", shutdown_heals),
-    ("a node made anew is fresh, in time", reset_is_fresh),
+    ("a node recreated is fresh, in time", reset_is_fresh),
 ];
 
 /// Runs all checks, on a lab of three fresh nodes.
@@ -115,8 +115,8 @@ fn nothing_is_dockers(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 
 fn units_and_apt_work(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let run = ["systemd-run", "--wait", "--pipe", "--quiet", "--unit=lab-selftest", "echo", "ran"];
-    let said = lab.succeed(nodes[0], &run)?;
-    ensure!(said == "ran\n", "systemd-run said {said:?}");
+    let printed = lab.succeed(nodes[0], &run)?;
+    ensure!(printed == "ran\n", "systemd-run said {printed:?}");
     let journal = lab.succeed(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
     ensure!(journal.contains("Started lab-selftest"), "the journal has {journal:?}");
     lab.succeed(nodes[0], &["apt-get", "update", "-qq"])?;
@@ -201,26 +201,27 @@ fn members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> Result<
     let what = format!("{node} has {count} members and quorum: {is_quorate}");
     wait(&what, SETTLE, || {
         // Exit status 2 is its word for "not quorate".
-        let said = text(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
+        let printed = text(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
         let has = |key: &str, value: &str| {
-            said.lines()
+            printed
+                .lines()
                 .any(|line| line.split_once(':').is_some_and(|(k, v)| k.trim() == key && v.trim() == value))
         };
         let is_so = has("Quorate", if is_quorate { "Yes" } else { "No" }) && has("Nodes", &count.to_string());
-        Ok(if is_so { Ok(()) } else { Err(said) })
+        Ok(if is_so { Ok(()) } else { Err(printed) })
     })
 }
 
 /// Until a node's links 0 and 1 are connected to so many others.
 fn links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
     wait(&format!("{node} has {connected:?} connections on its links"), SETTLE, || {
-        let said = text(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
+        let printed = text(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
         let of = |link: &str| {
-            let section = said.split("LINK ID ").find(|section| section.starts_with(link))?;
+            let section = printed.split("LINK ID ").find(|section| section.starts_with(link))?;
             Some(section.lines().filter(|line| line.trim_end().ends_with("\tconnected")).count())
         };
         let is_so = [of("0"), of("1")] == connected.map(Some);
-        Ok(if is_so { Ok(()) } else { Err(said) })
+        Ok(if is_so { Ok(()) } else { Err(printed) })
     })
 }
 
@@ -228,9 +229,9 @@ fn links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
 fn services(lab: &Lab<'_>, node: Node) -> Result<()> {
     let units = ["corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh", "chrony"];
     wait(&format!("the services of {node} run"), SETTLE, || {
-        let said = text(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
-        let running = said.lines().filter(|line| *line == "active").count();
-        Ok(if running == units.len() { Ok(()) } else { Err(said.replace('\n', " ")) })
+        let printed = text(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
+        let running = printed.lines().filter(|line| *line == "active").count();
+        Ok(if running == units.len() { Ok(()) } else { Err(printed.replace('\n', " ")) })
     })
 }
 

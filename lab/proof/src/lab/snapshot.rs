@@ -18,15 +18,15 @@ const TRIES: usize = 5;
 
 /// The listing of a node.
 pub fn take(node: Node) -> Result<String> {
-    let mut told = String::new();
+    let mut reported = String::new();
     for _ in 0..TRIES {
-        let said = docker::exec(&node.container(), &["sh", "-c", LIST], 300)?;
-        if said.status.success() {
-            return merge(&String::from_utf8_lossy(&said.stdout));
+        let output = docker::exec(&node.container(), &["sh", "-c", LIST], 300)?;
+        if output.status.success() {
+            return merge(&String::from_utf8_lossy(&output.stdout));
         }
-        told = String::from_utf8_lossy(&said.stderr).trim().to_owned();
+        reported = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     }
-    bail!("can't list the files of {node}: {told}")
+    bail!("can't list the files of {node}: {reported}")
 }
 
 fn merge(listed: &str) -> Result<String> {

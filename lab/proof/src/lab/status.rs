@@ -34,9 +34,9 @@ fn line(node: Node, container: &Container) -> Result<String> {
     let mut seen = vec!["-".to_owned(); 3];
     let is_on = container.state == "running";
     if is_on {
-        let said = docker::exec(&container.name, &["sh", "-c", LOOK, DELAYS_FILE], 20)?;
-        let said = String::from_utf8_lossy(&said.stdout).into_owned();
-        for (at, word) in said.lines().take(3).enumerate() {
+        let output = docker::exec(&container.name, &["sh", "-c", LOOK, DELAYS_FILE], 20)?;
+        let output = String::from_utf8_lossy(&output.stdout).into_owned();
+        for (at, word) in output.lines().take(3).enumerate() {
             seen[at] = word.to_owned();
         }
     }

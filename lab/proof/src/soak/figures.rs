@@ -66,8 +66,8 @@ pub fn take(lab: &Lab<'_>, nodes: &[Node], earlier: &[&All]) -> Result<(All, Vec
     loop {
         let mut all = All::new();
         for node in nodes {
-            let said = lab.succeed(*node, &["sh", "-c", LOOK])?;
-            all.insert(node.name(), parse(&said).with_context(|| format!("figures of {node}"))?);
+            let output = lab.succeed(*node, &["sh", "-c", LOOK])?;
+            all.insert(node.name(), parse(&output).with_context(|| format!("figures of {node}"))?);
         }
         let leaks = leaks(earlier, &all);
         if leaks.is_empty() || Instant::now() >= deadline {
@@ -77,12 +77,12 @@ pub fn take(lab: &Lab<'_>, nodes: &[Node], earlier: &[&All]) -> Result<(All, Vec
     }
 }
 
-fn parse(said: &str) -> Result<Figures> {
+fn parse(output: &str) -> Result<Figures> {
     let figure = |line: &str| {
         let (name, number) = line.rsplit_once('=').with_context(|| format!("no figure: {line:?}"))?;
         Ok((name.to_owned(), number.trim().parse().with_context(|| format!("no number: {line:?}"))?))
     };
-    said.lines().map(figure).collect()
+    output.lines().map(figure).collect()
 }
 
 /// What of these figures is more than those of the earlier rounds allow: `earlier` begins with the first round of the nodes.

@@ -19,7 +19,7 @@ pub const END: usize = 10;
 pub struct Record {
     /// Checksum of what was tested.
     tested: String,
-    /// The rounds that were played to their end.
+    /// The rounds that were run to their end.
     pub rounds: Vec<Round>,
     /// Rounds that failed, and why.
     pub failures: Vec<String>,
@@ -32,7 +32,7 @@ pub struct Record {
 #[serde(default)]
 pub struct Round {
     pub number: usize,
-    /// Which nodes it was played on.
+    /// Which nodes it was run on.
     pub nodes: String,
     /// Wall clock.
     pub seconds: f64,
@@ -88,10 +88,10 @@ impl Ends {
 }
 
 impl Record {
-    /// The record of what is tested: rounds over something else are dropped, as all are with `is_anew`.
-    pub fn open(path: PathBuf, tested: &str, is_anew: bool) -> Result<Record> {
+    /// The record of what is tested: rounds over something else are dropped, as all are with `is_restart`.
+    pub fn open(path: PathBuf, tested: &str, is_restart: bool) -> Result<Record> {
         let kept = fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
-        let kept = kept.filter(|kept| kept.tested == tested && !is_anew);
+        let kept = kept.filter(|kept| kept.tested == tested && !is_restart);
         let record = kept.unwrap_or(Record { tested: tested.to_owned(), ..Record::default() });
         Ok(Record { path, ..record })
     }
@@ -136,7 +136,7 @@ impl Record {
         })
     }
 
-    /// Everything that speaks against what was tested.
+    /// Every fault of what was tested.
     pub fn faults(&self) -> Vec<String> {
         let mut faults = [self.failures.clone(), self.leaks()].concat();
         if let Some(ends) = self.ends().filter(|ends| ends.count == END && ends.drift() > TOLERANCE) {
@@ -150,7 +150,7 @@ impl Record {
         faults
     }
 
-    /// On how many sets of nodes it was played.
+    /// On how many sets of nodes it was run.
     pub fn sets(&self) -> usize {
         let mut sets: Vec<&str> = self.rounds.iter().map(|round| round.nodes.as_str()).collect();
         sets.dedup();
@@ -185,7 +185,7 @@ mod tests {
         let path = dir.path().join("record.json");
         let mut record = Record::open(path.clone(), "one", false).unwrap();
         record.add(Round { number: 1, ..Round::default() }).unwrap();
-        let count = |tested, is_anew| Record::open(path.clone(), tested, is_anew).unwrap().rounds.len();
+        let count = |tested, is_restart| Record::open(path.clone(), tested, is_restart).unwrap().rounds.len();
         assert_eq!((count("one", false), count("two", false), count("one", true)), (1, 0, 0));
         fs::write(&path, "half a rec").unwrap();
         assert_eq!(count("one", false), 0);
@@ -197,10 +197,10 @@ mod tests {
         assert!(example(slower(0.2)).faults().is_empty());
         let faults = example(slower(0.4)).faults();
         assert!(faults[0].contains("more process time"), "{faults:?}");
-        // One slow round is none.
+        // One slow round is no drift.
         let once = (0..50).map(|round| if round == 48 { 90.0 } else { 10.0 });
         assert!(example(once).faults().is_empty());
-        // Too few rounds to tell.
+        // Too few rounds to show.
         assert!(example([1.0, 1.0, 9.0, 9.0]).faults().is_empty());
     }
 

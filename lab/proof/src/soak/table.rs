@@ -14,7 +14,7 @@ const FILE: &str = "BENCHMARKS.md";
 const MARKS: [&str; 2] = ["<!-- soak:begin -->\n", "<!-- soak:end -->\n"];
 /// What the document says around the table, where there is none yet.
 const SECTION: &str = "\n## Soak: the same nodes again and again\n\n";
-/// Faults that are told in full.
+/// Faults that are reported in full.
 const SHOWN: usize = 10;
 
 /// Prints the table or writes it down.
@@ -65,7 +65,7 @@ fn text(record: &Record, date: &str) -> String {
         "\n{} rounds on the same nodes{}, the shortest {least:.1} s, the longest {most:.1} s; {} failed.\n",
         record.rounds.len(),
         if record.sets() > 1 {
-            format!(" (which were made anew {} times)", record.sets() - 1)
+            format!(" (which were recreated {} times)", record.sets() - 1)
         } else {
             String::new()
         },
@@ -77,7 +77,7 @@ fn text(record: &Record, date: &str) -> String {
         _ => writeln!(text, "Leaks:\n\n- {}", leaks[..leaks.len().min(SHOWN)].join("\n- ")),
     };
     if ends.count < END {
-        let _ = writeln!(text, "Drift in time takes {} rounds to tell.", 2 * END);
+        let _ = writeln!(text, "Drift in time takes {} rounds to show.", 2 * END);
     }
     text
 }

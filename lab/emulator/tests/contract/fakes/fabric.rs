@@ -105,7 +105,7 @@ pub fn members(own: &Peer) -> Vec<Peer> {
 }
 
 /// A word from the administrator to one corosync: `reload`, `kill`, `expected`.
-pub fn tell(node: &str, what: &str, content: &str) -> io::Result<()> {
+pub fn notify(node: &str, what: &str, content: &str) -> io::Result<()> {
     fs::write(file(node, what), content)
 }
 

@@ -27,7 +27,7 @@ pub const NAMES: [(&str, &str); 9] = [
     ("/usr/lib/contract", "https-request"),
 ];
 
-/// Plays the program of this name and gives its exit status, if it is one of them.
+/// Runs the program of this name and gives its exit status, if it is one of them.
 pub fn play(name: &str, args: &[String]) -> Option<i32> {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     Some(match name {

@@ -1,5 +1,5 @@
 //! systemctl over the few units that matter: starts and stops their programs as the units of the lab's image do.
-//! Knows no ordering beyond what it is told and no unit that is not in its table.
+//! Knows no ordering beyond what it is given and no unit that is not in its table.
 
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
@@ -186,7 +186,7 @@ fn launch(unit: &Unit) -> bool {
         return false;
     }
     for wanted in UNITS.iter().filter(|other| unit.wants.contains(&other.name)) {
-        // Wanted, not required: how it ends is not told.
+        // Wanted, not required: how it ends is not reported.
         launch(wanted);
     }
     true
@@ -239,7 +239,7 @@ fn stop(unit: &Unit) -> bool {
     false
 }
 
-/// A running unit is told to reload, one that is down is started.
+/// A running unit is asked to reload, one that is down is started.
 fn reload(unit: &Unit) -> bool {
     match unit.kind {
         Kind::Notify if pid(unit).is_some() => signal(unit, Signal::SIGHUP),

@@ -61,9 +61,9 @@ fn set_expected(own: &Peer, wanted: u32) -> i32 {
         eprintln!("Unable to set expected votes: CS_ERR_INVALID_PARAM");
         return 1;
     }
-    let told =
-        quorum.members.iter().map(|member| fabric::tell(&member.name, "expected", &wanted.to_string()));
-    i32::from(told.filter(Result::is_err).count() > 0)
+    let reported =
+        quorum.members.iter().map(|member| fabric::notify(&member.name, "expected", &wanted.to_string()));
+    i32::from(reported.filter(Result::is_err).count() > 0)
 }
 
 /// `-m`: the status, and again whenever it changes.
@@ -120,8 +120,8 @@ fn membership(own: &Peer, quorum: &Quorum, as_address: bool, as_hex: bool) -> St
 }
 
 fn date() -> String {
-    let said = std::process::Command::new("/usr/bin/date").arg("+%a %b %e %H:%M:%S %Y").output();
-    said.map(|said| String::from_utf8_lossy(&said.stdout).trim().to_owned()).unwrap_or_default()
+    let output = std::process::Command::new("/usr/bin/date").arg("+%a %b %e %H:%M:%S %Y").output();
+    output.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned()).unwrap_or_default()
 }
 
 pub fn cfgtool(args: &[&str]) -> i32 {
@@ -133,8 +133,8 @@ pub fn cfgtool(args: &[&str]) -> i32 {
     match args {
         ["-R"] => {
             println!("Reloading corosync.conf...");
-            let told = members(&own).into_iter().map(|member| fabric::tell(&member.name, "reload", ""));
-            let failed = told.filter(Result::is_err).count();
+            let reported = members(&own).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
+            let failed = reported.filter(Result::is_err).count();
             println!("Done");
             i32::from(failed > 0)
         }
@@ -153,7 +153,7 @@ pub fn cfgtool(args: &[&str]) -> i32 {
 fn kill(own: &Peer, wanted: &str) -> i32 {
     println!("Killing node {wanted}");
     let found = members(own).into_iter().find(|member| member.id.to_string() == wanted);
-    match found.map(|member| fabric::tell(&member.name, "kill", "")) {
+    match found.map(|member| fabric::notify(&member.name, "kill", "")) {
         Some(Ok(())) => 0,
         _ => {
             eprintln!("Could not kill node (error = CS_ERR_NOT_EXIST)");

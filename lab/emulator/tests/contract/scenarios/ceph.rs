@@ -60,7 +60,7 @@ pub fn cluster(session: &mut Session<'_>) {
     session.sequence("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
 }
 
-/// Until Ceph tells a number, or a list of that length, under this key.
+/// Until Ceph reports a number, or a list of that length, under this key.
 fn until(session: &Session<'_>, command: &str, key: &str, count: usize) {
     let look = format!(
         "import json, sys; found = json.load(sys.stdin)['{key}']; \

@@ -17,7 +17,7 @@ pub fn admission(session: &mut Session<'_>) {
         .sequence(folder, "pvesh-create-nodes-existing pvesh-create-nodes-existing-force conf-after-force");
     session
         .sequence(folder, "pvesh-create-nodes-new-no-args conf-after-no-args pvesh-create-nodes-new-apiver");
-    // corosync reads its configuration anew after the command has ended.
+    // corosync reads its configuration again after the command has ended.
     session.until("pve1", "grep -q '\"pve9\"' /etc/pve/.members");
     session.sequence(folder, "status-with-phantom-node delnode-phantom pvesh-create-nodes-badname");
     session

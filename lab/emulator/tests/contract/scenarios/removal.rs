@@ -46,7 +46,7 @@ pub fn same_name(session: &mut Session<'_>) {
     session.sequence(folder, "quorate-conf-after-force quorate-pve3-after-force");
 }
 
-/// The node that is made anew is the one that the cluster's quorum depends on.
+/// The node that is recreated is the one that the cluster's quorum depends on.
 pub fn same_name_without_quorum(session: &mut Session<'_>) {
     session.cluster(&["pve1", "pve3"]);
     session.bench.kill("pve3");

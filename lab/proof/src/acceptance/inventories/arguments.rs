@@ -19,7 +19,7 @@ proxmox_nodes:
     pve3.home.example: {ansible_host: @3}
   vars: {ansible_user: root, cluster_name: homelab}
 ";
-/// The same hosts in a group that no playbook is told of.
+/// The same hosts in a group that no playbook knows.
 const OTHER_GROUP: &str = "[proxmox]\npve1\npve2\npve3\n";
 const HOSTS: &str = "hosts.yml";
 /// The last node as the inventory has it, as the cluster has it, and as people type both.
@@ -52,7 +52,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         for name in SPELLINGS {
             note(
                 &format!("{playbook} --check of {name}"),
-                foretold(&controller, playbook, &format!("{variable}={name}")),
+                predicted(&controller, playbook, &format!("{variable}={name}")),
             );
         }
     }
@@ -111,14 +111,14 @@ fn unknown(
     let run = controller.play(playbook, &format!("{variable}-unknown"), HOSTS).args(args).run()?;
     scene.still(&before)?;
     ensure!(!run.is_success, "it succeeded");
-    let said = run.messages();
+    let output = run.messages();
     for word in ["pve9", "pve1", "pve2", "pve3"] {
-        ensure!(said.contains(word), "it does not say {word}: {said}");
+        ensure!(output.contains(word), "it does not say {word}: {output}");
     }
     Ok(())
 }
 
-fn foretold(controller: &Controller<'_, '_>, playbook: &str, argument: &str) -> Result<()> {
+fn predicted(controller: &Controller<'_, '_>, playbook: &str, argument: &str) -> Result<()> {
     let label = format!("check-{}", argument.replace('=', "-"));
     let run = controller.succeed(playbook, &label, HOSTS, &["--check", "--diff", "-e", argument])?;
     ensure!(!run.changed.is_empty(), "nothing would change");

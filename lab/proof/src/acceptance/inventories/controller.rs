@@ -80,7 +80,7 @@ impl<'s, 'a> Controller<'s, 'a> {
     }
 
     fn environment(&self) -> [(&'static str, String); 2] {
-        // All connections are kept where the lab looks for those of the first node: a node that is made anew ends them.
+        // All connections are kept where the lab looks for those of the first node: a node that is recreated ends them.
         let sockets = self.scene.project.lab().join("cp").join(self.nodes[0].name());
         [
             ("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", self.path("ssh_config").display())),

@@ -14,7 +14,7 @@ use crate::second_opinion;
 /// An inventory as a user would write it. `@1` to `@4` are addresses of nodes, `@net0` and `@net1` the lab's networks.
 struct Form {
     name: &'static str,
-    /// Its file, whose name tells Ansible what it is.
+    /// Its file, whose name reports Ansible what it is.
     file: &'static str,
     text: &'static str,
     /// What is typed behind `site.yml`.
@@ -182,20 +182,20 @@ pub fn few(scene: &Scene<'_>) -> Result<()> {
 
 /// All others, and the one whose controller is the first node itself.
 pub fn others(scene: &Scene<'_>) -> Result<()> {
-    let local = told("local-first-node", on_node::local_first_node(scene));
+    let local = reported("local-first-node", on_node::local_first_node(scene));
     all(scene, OTHERS, local.into_iter().collect())
 }
 
-/// Plays every form before it fails for any.
+/// Runs every form before it fails for any.
 fn all(scene: &Scene<'_>, forms: &[Form], mut faults: Vec<String>) -> Result<()> {
-    faults.extend(forms.iter().filter_map(|form| told(form.name, played(scene, form))));
+    faults.extend(forms.iter().filter_map(|form| reported(form.name, played(scene, form))));
     if !faults.is_empty() {
         bail!("{}", faults.join("\n\n"));
     }
     Ok(())
 }
 
-fn told(name: &str, outcome: Result<()>) -> Option<String> {
+fn reported(name: &str, outcome: Result<()>) -> Option<String> {
     match outcome {
         Ok(()) => {
             println!("  {name}: ok");

@@ -27,7 +27,7 @@ ansible_user=root
 cluster_name=homelab
 ";
 
-/// Three nodes, played by the first.
+/// Three nodes, run by the first.
 pub fn local_first_node(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let first = nodes[0];

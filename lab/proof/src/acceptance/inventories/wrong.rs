@@ -1,4 +1,4 @@
-//! Plays site.yml with inventories that are wrong in one host, generated from a seed, over nodes that are in no cluster.
+//! Runs site.yml with inventories that are wrong in one host, generated from a seed, over nodes that are in no cluster.
 //! Each must be refused soon, on one screen that names the host and what helps, and leave every node as it was but for the
 //! kept binary and a line of the audit trail.
 
@@ -19,7 +19,7 @@ use crate::second_opinion;
 const SEED: usize = 2;
 /// Against waiting for something that can't come: the plays share the machine, and the first brings the binary to the nodes.
 const SOON: Duration = Duration::from_secs(180);
-/// Plays beside each other.
+/// Runs beside each other.
 const AT_ONCE: usize = 4;
 /// Files beyond /etc and /root/.ssh that nothing but a play changes.
 const BEYOND: &str = "find /root /home /opt /srv /usr/local /var/spool /var/lib/sddc-pve /run/sddc-pve /var/log/pve-cluster-audit.jsonl \
@@ -37,16 +37,16 @@ pub fn others(scene: &Scene<'_>) -> Result<()> {
     all(scene, faults::OTHERS)
 }
 
-/// Plays with every fault before it fails for any. Refused plays do not disturb each other, so several run at once; where one
-/// of them has changed a node, each is played once more, alone on fresh nodes.
+/// Runs with every fault before it fails for any. Refused plays do not disturb each other, so several run at once; where one
+/// of them has changed a node, each is run once more, alone on fresh nodes.
 fn all(scene: &Scene<'_>, faults: &[Fault]) -> Result<()> {
     let mut bench = Bench::fresh(scene)?;
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     let numbered: Vec<(usize, &Fault)> = faults.iter().enumerate().collect();
     for together in numbered.chunks(AT_ONCE) {
         let outcomes = bench.play(together)?;
         let Some(changed) = bench.changed()? else {
-            told.extend(
+            reported.extend(
                 together.iter().zip(outcomes).filter_map(|((_, fault), wrong)| verdict(fault, wrong)),
             );
             continue;
@@ -59,12 +59,12 @@ fn all(scene: &Scene<'_>, faults: &[Fault]) -> Result<()> {
             bench = Bench::fresh(scene)?;
             let mut wrong = bench.play(&[*one])?.concat();
             wrong.extend(bench.changed()?.map(|changed| format!("it changed nodes:\n{changed}")));
-            told.extend(verdict(one.1, wrong));
+            reported.extend(verdict(one.1, wrong));
         }
         bench = Bench::fresh(scene)?;
     }
-    if !told.is_empty() {
-        bail!("{} of {} inventories:\n{}", told.len(), faults.len(), told.join("\n\n"));
+    if !reported.is_empty() {
+        bail!("{} of {} inventories:\n{}", reported.len(), faults.len(), reported.join("\n\n"));
     }
     Ok(())
 }
@@ -78,7 +78,7 @@ fn verdict(fault: &Fault, wrong: Vec<String>) -> Option<String> {
     (!wrong.is_empty()).then(|| format!("{}: {}", fault.name, wrong.join("\n  ")))
 }
 
-/// Nodes, and how they were when nothing had been played.
+/// Nodes, and how they were when nothing had been run.
 struct Bench<'s, 'a> {
     scene: &'s Scene<'a>,
     nodes: Vec<Node>,
@@ -102,7 +102,7 @@ impl<'s, 'a> Bench<'s, 'a> {
         Ok(Bench { scene, untouched: scene.untouched(&nodes)?, nodes, beyond })
     }
 
-    /// What is wrong with what each play said, all played at the same time.
+    /// What is wrong with what each play said, all run at the same time.
     fn play(&self, faults: &[(usize, &Fault)]) -> Result<Vec<Vec<String>>> {
         thread::scope(|threads| {
             let plays: Vec<_> = faults
@@ -147,14 +147,14 @@ fn played(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Re
     let play = controller.play("site.yml", "site", name).args(book.args.clone());
     let run = play.env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
 
-    let said = shown(&run);
+    let output = shown(&run);
     let mut wrong = Vec::new();
     if run.is_success {
         wrong.push("it was not refused".to_owned());
     }
     for words in fault.says {
         let words = words.replace("HOST", &host).replace("OTHER", &other);
-        if !words.split('|').any(|word| unwrapped(&said).contains(word)) {
+        if !words.split('|').any(|word| unwrapped(&output).contains(word)) {
             wrong.push(format!("the last screen does not say {words:?}"));
         }
     }
@@ -162,7 +162,7 @@ fn played(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Re
         wrong.push(format!("it took {} s", run.elapsed.as_secs()));
     }
     if !wrong.is_empty() {
-        wrong.push(format!("it showed:\n{said}"));
+        wrong.push(format!("it showed:\n{output}"));
     }
     Ok(wrong)
 }

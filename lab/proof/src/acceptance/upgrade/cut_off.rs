@@ -18,7 +18,7 @@ struct Strike {
     kind: &'static str,
     /// How the name of the step begins.
     step: &'static str,
-    /// What is played, and by the next run again.
+    /// What is run, and by the next run again.
     playbook: &'static str,
     args: &'static [&'static str],
     /// Members in the end.
@@ -75,7 +75,7 @@ pub fn all(scene: &Scene<'_>, release: &str) -> Result<()> {
 fn struck(home: &Home<'_, '_>, nodes: &[Node], number: usize, strike: &Strike) -> Result<()> {
     let lab = &home.scene.lab;
     let on = if strike.is_members { nodes[0] } else { nodes[2] };
-    // Told apart from what else plays on this machine.
+    // Distinguished from what else runs on this machine.
     let mark = format!("controller={}", home.scene.dir().display());
     let args = [strike.args, &["-e", &mark]].concat();
     home.go_back()?;

@@ -33,7 +33,7 @@ pub struct Home<'s, 'p> {
 }
 
 impl<'s, 'p> Home<'s, 'p> {
-    /// A user of a release, who has it installed.
+    /// A user who has installed a release.
     pub fn new(scene: &'s Scene<'p>, release: &str) -> Result<Home<'s, 'p>> {
         let dir = scene.dir().join("home");
         let written = scene.project.path(USERS).join(release);
@@ -59,7 +59,7 @@ impl<'s, 'p> Home<'s, 'p> {
         self.install(&self.released)
     }
 
-    /// Plays with the release, whichever is installed.
+    /// Runs with the release, whichever is installed.
     pub fn by_release<T>(&self, play: impl FnOnce() -> Result<T>) -> Result<T> {
         let installed = fs::read_link(self.dir.join(COLLECTIONS))?;
         self.go_back()?;
@@ -111,8 +111,8 @@ impl<'s, 'p> Home<'s, 'p> {
 /// Why a play ended badly; where no task failed, it is the end of what was printed.
 fn reason(run: &Run) -> String {
     match run.messages() {
-        said if said.is_empty() => xtask::command::tail(&run.output),
-        said => said,
+        output if output.is_empty() => xtask::command::tail(&run.output),
+        output => output,
     }
 }
 

@@ -18,20 +18,20 @@ impl Lab<'_> {
     pub fn lets_root_in(&self, nodes: &[Node], when: &str) -> Result<()> {
         std::thread::scope(|threads| {
             let logins: Vec<_> =
-                nodes.iter().map(|node| threads.spawn(|| self.log_in_anew(*node, when))).collect();
+                nodes.iter().map(|node| threads.spawn(|| self.log_in_again(*node, when))).collect();
             logins.into_iter().try_for_each(|one| one.join().unwrap_or_else(|_| bail!("a login panicked")))
         })
     }
 
-    fn log_in_anew(&self, node: Node, when: &str) -> Result<()> {
+    fn log_in_again(&self, node: Node, when: &str) -> Result<()> {
         ready::wait(&format!("{node} lets root in by ssh {when}"), ANSWERS, || {
-            let said = self.ssh(node).arg("true").stdin(Stdio::null()).output()?;
-            let text = String::from_utf8_lossy(&said.stderr).trim().to_owned();
+            let output = self.ssh(node).arg("true").stdin(Stdio::null()).output()?;
+            let text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             ensure!(
                 !text.contains("Permission denied"),
                 "{node} refuses root's key in a new ssh connection {when}: {text}"
             );
-            Ok(if said.status.success() { Ok(()) } else { Err(text) })
+            Ok(if output.status.success() { Ok(()) } else { Err(text) })
         })
     }
 }

@@ -44,9 +44,9 @@ impl Lab<'_> {
     pub fn succeed(&self, node: Node, argv: &[&str]) -> Result<String> {
         let output = self.exec(node, argv)?;
         if !output.status.success() {
-            let said = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
-            let said = String::from_utf8_lossy(&said);
-            bail!("{} on {node}: {}: {}", argv.join(" "), output.status, said.trim());
+            let printed = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
+            let printed = String::from_utf8_lossy(&printed);
+            bail!("{} on {node}: {}: {}", argv.join(" "), output.status, printed.trim());
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }

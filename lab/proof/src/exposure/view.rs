@@ -6,7 +6,7 @@ use super::page::Page;
 
 /// A machine as it is.
 #[derive(Debug, Default)]
-pub struct Sight {
+pub struct View {
     pub sockets: Vec<Socket>,
     pub files: Vec<File>,
     /// Units of the collection that run.
@@ -59,32 +59,32 @@ pub fn script(page: &Page) -> String {
     )
 }
 
-impl Sight {
+impl View {
     /// Reads what the script prints.
-    pub fn parse(text: &str) -> Result<Sight> {
-        let mut sight = Sight::default();
+    pub fn parse(text: &str) -> Result<View> {
+        let mut view = View::default();
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();
             match words.as_slice() {
                 ["socket", protocol, _, _, _, at, ..] => {
                     let (address, port) = at.rsplit_once(':').context(line.to_owned())?;
                     let address = address.split('%').next().unwrap_or(address);
-                    sight.sockets.push(Socket {
+                    view.sockets.push(Socket {
                         protocol: (*protocol).to_owned(),
                         address: address.trim_matches(['[', ']']).to_owned(),
                         port: port.parse().context(line.to_owned())?,
                     });
                 }
-                ["file", owner, mode, ..] => sight.files.push(File {
+                ["file", owner, mode, ..] => view.files.push(File {
                     owner: (*owner).to_owned(),
                     mode: u32::from_str_radix(mode, 8).context(line.to_owned())?,
                     path: line.splitn(4, ' ').last().unwrap_or_default().to_owned(),
                 }),
-                ["unit", name, ..] => sight.units.push((*name).to_owned()),
-                ["limit", name] => sight.limited.push((*name).to_owned()),
+                ["unit", name, ..] => view.units.push((*name).to_owned()),
+                ["limit", name] => view.limited.push((*name).to_owned()),
                 _ => bail!("{line:?}"),
             }
         }
-        Ok(sight)
+        Ok(view)
     }
 }
