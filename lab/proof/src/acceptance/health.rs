@@ -120,6 +120,9 @@ pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
         // What all nodes that answer see is shown without their names.
         let seen_by = if fault.is_own { format!(", seen by {patient}") } else { String::new() };
         one_cause(&run, fault.id, &[&patient.name(), &format!("[{}{seen_by}]", fault.id)])?;
+        // A chrony that is frozen can't be asked.
+        let is_found = fault.id == "time-synchronised" || !run.output.contains("could not check");
+        ensure!(is_found, "{} has failed without finding the fault:\n{}", fault.id, run.output);
         println!("  {}: {}", fault.what, fault.id);
         whole(&format!("repaired-{}", fault.id))?;
     }

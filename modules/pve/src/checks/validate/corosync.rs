@@ -63,10 +63,13 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let local = CorosyncConf::parse(&local)?;
     if local.render() != subject.cluster.text {
         let own = local.config_version().unwrap_or(0);
-        return Finding::failed(
-            format!("corosync.conf of corosync has version {own}, that of pmxcfs has {version}"),
-            "systemctl restart pve-cluster copies it to corosync",
-        );
+        let finding = match own == version {
+            true => {
+                format!("{LOCAL_CONF} differs from /etc/pve/corosync.conf, though both have version {own}")
+            }
+            false => format!("{LOCAL_CONF} has version {own}, /etc/pve/corosync.conf has {version}"),
+        };
+        return Finding::failed(finding, "systemctl restart pve-cluster copies it to corosync");
     }
     let behind = subject.cluster.behind();
     let behind: Vec<String> =

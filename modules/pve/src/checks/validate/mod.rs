@@ -154,10 +154,11 @@ pub fn wait_until_good(
     stable_for: Duration,
     deadline: Deadline,
 ) -> anyhow::Result<Waited> {
-    let program_limit = Duration::from_secs(10);
+    // The look at the deadline is the one that is reported, so it too leaves the programs of a busy node time to answer.
+    let (shortest, longest) = (Duration::from_secs(5), Duration::from_secs(10));
     let (mut last, mut looks, mut good_since) = (None::<Look>, 0, None);
     let waited = deadline.wait(node, "the cluster to be healthy", Duration::from_millis(500), || {
-        let limit = deadline.left(node).clamp(Duration::from_secs(1), program_limit);
+        let limit = deadline.left(node).clamp(shortest, longest);
         // What was written in worse times may not have come to the others.
         let earlier = last.take().filter(Look::is_good).and_then(|look| look.view?.nonce);
         let observed = look_again(node, expected, limit, earlier);

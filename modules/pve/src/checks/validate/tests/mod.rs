@@ -139,7 +139,15 @@ fn a_corosync_that_kept_an_old_configuration_is_seen() {
     let old = golden::file_in(THREE).replace("config_version: 3", "config_version: 2");
     fake.write("/etc/corosync/corosync.conf", old);
     let found = fatal(&fake, &expected(&ALL));
-    assert_eq!(found["config-current"], "corosync.conf of corosync has version 2, that of pmxcfs has 3");
+    assert_eq!(
+        found["config-current"],
+        "/etc/corosync/corosync.conf has version 2, /etc/pve/corosync.conf has 3"
+    );
+    fake.write("/etc/corosync/corosync.conf", golden::file_in(THREE).replace("secauth: on", "secauth: off"));
+    assert_eq!(
+        fatal(&fake, &expected(&ALL))["config-current"],
+        "/etc/corosync/corosync.conf differs from /etc/pve/corosync.conf, though both have version 3"
+    );
 }
 
 #[test]
@@ -293,6 +301,19 @@ fn whatever_two_views_differ_in_is_named() {
     assert_eq!(named(|view| view.ca_fingerprint = None), ["certificate authority"]);
     assert_eq!(named(|view| _ = view.fingerprints.pop_last()), ["certificates"]);
     assert_eq!(named(|view| view.pve_digest.push('0')), ["content of /etc/pve"]);
+}
+
+#[test]
+fn the_look_at_the_deadline_leaves_programs_time_to_answer() {
+    let fake = healthy("pve1", "10.88.0.11");
+    fake.on(|_, cmd| {
+        let is_too_short = cmd.timeout < Duration::from_secs(3);
+        is_too_short.then(|| Ok(crate::Output::default()))
+    });
+    let node = fake.node();
+    let deadline = Deadline::after(&node, Duration::ZERO);
+    let Waited { look, .. } = wait_until_good(&node, &expected(&ALL), Duration::ZERO, deadline).unwrap();
+    assert!(look.is_good(), "{:?}", look.checks);
 }
 
 #[test]
