@@ -47,7 +47,7 @@ pub fn of_lab(project: &Project) -> Result<()> {
         all.extend(findings.into_iter().map(|finding| format!("{node}: {finding}")));
     }
     if !all.is_empty() {
-        bail!("{PAGE} does not report this:\n{}", all.join("\n"));
+        bail!("{PAGE} does not list this:\n{}", all.join("\n"));
     }
     Ok(())
 }
