@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn steps_of_one_file_stand_together() {
-        let lines = ["2500.0\tcluster/trust\tMend", "100\tcluster/trust\tLook\tagain", "90\tsite\tFind"];
+        let lines = ["2500.0\tcluster/trust\tRepair", "100\tcluster/trust\tLook\tagain", "90\tsite\tFind"];
         let steps: Vec<Step> = lines.iter().map(|line| read(line).unwrap()).collect();
         assert_eq!(steps[1].name, "Look\tagain");
         assert_eq!(report(&steps), "    2.6 s  cluster/trust\n            2.5 s  Repair\n");
