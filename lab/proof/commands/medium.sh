@@ -1,7 +1,7 @@
 # On the host that installs others. /root/printed has the output of provision.yml.
 cd "$(mktemp -d)"
 touch proxmox-ve.iso
-server=$(hostname --ip-address):8443
+server=$(hostname --ip-address | cut -d" " -f1):8443
 served=$(openssl s_client -connect "$server" </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256)
 
 # Only Proxmox has this program. The stand-in takes the options of its prepare-iso for an answer by HTTP (pve-installer,

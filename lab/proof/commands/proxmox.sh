@@ -4,11 +4,6 @@ typed 'pve-firewall compile'; says 'firewall'
 typed 'ifreload -a'
 typed 'pve8to9 --full'; says SUMMARY
 
-printf 'local: 101-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
-typed 'pvesr list'; says 101-0
-typed 'pvesr delete JOB' JOB=101-0; grep -q remove_job /etc/pve/replication.cfg
-: >/etc/pve/replication.cfg
-
 pvesm add dir typed --path /srv/typed --content images,rootdir
 pvesm add dir former --path /srv/former --content images,rootdir
 # Of size 0, a container's volume is a directory, which needs no loop device.
@@ -19,3 +14,8 @@ typed 'pct move-volume ID DISK TO' ID=901 DISK=rootfs TO=typed; grep -q '^rootfs
 [ -e /srv/typed/images/901/subvol-901-disk-0.subvol/kept ]
 qm create 900 --scsi0 former:0.01
 typed 'qm disk move ID DISK TO' ID=900 DISK=scsi0 TO=typed; grep -q '^scsi0: typed:' /etc/pve/qemu-server/900.conf
+
+printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
+typed 'pvesr list'; says 901-0
+typed 'pvesr delete JOB' JOB=901-0; grep -q remove_job /etc/pve/replication.cfg
+: >/etc/pve/replication.cfg

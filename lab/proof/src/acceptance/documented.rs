@@ -210,7 +210,11 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
         &["stuck-members"],
     ),
     ("nobody gets in since `site` changed the firewall", "nothing: wait two minutes", &["firewall-undone"]),
-    ("Ceph is not healthy", "ansible-playbook -i hosts.ini sddc.pve.check", &["ceph-faults"]),
+    (
+        "Ceph is not healthy",
+        "ansible-playbook -i hosts.ini sddc.pve.check",
+        &["ceph-faults", "ceph-disk-died"],
+    ),
     (
         "a disk of Ceph died",
         "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3",
