@@ -21,8 +21,7 @@ typed 'proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from ht
     {}="$server" {}="${served#*=}" {}=' --answer-auth-token "$(cat /var/lib/sddc-pve/provision/token)"' {}= {}=
 grep -qF -- "${command//\"/\\\"}" /root/printed
 
-# As the installer of an unknown machine asks: with the medium's token it is only unknown, with another it is not let in.
-status_with() {
-    curl -sk -o /dev/null -w '%{http_code}' -H "Authorization: Bearer $1" --json '{"network_interfaces": [{"link": "eno1", "mac": "52:54:00:00:00:99"}]}' "$(cat url)"
-}
-[ "$(status_with "$(cat answer-auth-token)") $(status_with provision:wrong)" = "404 401" ]
+# The medium leads to the service, with the token by which the scenario's machines have got their answers.
+[ "$(cat answer-auth-token)" = "$(cat /var/lib/sddc-pve/provision/token)" ]
+output=$(curl -sSk --json '{"network_interfaces": [{"link": "eno1", "mac": "52:54:00:00:00:99"}]}' "$(cat url)")
+says '^no node is to be installed on a machine with 52:54:00:00:00:99'
