@@ -9,6 +9,8 @@ mod commas;
 #[cfg(test)]
 mod forming;
 pub mod operating;
+pub mod pve_access;
+pub mod pve_access_info;
 pub mod pve_audit_info;
 pub mod pve_ceph;
 pub mod pve_ceph_info;
@@ -44,6 +46,7 @@ pub mod pve_site;
 pub mod pve_update;
 pub mod pve_update_plan;
 pub mod ranges;
+pub mod settings;
 pub mod steps;
 pub mod vocabulary;
 
@@ -76,6 +79,8 @@ pub static MODULES: &[&Module] = &[
     &pve_ceph::MODULE,
     &pve_ceph_leave::MODULE,
     &pve_ha::MODULE,
+    &pve_access::MODULE,
+    &pve_access_info::MODULE,
     &pve_network::MODULE,
     &pve_ha_disarm::MODULE,
     &pve_preflight::MODULE,

@@ -3,6 +3,7 @@
 //! Everything that touches the machine goes through [`Node`], the host seam. This crate must not know who
 //! calls it: no module protocol, no playbook words.
 
+pub mod access;
 pub mod ceph;
 pub mod checks;
 pub mod cluster;

@@ -6,13 +6,14 @@ use super::sources::Source;
 
 const CRATE: &str = "modules/pve/src/";
 /// From the top. `fake` is for tests only, and imports what it plays.
-const ORDER: [&str; 14] = [
+const ORDER: [&str; 15] = [
     "monitor",
     "checks",
     "prepare",
     "cluster",
     "ceph",
     "ha",
+    "access",
     "provision",
     "link_probe",
     "observe",

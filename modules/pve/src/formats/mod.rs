@@ -24,4 +24,5 @@ pub mod replication;
 pub mod root_keys;
 pub mod sound_certificate;
 pub mod storages;
+pub mod user_config;
 pub mod votequorum;

@@ -20,6 +20,7 @@ pub mod packages;
 pub mod packet_filter;
 pub(crate) mod pve_firewall;
 pub mod pveproxy;
+pub mod pvesh;
 pub mod quorumtool;
 pub mod restarts;
 pub mod services;

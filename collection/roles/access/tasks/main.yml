@@ -1,0 +1,85 @@
+---
+# A token must be revocable while a node is off.
+- name: Gather the facts of the nodes
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: gather
+  vars:
+    __pve_may_be_off: true
+
+- name: Make the directory for the secrets on the controller
+  ansible.builtin.file:
+    path: "{{ __pve_access_path }}"
+    state: directory
+    mode: "0700"
+  delegate_to: localhost
+  vars: &controller
+    ansible_become: false
+  run_once: true
+  any_errors_fatal: true
+
+- name: Make, rotate and revoke logins
+  sddc.pve.pve_access:
+    cluster_name: "{{ cluster_name }}"
+    logins: "{{ pve_access_logins }}"
+    rotate: "{{ pve_access_rotate }}"
+    revoke: "{{ pve_access_revoke }}"
+    api_host: "{{ pve_access_host | default(omit) }}"
+    directory: "{{ __pve_access_path }}"
+    vault: "{{ pve_access_vault_password | string | length > 0 }}"
+    audit: "{{ pve_audit }}"
+  delegate_to: "{{ __pve_access_member }}"
+  register: __pve_access
+  run_once: true
+  any_errors_fatal: true
+
+- name: Keep the files on the controller
+  # A check run has made no token.
+  when: not (ansible_check_mode and __pve_access is changed)
+  run_once: true
+  any_errors_fatal: true
+  block:
+    - name: Read the secrets and the cluster's authority
+      sddc.pve.pve_access_info:
+        cluster_name: "{{ cluster_name }}"
+        secrets_of: "{{ __pve_access.names }}"
+      delegate_to: "{{ __pve_access_member }}"
+      register: __pve_access_info
+      no_log: true
+
+    - name: Write the cluster's authority
+      ansible.builtin.copy:
+        content: "{{ __pve_access_info.authority }}"
+        dest: "{{ __pve_access_path }}/authority.pem"
+        mode: "0644"
+      delegate_to: localhost
+      vars: *controller
+      diff: false
+
+    - name: Write the secrets
+      ansible.builtin.copy:
+        # A salt that follows from the secret keeps the file the same until the secret changes.
+        content: >-
+          {{ __pve_access_info.secrets[item] | ansible.builtin.vault(pve_access_vault_password | string,
+          salt=__pve_access_info.secrets[item] | hash('sha256')) if pve_access_vault_password else __pve_access_info.secrets[item] }}
+        decrypt: false
+        dest: "{{ __pve_access_path }}/{{ item }}.token"
+        mode: "0600"
+      loop: "{{ __pve_access.names }}"
+      delegate_to: localhost
+      vars: *controller
+      diff: false
+      no_log: true
+
+    - name: Remove the secrets of revoked logins
+      ansible.builtin.file:
+        path: "{{ __pve_access_path }}/{{ item }}.token"
+        state: absent
+      loop: "{{ __pve_access.revoked }}"
+      delegate_to: localhost
+      vars: *controller
+
+    - name: Show what to paste
+      ansible.builtin.debug:
+        msg: "{{ __pve_access.usage if __pve_is_yaml else __pve_access.usage.splitlines() }}"
+      when: __pve_access.names | length > 0

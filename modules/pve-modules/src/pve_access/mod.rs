@@ -1,0 +1,96 @@
+//! `pve_access`: makes, rotates and revokes logins for tools that use the cluster's API. Returns no secret.
+
+mod spec;
+mod usage;
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::time::Duration;
+
+use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
+use anyhow::Context;
+use pve::Node;
+use pve::access::{self, Config, Wanted};
+use pve::observe::gather::gather;
+use pve::tools::names;
+
+use crate::settings::{self, Work};
+use crate::steps::Steps;
+use crate::{commas, ranges};
+use spec::Args;
+use usage::Place;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call) };
+
+/// A certificate that the API shows in place of the one that the cluster's authority has signed.
+const OWN_CERTIFICATE: &str = "/etc/pve/local/pveproxy-ssl.pem";
+
+fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
+    let args: Args = ranges::args(call)?;
+    let mut steps = Steps::start(node);
+    let ended = look_and_apply(node, call, &args, &mut steps);
+    steps.close(node, ended)
+}
+
+fn look_and_apply(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+    settings::ensure_member(node, &args.cluster_name)?;
+    let revoked = commas::split(&args.revoke);
+    let kept: Vec<_> = args.logins.iter().filter(|one| !revoked.contains(&one.login.name)).collect();
+    let version = gather(node, Duration::from_secs(10)).version;
+    let wanted = Wanted {
+        logins: kept.iter().map(|one| one.login.clone()).collect(),
+        rotated: commas::split(&args.rotate),
+        revoked,
+        version: version.context("the version of Proxmox VE can't be read")?.major,
+    };
+    let before = Config::read(node)?;
+    wanted.check(&before)?;
+    steps.warnings.extend(access::warnings(&before, &wanted));
+    let host = match &args.api_host {
+        Some(host) => host.clone(),
+        None => names::own_address(node)?.to_string(),
+    };
+    let has_own_certificate = node.exists(OWN_CERTIFICATE);
+    if has_own_certificate && args.api_host.is_none() && !kept.is_empty() {
+        let text = "the API has a certificate of your own: set pve_access_host to a name in that certificate";
+        steps.warnings.push(text.to_owned());
+    }
+
+    let work = Work {
+        operation: "access",
+        cluster_name: &args.cluster_name,
+        audit: args.audit,
+        timeout: args.timeout,
+        is_check: call.check_mode,
+    };
+    let lines = work.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &wanted)))?;
+    let place = Place { host: &host, directory: &args.directory, is_vault: args.vault, has_own_certificate };
+    let usage: Vec<String> = kept.iter().map(|one| usage::of(one, &place)).collect();
+    let names: Vec<&str> = wanted.logins.iter().map(|login| login.name.as_str()).collect();
+    let outcome = work.outcome(&lines, "the logins are as configured");
+    let outcome = outcome.with("names", names).with("revoked", &wanted.revoked).with("usage", usage.join("\n"));
+    Ok(if lines.is_empty() { outcome } else { outcome.diff(diff(&before, &wanted)) })
+}
+
+/// What each login that is named may do, a privilege a line.
+fn diff(before: &Config, wanted: &Wanted) -> Diff {
+    let add = |text: &mut String, name: &str, may: &BTreeSet<String>| {
+        for privilege in may {
+            let _ = writeln!(text, "{}: {privilege}", access::user(name));
+        }
+    };
+    let (mut was, mut is) = (String::new(), String::new());
+    for name in wanted.logins.iter().map(|login| &login.name).chain(&wanted.revoked) {
+        if let Some(may) = before.users.roles.get(&access::role(name)) {
+            add(&mut was, name, may);
+        }
+    }
+    for login in &wanted.logins {
+        add(&mut is, &login.name, &login.may(wanted.version));
+    }
+    Diff::text(access::USERS, was, is)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,56 @@
+//! What a login may be for, and the least privileges that each purpose needs.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+
+use super::Login;
+
+/// What a login is for.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// Lists nodes, guests and storages.
+    Read,
+    /// Adds, changes and removes storages.
+    Storages,
+    /// Makes, changes, starts, moves and removes guests.
+    Guests,
+    /// Builds templates from an installer's medium, as Packer does.
+    Templates,
+    /// Lets nodes download images.
+    Downloads,
+    /// Makes and restores backups.
+    Backups,
+}
+
+/// Proxmox VE 8 does not know it, and refuses a role with a privilege that it does not know.
+const SINCE_9: &str = "VM.GuestAgent.Audit";
+
+const GUESTS: &str = "Datastore.AllocateSpace Datastore.AllocateTemplate Datastore.Audit Pool.Audit SDN.Use Sys.Audit VM.Allocate \
+    VM.Audit VM.Clone VM.Config.CDROM VM.Config.CPU VM.Config.Cloudinit VM.Config.Disk VM.Config.HWType VM.Config.Memory \
+    VM.Config.Network VM.Config.Options VM.GuestAgent.Audit VM.Migrate VM.PowerMgmt";
+
+impl Purpose {
+    fn privileges(self) -> &'static [&'static str] {
+        match self {
+            Self::Read => &["Datastore.Audit Mapping.Audit Pool.Audit SDN.Audit Sys.Audit VM.Audit VM.GuestAgent.Audit"],
+            Self::Storages => &["Datastore.Allocate Datastore.Audit"],
+            Self::Guests => &[GUESTS],
+            // Packer types on the console, and deletes the medium that it has uploaded.
+            Self::Templates => &[GUESTS, "Datastore.Allocate VM.Console"],
+            Self::Downloads => &["Datastore.AllocateTemplate Datastore.Audit Sys.AccessNetwork"],
+            Self::Backups => &["Datastore.AllocateSpace Datastore.Audit VM.Audit VM.Backup"],
+        }
+    }
+}
+
+impl Login {
+    /// All that it may do, on this major version of Proxmox VE.
+    pub fn may(&self, version: u32) -> BTreeSet<String> {
+        let needed = self.purposes.iter().flat_map(|purpose| purpose.privileges());
+        let needed = needed.flat_map(|words| words.split_whitespace());
+        let needed = needed.filter(|word| version >= 9 || *word != SINCE_9);
+        needed.map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
+    }
+}

@@ -1,0 +1,100 @@
+//! Users, tokens, roles, rights and pools, as /etc/pve/user.cfg has them (PVE/AccessControl.pm, `write_user_config`). Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The whole file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UserConfig {
+    /// By their ids, as in `ansible@pve`.
+    pub users: BTreeMap<String, User>,
+    /// Ids of tokens, as in `ansible@pve!api`.
+    pub tokens: BTreeSet<String>,
+    /// The members of each group.
+    pub groups: BTreeMap<String, BTreeSet<String>>,
+    /// The privileges of each role that is not built in.
+    pub roles: BTreeMap<String, BTreeSet<String>>,
+    /// Who has which role where.
+    pub grants: Vec<Grant>,
+    /// The guests of each pool.
+    pub pools: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// A user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct User {
+    /// Whether it may log in.
+    pub is_enabled: bool,
+    /// As it is stored, with `%3A` for a colon.
+    pub comment: String,
+}
+
+/// A role on a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// A user, a token, or `@` and a group.
+    pub to: String,
+    /// The role.
+    pub role: String,
+    /// Where it holds.
+    pub path: String,
+    /// Whether it holds below the path too.
+    pub propagates: bool,
+}
+
+impl UserConfig {
+    /// Reads it; lines of other kinds are left out, as Proxmox VE does.
+    pub fn parse(text: &str) -> Self {
+        let list = |text: &str| -> BTreeSet<String> {
+            text.split([',', ';', ' ']).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+        };
+        let mut config = Self::default();
+        for line in text.lines() {
+            let fields: Vec<&str> = line.split(':').map(str::trim).collect();
+            let field = |at: usize| fields.get(at).copied().unwrap_or_default();
+            let id = field(1).to_owned();
+            match field(0) {
+                "user" => {
+                    config.users.insert(id, User { is_enabled: field(2) == "1", comment: field(7).to_owned() });
+                }
+                "token" => drop(config.tokens.insert(id)),
+                "group" => drop(config.groups.insert(id, list(field(2)))),
+                "role" => drop(config.roles.insert(id, list(field(2)))),
+                "pool" => drop(config.pools.insert(id, list(field(3)))),
+                "acl" => {
+                    for (path, to) in list(field(2)).iter().flat_map(|path| list(field(3)).into_iter().map(move |to| (path, to))) {
+                        let grant = |role| Grant { to: to.clone(), role, path: path.clone(), propagates: id == "1" };
+                        config.grants.extend(list(field(4)).into_iter().map(grant));
+                    }
+                }
+                _ => {}
+            }
+        }
+        config
+    }
+
+    /// What a user has been granted, also through its groups.
+    pub fn grants_of<'c>(&'c self, user: &'c str) -> impl Iterator<Item = &'c Grant> {
+        self.grants.iter().filter(move |grant| match grant.to.strip_prefix('@') {
+            Some(group) => self.groups.get(group).is_some_and(|members| members.contains(user)),
+            None => grant.to == user,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_line_grants_several_roles_to_several() {
+        let config = UserConfig::parse(
+            "user:a@pve:0:0::::mine::\ntoken:a@pve!api:0:0::\n\ngroup:ops:a@pve,b@pve::\n\npool:web::100,101:local:\n\n\
+             role:own:VM.Audit,Sys.Audit:\n\nacl:1:/:a@pve,b@pve:own:\nacl:0:/vms:@ops,c@pve:PVEAdmin,own:\n",
+        );
+        let granted: Vec<_> = config.grants_of("a@pve").map(|grant| (&*grant.path, &*grant.role, grant.propagates)).collect();
+        assert_eq!(granted, [("/", "own", true), ("/vms", "PVEAdmin", false), ("/vms", "own", false)]);
+        assert_eq!(config.users["a@pve"], User { is_enabled: false, comment: "mine".to_owned() });
+        assert!(config.tokens.contains("a@pve!api") && config.pools["web"].contains("101"));
+        assert_eq!(Vec::from_iter(&config.roles["own"]), ["Sys.Audit", "VM.Audit"]);
+    }
+}
