@@ -1,6 +1,7 @@
 ---
 # The whole site in one run, as far as the inventory asks for it: installs the machines that pve_reinstall names, forms the cluster, and sets
-# up Ceph, high availability and monitoring. Run it again at any time: it goes on where it stopped, and leaves alone what is done.
+# up Ceph, high availability, monitoring, logins for tools and the cluster's settings. Run it again at any time: it goes on where it
+# stopped, and leaves alone what is done.
 #   ansible-playbook -i hosts.ini sddc.pve.deploy [-e pve_reinstall=node1,node2,node3]
 - name: Install Proxmox VE on the machines
   ansible.builtin.import_playbook: provision.yml
@@ -21,6 +22,14 @@
   ansible.builtin.import_playbook: monitoring.yml
   when: "(groups.monitoring | default([]) or __pve_metrics_wanted) and __pve_has_cluster"
 
+- name: Make logins for tools
+  ansible.builtin.import_playbook: access.yml
+  when: __pve_access_wanted and __pve_has_cluster
+
+- name: Set the migration network, the mail and the nightly backup
+  ansible.builtin.import_playbook: datacenter.yml
+  when: __pve_datacenter_wanted and __pve_has_cluster
+
 - name: Show the state of the cluster
   ansible.builtin.import_playbook: check.yml
   when: __pve_has_cluster
@@ -40,6 +49,10 @@
       - >-
         monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'by your own Prometheus' if
         __pve_metrics_wanted else 'not asked for (a host in the group monitoring)' }}
+      - "logins for tools: {{ 'as pve_access_logins says' if __pve_access_wanted else 'not asked for (pve_access_logins)' }}"
+      - >-
+        migration network, mail and backup: {{ 'as far as they are named' if __pve_datacenter_wanted else
+        'not asked for (pve_migration_network, pve_notification_mail, pve_backup_storage)' }}
   tasks:
     - name: Show the summary
       ansible.builtin.debug:

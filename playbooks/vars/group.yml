@@ -19,6 +19,10 @@ __pve_group: "{{ __pve_groups | first | default('proxmox_nodes') }}"
 __pve_ceph_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ceph_osds') | length > 0 }}"
 __pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ha_resources') | length > 0 }}"
 __pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"
+__pve_access_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_access_logins') | length > 0 }}"
+__pve_datacenter_wanted: >-
+  {{ groups.all | sddc.pve.collect(hostvars, ['pve_migration_network', 'pve_notification_mail', 'pve_backup_storage']) | dict2items
+  | selectattr('value') | list | length > 0 }}
 __pve_has_cluster: >-
   {{ not ansible_check_mode or
   (hostvars[groups[__pve_group] | first].__pve_info | default({}, true)).info.state | default('') == 'member' }}

@@ -10,7 +10,7 @@ use pve::checks::{causes, preflight, validate};
 use pve::formats::check::{Check, describe};
 use pve::formats::finding::Severity;
 use pve::link_probe::compare;
-use pve::{ceph, ha};
+use pve::{ceph, datacenter, ha};
 
 fn main() -> Result<()> {
     let mut files: BTreeMap<&str, String> = BTreeMap::new();
@@ -23,7 +23,7 @@ fn main() -> Result<()> {
 }
 
 /// Each module that has checks, with all of them.
-fn tables() -> [(&'static str, Vec<Check>); 6] {
+fn tables() -> [(&'static str, Vec<Check>); 7] {
     [
         ("pve_preflight", preflight::checks()),
         ("pve_link_probe", compare::checks()),
@@ -31,6 +31,7 @@ fn tables() -> [(&'static str, Vec<Check>); 6] {
         ("pve_cluster_findings", causes::CHECKS.to_vec()),
         ("pve_ceph_plan", ceph::plan::checks()),
         ("pve_ha", [describe(ha::checks::OF_ALL_NODES), describe(ha::checks::CHECKS)].concat()),
+        ("pve_datacenter", describe(datacenter::checks::CHECKS)),
     ]
 }
 

@@ -122,7 +122,7 @@ def mailboxes(written: Any, name: str) -> list[str]:
         end = person.end()
     if not found or end < len(text):
         raise UnusableError(
-            f"pve_monitoring_{name} is {text!r}: give mail addresses, as in admin@example.org or "
+            f"{name} is {text!r}: give mail addresses, as in admin@example.org or "
             "Jane Doe <jane@example.org>"
         )
     return found
@@ -167,21 +167,27 @@ def mail_server(written: str, *, has_login: bool) -> tuple[str, bool]:
     return f"{host}:{number}", is_asked and number != TLS_FROM_THE_START
 
 
-def mail(wanted: dict[str, Any], _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver that sends mail."""
+def submission(wanted: dict[str, Any], to: list[str]) -> tuple[str, str, bool, str, str]:
+    """Return the sender, the server with its port, whether it is asked to encrypt, login and password."""
     login, password = (str(wanted.get(name) or "") for name in ("login", "password"))
     if login and not password:
         raise UnusableError("pve_monitoring_login has no pve_monitoring_password")
-    to = mailboxes(wanted["mail"], "mail")
     # Providers take the mail of those that log in, under their own address.
     sender = wanted.get("sender") or (login if MAILBOX.fullmatch(login) else to[0])
-    senders = mailboxes(sender, "sender")
+    senders = mailboxes(sender, "pve_monitoring_sender")
     if len(senders) != 1:
         raise UnusableError("pve_monitoring_sender names several: give one address")
     smarthost, is_asked = mail_server(str(wanted.get("smarthost") or "localhost:25"), has_login=bool(login))
+    return senders[0], smarthost, is_asked, login, password
+
+
+def mail(wanted: dict[str, Any], _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
+    """Return the receiver that sends mail."""
+    to = mailboxes(wanted["mail"], "pve_monitoring_mail")
+    sender, smarthost, is_asked, login, password = submission(wanted, to)
     return "email", {
         "to": literal(", ".join(to)),
-        "from": literal(senders[0]),
+        "from": literal(sender),
         "smarthost": smarthost,
         # Many servers turn away whoever calls itself "localhost", as Alertmanager does.
         **({"hello": wanted["host"]} if FULL_NAME.fullmatch(str(wanted.get("host") or "")) else {}),

@@ -72,8 +72,21 @@ fn ensure_authority(host: &Host) -> io::Result<bool> {
     let subject = format!("/CN=Proxmox Virtual Environment/OU={}/O=PVE Cluster Manager CA", uuid.trim());
     let key_file = host.path(CA_KEY).to_string_lossy().into_owned();
     let made = host.run(&[
-        "openssl", "req", "-batch", "-new", "-x509", "-days", "3650", "-nodes", "-sha256", "-key", &key_file,
-        "-subj", &subject,
+        "openssl",
+        "req",
+        "-batch",
+        "-new",
+        "-x509",
+        "-days",
+        "3650",
+        "-nodes",
+        "-sha256",
+        "-key",
+        &key_file,
+        "-subj",
+        &subject,
+        "-addext",
+        "keyUsage=critical,keyCertSign,cRLSign",
     ]);
     host.write(CA_CERTIFICATE, checked(made, "openssl req")?.as_bytes(), 0o640)?;
     Ok(true)

@@ -14,6 +14,7 @@ mod concurrent;
 mod container;
 mod controllers;
 mod credentials;
+mod day_after;
 mod delivery;
 mod deploy;
 mod documented;
@@ -403,6 +404,7 @@ fn scenarios() -> impl Iterator<Item = &'static Scenario> {
         .chain(ha::SCENARIOS)
         .chain(monitoring::SCENARIOS)
         .chain(provision::SCENARIOS)
+        .chain(day_after::SCENARIOS)
         .chain(deploy::SCENARIOS)
         .chain(documented::SCENARIOS)
         .chain(ha_disarm::SCENARIOS)

@@ -26,6 +26,7 @@ pub mod pve_cluster_recover;
 pub mod pve_cluster_reset;
 pub mod pve_cluster_trust;
 pub mod pve_cluster_validate;
+pub mod pve_datacenter;
 pub mod pve_ha;
 pub mod pve_ha_disarm;
 pub mod pve_inventory;
@@ -81,6 +82,7 @@ pub static MODULES: &[&Module] = &[
     &pve_ha::MODULE,
     &pve_access::MODULE,
     &pve_access_info::MODULE,
+    &pve_datacenter::MODULE,
     &pve_network::MODULE,
     &pve_ha_disarm::MODULE,
     &pve_preflight::MODULE,

@@ -20,6 +20,7 @@ const RANGES: &[(&str, i64, i64)] = &[
     ("loss_limit", 1, 100),
     ("mtu", 576, 65520),
     ("nodeid", 1, u32::MAX as i64),
+    ("port", 1, 65535),
     ("ports", 1, 65535),
     ("priority", 0, 255),
     ("renew_days", 0, 700),

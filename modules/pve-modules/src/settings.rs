@@ -19,7 +19,10 @@ pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
         Some(own) => ensure!(own == cluster_name, "this node is in cluster {own:?}, not in {cluster_name:?}"),
         None => anyhow::bail!("this node is in no cluster: run playbooks/site.yml first"),
     }
-    ensure!(observe::is_pmxcfs_quorate(node)?, "the cluster has no quorum: playbooks/recover.yml says what is wrong");
+    ensure!(
+        observe::is_pmxcfs_quorate(node)?,
+        "the cluster has no quorum: playbooks/recover.yml says what is wrong"
+    );
     Ok(())
 }
 

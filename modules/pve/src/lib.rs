@@ -8,6 +8,7 @@ pub mod ceph;
 pub mod checks;
 pub mod cluster;
 pub mod credential;
+pub mod datacenter;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 pub mod formats;

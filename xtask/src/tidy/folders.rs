@@ -6,12 +6,13 @@ use super::sources::Source;
 
 const CRATE: &str = "modules/pve/src/";
 /// From the top. `fake` is for tests only, and imports what it plays.
-const ORDER: [&str; 15] = [
+const ORDER: [&str; 16] = [
     "monitor",
     "checks",
     "prepare",
     "cluster",
     "ceph",
+    "datacenter",
     "ha",
     "access",
     "provision",

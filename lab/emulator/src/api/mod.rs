@@ -1,16 +1,21 @@
 //! The API tree: one function answers for pvesh, pvecm and the HTTP server. Knows no HTTP and no command line.
 
 mod access;
+mod backups;
 mod cluster;
 mod cluster_config;
 mod create;
 pub mod high_availability;
 mod join;
 mod join_ssh;
+mod listings;
 mod lock;
 mod membership;
 mod nodes;
+mod notifications;
+mod roles;
 pub mod schema;
+pub mod sections;
 mod settings;
 mod tree;
 pub mod updatecerts;

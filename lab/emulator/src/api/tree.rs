@@ -7,8 +7,8 @@ use crate::ceph;
 use super::schema::{self};
 use super::worker::{self, Work};
 use super::{
-    Answer, ApiError, Params, Reply, Request, access, cluster, cluster_config, create, high_availability,
-    join, membership, nodes, settings, users,
+    Answer, ApiError, Params, Reply, Request, access, backups, cluster, cluster_config, create,
+    high_availability, join, listings, membership, nodes, notifications, roles, settings, users,
 };
 
 /// A path's directory listing: name, is it a directory, may one create below.
@@ -27,6 +27,8 @@ pub fn call(request: &Request<'_>) -> Answer {
         ("DELETE", ["access", "users", user]) => users::remove_user(request, user),
         ("POST", ["access", "users", user, "token", token]) => users::add_token(request, user, token),
         ("DELETE", ["access", "users", user, "token", token]) => users::remove_token(request, user, token),
+        ("POST", ["access", "roles"]) => roles::change(request, None),
+        ("PUT" | "DELETE", ["access", "roles", id]) => roles::change(request, Some(id)),
         ("PUT", ["access", "acl"]) => users::change_acl(request),
         ("PUT", ["access", "password"]) => users::change_password(request),
         ("GET", ["cluster", "status"]) => {
@@ -34,6 +36,16 @@ pub fn call(request: &Request<'_>) -> Answer {
             cluster::status(host)
         }
         (_, ["cluster", "ha", rest @ ..]) if !rest.is_empty() => high_availability::call(request, rest),
+        (_, ["cluster", "notifications", rest @ ..]) => notifications::call(request, rest),
+        ("POST", ["cluster", "backup"]) => backups::change(request, None),
+        ("PUT" | "DELETE", ["cluster", "backup", id]) => backups::change(request, Some(id)),
+        ("GET", ["cluster", "jobs", "schedule-analyze"]) => backups::times(request),
+        ("GET", ["nodes", _, "storage", id, "content"]) => backups::stored(host, id),
+        ("GET", ["nodes", node, kind @ ("qemu" | "lxc")]) => listings::guests(request, Some((node, kind))),
+        ("GET", ["storage", id]) => listings::storage(request, id),
+        ("GET", ["cluster", "resources"]) if request.params.get("type").is_some_and(|kind| kind == "vm") => {
+            listings::guests(request, None)
+        }
         ("GET", ["cluster", "resources"]) => cluster::resources(host),
         ("GET", ["cluster", "options"]) => settings::options(host),
         ("PUT", ["cluster", "options"]) => settings::change_options(request),

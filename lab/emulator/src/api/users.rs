@@ -37,7 +37,7 @@ const ACL_SCHEMA: [Param; 6] = [
 /// user.cfg, a section a kind of line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Users {
-    lines: Vec<Vec<String>>,
+    pub(super) lines: Vec<Vec<String>>,
 }
 
 impl Users {
@@ -48,7 +48,7 @@ impl Users {
     }
 
     /// Users and their tokens first, then groups, pools, roles, rights, a blank line between.
-    fn save(&self, host: &Host) -> Result<(), ApiError> {
+    pub(super) fn save(&self, host: &Host) -> Result<(), ApiError> {
         let of = |kinds: &[&str]| -> String {
             let lines = self.lines.iter().filter(|line| kinds.contains(&line[0].as_str()));
             // A user that is written again has all ten fields, root of a fresh installation has nine.
@@ -61,7 +61,7 @@ impl Users {
         Ok(host.write(USER_CFG, text.as_bytes(), 0o640)?)
     }
 
-    fn find(&self, kind: &str, id: &str) -> Option<&Vec<String>> {
+    pub(super) fn find(&self, kind: &str, id: &str) -> Option<&Vec<String>> {
         self.lines.iter().find(|line| line[0] == kind && line.get(1).map(String::as_str) == Some(id))
     }
 
@@ -91,12 +91,12 @@ impl Users {
             "PVEAdmin" => !matches!(privilege, "Permissions.Modify" | "Sys.PowerMgmt" | "Sys.Modify"),
             "PVEAuditor" => privilege.ends_with(".Audit"),
             "PVESysAdmin" => privilege.starts_with("Sys."),
-            _ => false,
+            own => self.find("role", own).is_some_and(|line| line[2].split(',').any(|one| one == privilege)),
         })
     }
 }
 
-fn locked(host: &Host, prefix: &str, work: impl FnOnce() -> Answer) -> Answer {
+pub(super) fn locked(host: &Host, prefix: &str, work: impl FnOnce() -> Answer) -> Answer {
     lock::with_cluster_lock(host, "file-user_cfg", work).map_err(|error| match error.errors.is_empty() {
         true => ApiError { message: format!("{prefix}: {}", error.message), ..error },
         false => error,

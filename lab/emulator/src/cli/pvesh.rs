@@ -58,10 +58,11 @@ fn options(args: &[String]) -> Result<Params, String> {
         let Some(name) = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')) else {
             return Err("400 too many arguments\npvesh get <api_path> [OPTIONS] [FORMAT_OPTIONS]".to_owned());
         };
-        match name.split_once('=') {
-            Some((name, value)) => params.insert(name.to_owned(), value.to_owned()),
-            None => params.insert(name.to_owned(), rest.next().cloned().unwrap_or_else(|| "1".to_owned())),
-        };
+        let (name, value) =
+            name.split_once('=').unwrap_or_else(|| (name, rest.next().map_or("1", String::as_str)));
+        // A list is one option several times.
+        let list = params.remove(name).map(|list| format!("{list}{}", api::sections::NEXT));
+        params.insert(name.to_owned(), list.unwrap_or_default() + value);
     }
     Ok(params)
 }

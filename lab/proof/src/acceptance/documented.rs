@@ -171,6 +171,10 @@ const CHANGES: &[Line] = &[
 const ELSEWHERE: &[(&str, &str)] = &[
     ("ansible-playbook sddc.pve.inventory", "packages"),
     ("ansible-playbook -i hosts.ini playbooks/site.yml", "every scenario"),
+    ("ansible-playbook -i hosts.ini sddc.pve.access", "day-after"),
+    ("ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_rotate=ansible", "day-after"),
+    ("ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_revoke=ansible", "day-after"),
+    ("ansible-playbook -i hosts.ini sddc.pve.datacenter", "day-after"),
     (
         r#"ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e '{"pve_leave_ignore": ["ceph-services"]}'"#,
         "ceph-leaves",

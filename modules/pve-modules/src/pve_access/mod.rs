@@ -69,7 +69,8 @@ fn look_and_apply(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps
     let usage: Vec<String> = kept.iter().map(|one| usage::of(one, &place)).collect();
     let names: Vec<&str> = wanted.logins.iter().map(|login| login.name.as_str()).collect();
     let outcome = work.outcome(&lines, "the logins are as configured");
-    let outcome = outcome.with("names", names).with("revoked", &wanted.revoked).with("usage", usage.join("\n"));
+    let outcome =
+        outcome.with("names", names).with("revoked", &wanted.revoked).with("usage", usage.join("\n"));
     Ok(if lines.is_empty() { outcome } else { outcome.diff(diff(&before, &wanted)) })
 }
 

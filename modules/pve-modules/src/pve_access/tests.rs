@@ -21,12 +21,18 @@ fn edit(machine: &mut Machine, path: &str, gone: &str, added: &str) {
 fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'static str {
     let value = |key: &str| rest.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
     let (gone, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
-        (_, ["roles", ..]) if rest.concat().contains("VM.Monitor") => return "invalid privilege 'VM.Monitor'\n",
+        (_, ["roles", ..]) if rest.concat().contains("VM.Monitor") => {
+            return "invalid privilege 'VM.Monitor'\n";
+        }
         ("create", ["roles"]) => (String::new(), format!("role:{}:{}:\n", value("roleid"), value("privs"))),
         ("set", ["roles", id]) => (format!("role:{id}:"), format!("role:{id}:{}:\n", value("privs"))),
         ("delete", ["roles" | "users", id]) => (format!(":{id}:"), String::new()),
-        ("create", ["users"]) => (String::new(), format!("user:{}:1:0::::{}::\n", value("userid"), value("comment"))),
-        ("set", ["acl"]) => (String::new(), format!("acl:1:{}:{}:{}:\n", value("path"), value("users"), value("roles"))),
+        ("create", ["users"]) => {
+            (String::new(), format!("user:{}:1:0::::{}::\n", value("userid"), value("comment")))
+        }
+        ("set", ["acl"]) => {
+            (String::new(), format!("acl:1:{}:{}:{}:\n", value("path"), value("users"), value("roles")))
+        }
         ("create", ["users", user, "token", id]) => {
             edit(machine, access::SECRETS, "", &format!("{user}!{id} SECRET-{}\n", machine.calls.len()));
             (String::new(), format!("token:{user}!{id}:0:{}::\n", value("privsep")))
@@ -57,7 +63,8 @@ fn member() -> Fake {
 }
 
 fn wanted(more: Value) -> Invocation {
-    let mut args = json!({"cluster_name": "oracle", "logins": [{"name": "ansible", "purposes": ["storages"]}]});
+    let mut args =
+        json!({"cluster_name": "oracle", "logins": [{"name": "ansible", "purposes": ["storages"]}]});
     args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
     invocation(&MODULE, args)
 }
@@ -67,7 +74,8 @@ fn call(fake: &Fake, more: Value) -> Map<String, Value> {
 }
 
 fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
-    let mut call = invocation(&pve_access_info::MODULE, json!({"cluster_name": "oracle", "secrets_of": [name]}));
+    let mut call =
+        invocation(&pve_access_info::MODULE, json!({"cluster_name": "oracle", "secrets_of": [name]}));
     call.no_log = no_log;
     let result = fields(pve_access_info::run(&fake.node(), &call));
     result.get("secrets").map_or(&result["msg"], |secrets| &secrets[name]).clone()
@@ -90,7 +98,8 @@ fn a_login_is_made_once_with_just_the_privileges_of_its_purpose() {
     assert!(!format!("{result:?}{trail}").contains("SECRET"));
     assert_eq!(call(&fake, json!({}))["changed"], false);
 
-    let less = call(&fake, json!({"logins": [{"name": "ansible", "purposes": [], "privileges": ["VM.Audit"]}]}));
+    let less =
+        call(&fake, json!({"logins": [{"name": "ansible", "purposes": [], "privileges": ["VM.Audit"]}]}));
     assert_eq!(less["did"], json!(["change the role sddc-ansible"]));
     assert!(fake.machine().read(access::USERS).contains("role:sddc-ansible:VM.Audit:\n"));
 }
@@ -100,7 +109,10 @@ fn a_secret_goes_only_to_a_task_that_is_not_logged_and_only_that_of_a_login() {
     let fake = member();
     call(&fake, json!({}));
     assert!(secret_of(&fake, "ansible", true).as_str().unwrap().starts_with("SECRET-"));
-    assert_eq!(secret_of(&fake, "ansible", false), "the result would have secrets: give the task no_log: true");
+    assert_eq!(
+        secret_of(&fake, "ansible", false),
+        "the result would have secrets: give the task no_log: true"
+    );
     pvesh(&mut fake.machine(), "create", "/access/users/jane@pve/token/api", &["--privsep", "0"]);
     assert_eq!(secret_of(&fake, "jane", true), "the cluster has no login \"jane\" with a token");
 }
@@ -111,7 +123,11 @@ fn rotation_changes_the_secret_and_revocation_leaves_nothing() {
     call(&fake, json!({}));
     let former = secret_of(&fake, "ansible", true);
     let rotated = call(&fake, json!({"rotate": ["ansible"]}));
-    assert_eq!(rotated["did"], json!(["revoke the token ansible@pve!api", "make the token ansible@pve!api"]), "{rotated:?}");
+    assert_eq!(
+        rotated["did"],
+        json!(["revoke the token ansible@pve!api", "make the token ansible@pve!api"]),
+        "{rotated:?}"
+    );
     let new = secret_of(&fake, "ansible", true);
     assert!(new != former && new.as_str().unwrap().starts_with("SECRET-"));
 
@@ -158,7 +174,8 @@ fn rights_that_were_given_by_hand_stay_with_a_warning() {
 #[test]
 fn what_is_pasted_names_the_files_and_keeps_their_path_a_text() {
     let logins = json!([{"name": "ansible"}, {"name": "opentofu"}, {"name": "ci", "tool": "packer"}]);
-    let result = call(&member(), json!({"logins": logins, "directory": "/home/o'neil/", "api_host": "fd00::1"}));
+    let result =
+        call(&member(), json!({"logins": logins, "directory": "/home/o'neil/", "api_host": "fd00::1"}));
     let usage = r#"# ansible: into a play that uses community.proxmox
 module_defaults:
   group/community.proxmox.proxmox:
@@ -187,14 +204,17 @@ fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
     for number in 1.. {
         let fake = member();
         call(&fake, json!({"logins": [{"name": "old"}, {"name": "gone"}]}));
-        let more = json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
+        let more =
+            json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
         if killed_at(&fake, number, |node| run(node, &wanted(more.clone()))).is_some() {
             assert!(number > 9);
             break;
         }
         let result = call(&fake, more);
         assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
-        assert!(["old", "new"].iter().all(|name| secret_of(&fake, name, true).to_string().contains("SECRET-")));
+        assert!(
+            ["old", "new"].iter().all(|name| secret_of(&fake, name, true).to_string().contains("SECRET-"))
+        );
         assert!(!fake.machine().read(access::USERS).contains("gone"), "killed at {number}");
     }
 }

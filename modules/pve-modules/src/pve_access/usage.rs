@@ -31,7 +31,8 @@ pub(super) fn of(wanted: &ToolLogin, place: &Place<'_>) -> String {
     let (file, authority) = (format!("{directory}/{name}.token"), format!("{directory}/authority.pem"));
     let host = if place.host.contains(':') { format!("[{}]", place.host) } else { place.host.to_owned() };
     let url = format!("https://{host}:8006");
-    let secret = format!("\"$({} {})\"", if place.is_vault { "ansible-vault view" } else { "cat" }, quoted(&file));
+    let secret =
+        format!("\"$({} {})\"", if place.is_vault { "ansible-vault view" } else { "cat" }, quoted(&file));
     let token = access::token(name);
     let trusted = format!("export SSL_CERT_FILE={}", quoted(&authority));
     let by_name = || serde_json::from_value(json!(name)).unwrap_or(Tool::Ansible);
@@ -53,7 +54,9 @@ pub(super) fn of(wanted: &ToolLogin, place: &Place<'_>) -> String {
         }
         Tool::Opentofu => {
             let lines = vec![
-                format!("# {name}: into the shell that runs OpenTofu or Terraform with the provider bpg/proxmox"),
+                format!(
+                    "# {name}: into the shell that runs OpenTofu or Terraform with the provider bpg/proxmox"
+                ),
                 format!("export PROXMOX_VE_ENDPOINT={}", quoted(&format!("{url}/"))),
                 format!("export PROXMOX_VE_API_TOKEN='{token}='{secret}"),
             ];

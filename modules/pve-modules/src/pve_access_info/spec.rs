@@ -17,27 +17,37 @@ pub(super) static SPEC: Spec = TABLE.as_sent();
 const TABLE: Spec = Spec {
     options: &[
         CLUSTER_NAME,
-        Opt::new("secrets_of", Kind::List, &["Names of logins whose secrets are returned. The task must have C(no_log: true)."])
-            .elements(Kind::Str)
-            .default("[]")
-            .not_secret(),
+        Opt::new(
+            "secrets_of",
+            Kind::List,
+            &["Names of logins whose secrets are returned. The task must have C(no_log: true)."],
+        )
+        .elements(Kind::Str)
+        .default("[]")
+        .not_secret(),
     ],
     supports_check_mode: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("names", Kind::List, &["Names of all logins of the cluster."]).elements(Kind::Str).sample(r#"["ansible"]"#),
+        Ret::new("names", Kind::List, &["Names of all logins of the cluster."])
+            .elements(Kind::Str)
+            .sample(r#"["ansible"]"#),
         Ret::new("secrets", Kind::Dict, &["The secret of each token, by the names of O(secrets_of)."]),
         Ret::new("authority", Kind::Str, &["The certificate of the cluster's authority, as PEM."]),
     ],
-    notes: &["Proxmox VE keeps the secrets in C(/etc/pve/priv/token.cfg), which only root reads. Those of other users are never returned."],
+    notes: &[
+        "Proxmox VE keeps the secrets in C(/etc/pve/priv/token.cfg), which only root reads. Those of other users are never returned.",
+    ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_access", "Makes, rotates and revokes logins.")],
     requirements: &[ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_access_info",
         "List the logins of tools in a Proxmox VE cluster",
-        &["Returns the logins that M(sddc.pve.pve_access) has made, the cluster's authority, and the secrets that are asked for."],
+        &[
+            "Returns the logins that M(sddc.pve.pve_access) has made, the cluster's authority, and the secrets that are asked for.",
+        ],
     )
 };
 

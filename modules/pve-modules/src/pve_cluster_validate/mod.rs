@@ -30,7 +30,7 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             args.stable_for, args.timeout
         )));
     }
-    let is_report_only = args.report_only;
+    let (is_report_only, has_backups) = (args.report_only, args.backups);
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
@@ -40,6 +40,9 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let Waited { mut look, looks, is_unproven } = steps.attempt(node, "check until all is well", || {
         validate::wait_until_good(node, &expected, stable_for, deadline)
     })?;
+    if has_backups {
+        validate::add_backups(node, &expected, &mut look);
+    }
 
     let fatal = fatal_lines(&look.checks);
     if is_report_only {

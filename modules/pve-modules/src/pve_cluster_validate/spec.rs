@@ -17,6 +17,7 @@ pub(super) struct Args {
     views: Option<Vec<Option<View>>>,
     pub(super) skip: Vec<String>,
     pub(super) ignore: Vec<String>,
+    pub(super) backups: bool,
     pub(super) report_only: bool,
     pub(super) stable_for: u64,
     pub(super) timeout: u64,
@@ -119,6 +120,8 @@ const OPTIONS: &[Opt] = &[
     )
     .elements(Kind::Str)
     .default("[]"),
+    Opt::new("backups", Kind::Bool, &["Whether guests without a recent backup are named, once after the other checks. It takes some seconds."])
+        .default("false"),
     Opt::new(
         "report_only",
         Kind::Bool,

@@ -103,9 +103,12 @@ impl Wanted {
         for login in &self.logins {
             let name = &login.name;
             ensure!(!login.may(self.version).is_empty(), "the login {name:?} has no purpose: name one");
-            let is_one = |word: &&String| word.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.');
+            let is_one =
+                |word: &&String| word.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.');
             if let Some(word) = login.privileges.iter().find(|word| word.is_empty() || !is_one(word)) {
-                anyhow::bail!("{word:?} is not a privilege: give a list of names, as in [VM.Snapshot, Pool.Allocate]");
+                anyhow::bail!(
+                    "{word:?} is not a privilege: give a list of names, as in [VM.Snapshot, Pool.Allocate]"
+                );
             }
         }
         for name in &self.rotated {

@@ -11,7 +11,8 @@ pub fn plan(there: &Config, before: &Config, wanted: &Wanted) -> Vec<Change> {
     // Roles first: Proxmox VE refuses one with a privilege that it does not know, and then no user is left half made.
     let roles = wanted.logins.iter().filter_map(|login| role_of(there, login, wanted.version));
     let rest = wanted.logins.iter().flat_map(|Login { name, .. }| {
-        let [now, former] = [there, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
+        let [now, former] =
+            [there, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
         grant(there, name, now.is_none() || (wanted.rotated.contains(name) && now == former))
     });
     revoked.chain(roles).chain(rest).collect()
@@ -25,10 +26,15 @@ pub fn warnings(there: &Config, wanted: &Wanted) -> Vec<String> {
         let further = there.users.grants_of(&user).filter(|grant| grant.role != role(name));
         let further: Vec<String> = further.map(|grant| format!("{} on {}", grant.role, grant.path)).collect();
         if !further.is_empty() {
-            found.push(format!("{user} may do more than its purposes need: it also has {}", further.join(", ")));
+            found.push(format!(
+                "{user} may do more than its purposes need: it also has {}",
+                further.join(", ")
+            ));
         }
         if there.users.users.get(&user).is_some_and(|user| !user.is_enabled) {
-            found.push(format!("somebody has disabled {user}: its token does not work until the user is enabled"));
+            found.push(format!(
+                "somebody has disabled {user}: its token does not work until the user is enabled"
+            ));
         }
     }
     for name in wanted.revoked.iter().filter(|name| revoke(there, name).is_empty()) {
@@ -75,18 +81,30 @@ fn revoke(there: &Config, name: &str) -> Vec<Change> {
     // By itself: the removal of a user leaves the secrets of its tokens behind.
     let mut changes = Vec::from_iter(remove_token(there, name));
     if there.users.users.contains_key(&user) {
-        changes.push(Change::new(format!("remove the user {user}"), "delete", format!("/access/users/{user}")));
+        changes.push(Change::new(
+            format!("remove the user {user}"),
+            "delete",
+            format!("/access/users/{user}"),
+        ));
     }
     let is_in_use = there.users.grants.iter().any(|grant| grant.role == role && grant.to != user);
     if there.users.roles.contains_key(&role) && !is_in_use {
-        changes.push(Change::new(format!("remove the role {role}"), "delete", format!("/access/roles/{role}")));
+        changes.push(Change::new(
+            format!("remove the role {role}"),
+            "delete",
+            format!("/access/roles/{role}"),
+        ));
     }
     changes
 }
 
 fn remove_token(there: &Config, name: &str) -> Option<Change> {
     let id = token(name);
-    there.users.tokens.contains(&id).then(|| Change::new(format!("revoke the token {id}"), "delete", token_path(name)))
+    there
+        .users
+        .tokens
+        .contains(&id)
+        .then(|| Change::new(format!("revoke the token {id}"), "delete", token_path(name)))
 }
 
 fn token_path(name: &str) -> String {

@@ -34,7 +34,9 @@ const GUESTS: &str = "Datastore.AllocateSpace Datastore.AllocateTemplate Datasto
 impl Purpose {
     fn privileges(self) -> &'static [&'static str] {
         match self {
-            Self::Read => &["Datastore.Audit Mapping.Audit Pool.Audit SDN.Audit Sys.Audit VM.Audit VM.GuestAgent.Audit"],
+            Self::Read => {
+                &["Datastore.Audit Mapping.Audit Pool.Audit SDN.Audit Sys.Audit VM.Audit VM.GuestAgent.Audit"]
+            }
             Self::Storages => &["Datastore.Allocate Datastore.Audit"],
             Self::Guests => &[GUESTS],
             // Packer types on the console, and deletes the medium that it has uploaded.

@@ -71,8 +71,17 @@ fn parse_node(word: &str) -> Option<(&str, u32)> {
     }
 }
 
-/// Reads `resources.cfg` or `rules.cfg`.
+/// Reads `resources.cfg` or `rules.cfg`, or another file of sections, such as `jobs.cfg`.
 pub fn parse(bytes: &[u8]) -> Vec<Section> {
+    sections(bytes, false)
+}
+
+/// Reads a file in which a list is a key that is repeated, such as `notifications.cfg`: its value has a line for each.
+pub fn parse_with_lists(bytes: &[u8]) -> Vec<Section> {
+    sections(bytes, true)
+}
+
+fn sections(bytes: &[u8], has_lists: bool) -> Vec<Section> {
     let mut sections: Vec<Section> = Vec::new();
     for line in bytes.split(|byte| *byte == b'\n') {
         let text = written(line);
@@ -90,7 +99,8 @@ pub fn parse(bytes: &[u8]) -> Vec<Section> {
         let (key, value) = text.trim().split_once([' ', '\t']).unwrap_or((text.trim(), "1"));
         let is_escaped = key == "comment" && section.kind.ends_with("affinity");
         let value = if is_escaped { unescaped(value.trim()) } else { value.trim().to_owned() };
-        section.values.insert(key.to_owned(), value);
+        let earlier = section.value(key).filter(|_| has_lists).map(|earlier| format!("{earlier}\n"));
+        section.values.insert(key.to_owned(), earlier.unwrap_or_default() + &value);
     }
     sections
 }

@@ -54,15 +54,21 @@ impl UserConfig {
             let id = field(1).to_owned();
             match field(0) {
                 "user" => {
-                    config.users.insert(id, User { is_enabled: field(2) == "1", comment: field(7).to_owned() });
+                    config
+                        .users
+                        .insert(id, User { is_enabled: field(2) == "1", comment: field(7).to_owned() });
                 }
                 "token" => drop(config.tokens.insert(id)),
                 "group" => drop(config.groups.insert(id, list(field(2)))),
                 "role" => drop(config.roles.insert(id, list(field(2)))),
                 "pool" => drop(config.pools.insert(id, list(field(3)))),
                 "acl" => {
-                    for (path, to) in list(field(2)).iter().flat_map(|path| list(field(3)).into_iter().map(move |to| (path, to))) {
-                        let grant = |role| Grant { to: to.clone(), role, path: path.clone(), propagates: id == "1" };
+                    for (path, to) in list(field(2))
+                        .iter()
+                        .flat_map(|path| list(field(3)).into_iter().map(move |to| (path, to)))
+                    {
+                        let grant =
+                            |role| Grant { to: to.clone(), role, path: path.clone(), propagates: id == "1" };
                         config.grants.extend(list(field(4)).into_iter().map(grant));
                     }
                 }
@@ -91,7 +97,8 @@ mod tests {
             "user:a@pve:0:0::::mine::\ntoken:a@pve!api:0:0::\n\ngroup:ops:a@pve,b@pve::\n\npool:web::100,101:local:\n\n\
              role:own:VM.Audit,Sys.Audit:\n\nacl:1:/:a@pve,b@pve:own:\nacl:0:/vms:@ops,c@pve:PVEAdmin,own:\n",
         );
-        let granted: Vec<_> = config.grants_of("a@pve").map(|grant| (&*grant.path, &*grant.role, grant.propagates)).collect();
+        let granted: Vec<_> =
+            config.grants_of("a@pve").map(|grant| (&*grant.path, &*grant.role, grant.propagates)).collect();
         assert_eq!(granted, [("/", "own", true), ("/vms", "PVEAdmin", false), ("/vms", "own", false)]);
         assert_eq!(config.users["a@pve"], User { is_enabled: false, comment: "mine".to_owned() });
         assert!(config.tokens.contains("a@pve!api") && config.pools["web"].contains("101"));

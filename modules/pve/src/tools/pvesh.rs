@@ -87,7 +87,8 @@ pub fn get<T: DeserializeOwned>(node: &Node, path: &str, parameters: &[&str]) ->
     ensure!(output.is_success(), "{}", reason(&output));
     // A storage's plugin may print before the answer.
     let answer = output.stdout.lines().last().unwrap_or_default();
-    serde_json::from_str(answer).with_context(|| format!("the answer of the API for {path} is not as expected"))
+    serde_json::from_str(answer)
+        .with_context(|| format!("the answer of the API for {path} is not as expected"))
 }
 
 /// Why a call failed, without the usage that follows a wrong parameter.

@@ -14,6 +14,7 @@ mod view;
 
 use std::time::Duration;
 
+use crate::datacenter::overdue;
 use crate::formats::check::{Check, Selection, describe};
 use crate::formats::facts::{ClusterConfig, NodeFacts};
 use crate::formats::finding::Finding;
@@ -23,12 +24,12 @@ use crate::{Deadline, Node, Progress};
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
-/// All of them, with those that are made where Ceph or high availability is in use.
+/// All of them, with those that are made where Ceph, high availability or backup jobs are in use.
 pub fn checks() -> Vec<Check> {
-    [describe(CHECKS), describe(ceph::CHECKS), ha::checks()].concat()
+    [describe(CHECKS), describe(ceph::CHECKS), ha::checks(), vec![overdue::CHECK]].concat()
 }
 
-/// Ids of the checks of Ceph and high availability.
+/// Ids of the checks of Ceph, high availability and backups.
 pub fn upper_checks() -> impl Iterator<Item = &'static str> {
     checks().into_iter().skip(CHECKS.len()).map(|check| check.id)
 }
@@ -133,6 +134,16 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
     };
     // Why a view could not be read is the finding of `views-agree`.
     Look { facts, view: view.ok().flatten(), checks }
+}
+
+/// Adds whether the guests of this node have their backups. Not part of each look: it asks storages, which takes seconds, and waiting
+/// would not help.
+pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
+    let selection = expected.selection();
+    if look.view.is_some() && !selection.skips_all(&[overdue::CHECK]) {
+        look.checks
+            .extend(overdue::look(node, &look.facts).map(|found| selection.judge(&overdue::CHECK, found)));
+    }
 }
 
 /// What waiting for a good cluster saw.

@@ -1,0 +1,194 @@
+//! What a new cluster needs before people use it: a login with which community.proxmox works and does nothing else, the cluster's
+//! settings, and a check that names guests without a backup.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use super::Scenario;
+use super::ha::CT;
+use super::monitoring::RECEIVER;
+use super::play::Play;
+use super::scene::{Scene, refused, same};
+use crate::lab::{LINKS, Node};
+use xtask::command::Cmd;
+use xtask::venv;
+
+/// The package that has community.proxmox 2.1.0, and the library that this needs beside requests.
+const ANSIBLE: &str = "15.0.0";
+const PROXMOXER: &str = "proxmoxer==2.3.0";
+const UNPACK: &str = "import sys, zipfile; wheel = zipfile.ZipFile(sys.argv[1]); \
+    wheel.extractall(sys.argv[2], [name for name in wheel.namelist() if name.startswith('ansible_collections/community/proxmox/')])";
+const LIMIT: Duration = Duration::from_secs(60);
+const PASSWORD: &str = "mail-Secret-1";
+
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "day-after",
+    what: "the example with community.proxmox works by a token that is rotated and revoked; mail arrives; missing backups are named",
+    is_long: true,
+    run: |scene| {
+        let nodes = scene.fresh(2)?;
+        scene.lab.delays(false)?;
+        scene.sh(nodes[0], CT)?;
+        let home = scene.dir().join("home");
+        example(scene, &home)?;
+        logins(scene, nodes[1], &home)?;
+        settings(scene, &nodes)?;
+        backups(scene, nodes[0])?;
+        scene.lab.down(false)
+    },
+}];
+
+/// A folder with community.proxmox and proxmoxer.
+fn community(scene: &Scene<'_>) -> Result<PathBuf> {
+    let folder = scene.project.target().join(format!("community-proxmox-{ANSIBLE}"));
+    if !folder.join("proxmoxer").exists() {
+        let python = || venv::program(scene.project, "python");
+        let pip = |verb: &str| {
+            python().args(["-m", "pip", verb, "--quiet", "--disable-pip-version-check", "--no-deps"])
+        };
+        // The package asks for a newer Python than the one collection in it does.
+        let wanted =
+            ["--only-binary=:all:", "--python-version=3.13", &format!("ansible=={ANSIBLE}"), "--dest"];
+        pip("download").args(wanted).arg(&folder).run()?;
+        let wheel = folder.join(format!("ansible-{ANSIBLE}-py3-none-any.whl"));
+        python().args(["-c", UNPACK]).arg(&wheel).arg(&folder).run()?;
+        fs::remove_file(wheel)?;
+        pip("install").args([PROXMOXER, "--target"]).arg(&folder).run()?;
+    }
+    Ok(folder)
+}
+
+fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
+    let community = community(scene)?.display().to_string();
+    let play = |label: &str| {
+        Play::new(scene.project, "docs/examples/site.yml", scene.dir().join(format!("{label}.log")))
+            .env("HOME", &home.display().to_string())
+            .env("PYTHONPATH", &community)
+            .env(
+                "ANSIBLE_COLLECTIONS_PATH",
+                &format!("{}:{community}", scene.project.collections().display()),
+            )
+            .succeed()
+    };
+    let first = play("example")?;
+    ensure!(first.output.contains("guests: lxc/101"), "the guest is not listed:\n{}", first.output);
+    same("changes of the second run", &Vec::<String>::new(), &play("example-again")?.changed)
+}
+
+fn logins(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
+    let files = home.join(".config/sddc-pve/sddc-cluster");
+    let file = files.join("ansible.token");
+    let read = || fs::read_to_string(&file).context("the token's file");
+    let status = |secret: &str, method: &str, path: &str| {
+        Cmd::new("curl")
+            .args([
+                "--silent",
+                "--noproxy",
+                "*",
+                "--output",
+                "/dev/null",
+                "--write-out",
+                "%{http_code}",
+                "--request",
+                method,
+            ])
+            .args(["--header", &format!("Authorization: PVEAPIToken=ansible@pve!api={secret}"), "--cacert"])
+            .arg(files.join("authority.pem"))
+            .arg(format!("https://{}:8006/api2/json{path}", node.address(LINKS[0])))
+            .read()
+    };
+    let play = |label: &str, more: &[&str]| {
+        let play = scene.play("access.yml", label).env("HOME", &home.display().to_string());
+        play.args(more.iter().copied()).succeed()
+    };
+    let first = read()?;
+    same("mode of the token's file", &0o600, &(fs::metadata(&file)?.permissions().mode() & 0o777))?;
+    for (method, path, wanted) in [
+        ("GET", "/cluster/status", "200"),
+        ("POST", "/access/users", "403"),
+        ("PUT", "/cluster/options", "403"),
+    ] {
+        same(path, &wanted, &status(&first, method, path)?.trim())?;
+    }
+
+    let rotated = play("rotate", &["-e", "pve_access_rotate=ansible", "-vvv", "--diff"])?;
+    let second = read()?;
+    ensure!(rotated.output.contains("api_user: ansible@pve"), "nothing to paste is shown");
+    let logged =
+        scene.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
+    ensure!(!logged.contains(&first) && !logged.contains(&second), "a secret was logged");
+    same("the former secret", &"401", &status(&first, "GET", "/version")?.trim())?;
+    same("the new secret", &"200", &status(&second, "GET", "/version")?.trim())?;
+    same("a purpose that is no longer named", &"403", &status(&second, "POST", "/storage")?.trim())?;
+
+    let vault = ["-e", "pve_access_vault_password=open"];
+    play("vault", &vault)?;
+    fs::write(home.join("password"), "open")?;
+    let view = venv::program(scene.project, "ansible-vault").args(["view", "--vault-password-file"]);
+    same(
+        "the secret in the vault",
+        &second.as_str(),
+        &view.arg(home.join("password")).arg(&file).read()?.trim(),
+    )?;
+    same("changes of the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
+
+    play("revoke", &["-e", "pve_access_revoke=ansible"])?;
+    same("the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
+    ensure!(!file.exists(), "the file of a revoked token is left");
+    scene.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
+}
+
+fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let wanted = format!(
+        "pve_migration_network={} pve_notification_mail=admin@example.org pve_monitoring_smarthost=127.0.0.1:25 \
+         pve_monitoring_login=jane pve_monitoring_password={PASSWORD} pve_backup_storage=backup pve_backup_keep=keep-last=3",
+        LINKS[1].subnet()
+    );
+    let play = |book: &str, label: &str| scene.play(book, label).args(["-e", &wanted]);
+    let receive = |node: Node| {
+        scene.lab.write(node, "/root/receiver.py", RECEIVER)?;
+        let listens = "timeout 20 sh -c 'until ss -ltn | grep -q :25; do sleep 0.1; done'";
+        scene.sh(node, &format!("systemd-run --quiet --unit receiver python3 /root/receiver.py && {listens}"))
+    };
+    receive(nodes[0])?;
+    let before = scene.untouched(nodes)?;
+    refused(
+        &play("datacenter.yml", "no-mail-server").run()?,
+        &["[ERROR mail-server] pve2 can't reach"],
+        LIMIT,
+    )?;
+    scene.still(&before)?;
+
+    receive(nodes[1])?;
+    let deployed = play("deploy.yml", "deploy").succeed()?;
+    ensure!(
+        deployed.output.contains("101 (none yet)"),
+        "the guest without a backup is not named:\n{}",
+        deployed.output
+    );
+    let again = play("datacenter.yml", "again").args(["-vvv"]).succeed()?;
+    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure!(!again.output.contains(PASSWORD), "the mail server's password is shown");
+    for node in nodes {
+        same("test messages", &"1", &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim())?;
+    }
+    let stored = scene.sh(nodes[1], "cd /etc/pve; cat datacenter.cfg jobs.cfg priv/notifications.cfg")?;
+    for line in [&format!("network={}", LINKS[1].subnet()), "prune-backups keep-last=3", PASSWORD] {
+        ensure!(stored.contains(line), "{line} is not in:\n{stored}");
+    }
+    Ok(())
+}
+
+fn backups(scene: &Scene<'_>, node: Node) -> Result<()> {
+    for (made, is_named) in [("2 days ago", true), ("now", false)] {
+        let name = format!("vzdump-lxc-101-$(date -d '{made}' +%Y_%m_%d-%H_%M_%S).tar.zst");
+        scene.sh(node, &format!("mkdir -p /mnt/backup/dump && touch /mnt/backup/dump/{name}"))?;
+        let output = scene.play("check.yml", "check").succeed()?.output;
+        same(&format!("a warning for a backup of {made}"), &is_named, &output.contains("backups-recent"))?;
+    }
+    Ok(())
+}

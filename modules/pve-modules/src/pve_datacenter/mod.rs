@@ -1,0 +1,114 @@
+//! `pve_datacenter`: sets what belongs to a whole cluster, once it is sure that it would work: the network for migrations, who gets
+//! Proxmox VE's own mail, and the nightly backup.
+
+mod spec;
+
+use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
+use pve::Node;
+use pve::datacenter::checks::{CHECKS, Subject};
+use pve::datacenter::{Config, Setting, Wanted, backup, mail};
+use pve::formats::check::Selection;
+use pve::formats::facts::NodeFacts;
+use pve::formats::finding::{fatal_lines, warning_lines};
+use pve::tools::names;
+
+use crate::settings::{self, Work};
+use crate::steps::Steps;
+use crate::{commas, ranges};
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call) };
+
+fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
+    let args: Args = ranges::args(call)?;
+    let wanted = wanted(&args)?;
+    let mut steps = Steps::start(node);
+    let ended = look_and_apply(node, call, &args, &wanted, &mut steps);
+    steps.close(node, ended)
+}
+
+fn wanted(args: &Args) -> anyhow::Result<Wanted> {
+    let job = |storage: &str| {
+        let keep = args.backup_keep.as_deref().map(backup::retention).transpose()?;
+        Ok(backup::Job {
+            storage: storage.to_owned(),
+            schedule: args.backup_schedule.trim().to_owned(),
+            keep,
+        })
+    };
+    let mail = match &args.mail {
+        None => Setting::Kept,
+        Some(mail) if mail["state"] == "absent" => Setting::Absent,
+        Some(mail) => {
+            let route: mail::Route = serde_json::from_value(mail.clone())?;
+            route.check()?;
+            Setting::Is(route)
+        }
+    };
+    Ok(Wanted {
+        migration: setting(args.migration_network.as_deref(), str::parse)?,
+        mail,
+        backup: setting(args.backup_storage.as_deref(), job)?,
+    })
+}
+
+fn setting<T>(written: Option<&str>, read: impl Fn(&str) -> anyhow::Result<T>) -> anyhow::Result<Setting<T>> {
+    Ok(match written.map(str::trim) {
+        None | Some("") => Setting::Kept,
+        Some("absent") => Setting::Absent,
+        Some(text) => Setting::Is(read(text)?),
+    })
+}
+
+fn look_and_apply(
+    node: &Node,
+    call: &Invocation,
+    args: &Args,
+    wanted: &Wanted,
+    steps: &mut Steps,
+) -> Result<Outcome, Failure> {
+    settings::ensure_member(node, &args.cluster_name)?;
+    let (name, there) = (names::own_name(node)?, Config::read(node)?);
+    let others: Vec<NodeFacts> = args
+        .nodes
+        .iter()
+        .filter(|other| other.name != name)
+        .filter_map(|other| other.facts().cloned())
+        .collect();
+    let ignore = commas::split(&args.ignore);
+    let subject = Subject { node, name: &name, others: &others, there: &there, wanted };
+    let checks = steps.run(node, "check whether it would work", || {
+        Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject)
+    });
+    let refusals = fatal_lines(&checks);
+    if !refusals.is_empty() {
+        return Err(
+            Failure::new(format!("nothing was changed\n{}", refusals.join("\n"))).with("checks", checks)
+        );
+    }
+    steps.warnings.extend(warning_lines(&checks));
+
+    let work = Work {
+        operation: "datacenter",
+        cluster_name: &args.cluster_name,
+        audit: args.audit,
+        timeout: args.timeout,
+        is_check: call.check_mode,
+    };
+    let mut lines = work.apply(node, steps, || Ok(Config::read(node)?.plan(wanted)))?;
+    let is_tested = args.test_mail && wanted.mail.value().is_some() && !call.check_mode;
+    if is_tested && steps.attempt(node, "send a test message", || mail::test_once(node))? {
+        lines.push(format!("send a test message from {name}"));
+    }
+    let outcome = work.outcome(&lines, "the cluster's settings are as configured").with("checks", checks);
+    let (before, after) = there.compared(wanted);
+    Ok(if before == after {
+        outcome
+    } else {
+        outcome.diff(Diff::text("settings of the cluster", before, after))
+    })
+}
+
+#[cfg(test)]
+mod tests;

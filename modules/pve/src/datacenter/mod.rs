@@ -1,0 +1,80 @@
+//! Settings of a whole cluster: the network for migrations, who gets Proxmox VE's own mail, and the nightly backup.
+
+pub mod backup;
+pub mod checks;
+pub mod mail;
+mod migration;
+pub mod overdue;
+
+use crate::Node;
+use crate::formats::network::Network;
+use crate::tools::pvesh::Change;
+
+/// What is wanted of one setting.
+#[derive(Clone, Debug, Default)]
+pub enum Setting<T> {
+    /// It stays as it is.
+    #[default]
+    Kept,
+    /// It is removed.
+    Absent,
+    /// It is this.
+    Is(T),
+}
+
+impl<T> Setting<T> {
+    /// The value that it is to have, if any.
+    pub fn value(&self) -> Option<&T> {
+        if let Self::Is(value) = self { Some(value) } else { None }
+    }
+}
+
+/// What is wanted. Nothing else is touched.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    /// Where guests move.
+    pub migration: Setting<Network>,
+    /// Who gets mail.
+    pub mail: Setting<mail::Route>,
+    /// The nightly backup.
+    pub backup: Setting<backup::Job>,
+}
+
+/// What the cluster has.
+#[derive(Clone, Debug)]
+pub struct Config {
+    migration: migration::Config,
+    mail: mail::Config,
+    backup: backup::Config,
+}
+
+impl Config {
+    /// Reads it.
+    pub fn read(node: &Node) -> anyhow::Result<Self> {
+        Ok(Self {
+            migration: migration::Config::read(node)?,
+            mail: mail::Config::read(node)?,
+            backup: backup::Config::read(node)?,
+        })
+    }
+
+    /// The changes that make it as wanted.
+    pub fn plan(&self, wanted: &Wanted) -> Vec<Change> {
+        let migration = self.migration.plan(&wanted.migration);
+        migration
+            .into_iter()
+            .chain(self.mail.plan(&wanted.mail))
+            .chain(self.backup.plan(&wanted.backup))
+            .collect()
+    }
+
+    /// The settings as they are and as they will be, one a line, without the password.
+    pub fn compared(&self, wanted: &Wanted) -> (String, String) {
+        let parts = [
+            self.migration.compared(&wanted.migration),
+            self.mail.compared(&wanted.mail),
+            self.backup.compared(&wanted.backup),
+        ];
+        parts.into_iter().unzip()
+    }
+}
