@@ -2,7 +2,7 @@
 - name: Check the variables
   ansible.builtin.assert:
     that:
-      - pve_migration_network or pve_notification_mail or pve_backup_storage
+      - "[pve_migration_network, pve_notification_mail, pve_backup_storage] is any"
       - __pve_mail.faults | length == 0
     fail_msg: >-
       {{ __pve_mail.faults | first | default('nothing is named: set pve_migration_network, pve_notification_mail or pve_backup_storage') }}

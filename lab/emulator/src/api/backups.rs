@@ -1,4 +1,4 @@
-//! Backup jobs, their schedules, and the backups in a directory storage. No job ever runs, and a schedule is a time of each day in UTC.
+//! Backup jobs, and the backups in a directory storage. No job ever runs.
 
 use std::fs;
 
@@ -9,13 +9,11 @@ use crate::ceph;
 use crate::host::Host;
 
 const JOBS: &str = "/etc/pve/jobs.cfg";
-const DAY: u64 = 86400;
 
 /// Makes, changes or removes a job.
 pub fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     let (host, params) = (request.host, &request.params);
     request.caller.require(host, "/", "Sys.Modify")?;
-    params.get("schedule").map(|schedule| time_of_day(schedule)).transpose()?;
     let id = id.or(params.get("id").map(String::as_str)).unwrap_or_default();
     let refusal = match request.method {
         "POST" => ApiError::die(format!("Job '{id}' already exists\n")),
@@ -24,29 +22,6 @@ pub fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     lock::with_cluster_lock(host, "file-jobs_cfg", || {
         sections::change(host, JOBS, &format!("vzdump: {id}"), request.method, params.clone(), refusal)
     })
-}
-
-/// `GET /cluster/jobs/schedule-analyze`.
-pub fn times(request: &Request<'_>) -> Answer {
-    let number = |key: &str| request.params.get(key).and_then(|text| text.parse::<u64>().ok());
-    let at = time_of_day(request.params.get("schedule").map_or("", String::as_str))?;
-    let start = number("starttime").unwrap_or_else(crate::tasks::epoch);
-    let all = (start / DAY..).map(|day| day * DAY + at).filter(|time| *time > start);
-    let times = all.zip(0..number("iterations").unwrap_or(10)).map(|(time, _)| json!({"timestamp": time}));
-    Ok(Value::from_iter(times).into())
-}
-
-fn time_of_day(schedule: &str) -> Result<u64, ApiError> {
-    let time = schedule
-        .split_once(':')
-        .and_then(|(hour, minute)| Some((hour.parse::<u64>().ok()?, minute.parse::<u64>().ok()?)));
-    match time {
-        Some((hour @ ..24, minute @ ..60)) => Ok(hour * 3600 + minute * 60),
-        _ => {
-            let fault = format!("invalid format - invalid calendar event '{schedule}'\n");
-            Err(ApiError::parameters([("schedule".to_owned(), fault)].into()))
-        }
-    }
 }
 
 /// `GET /nodes/NODE/storage/ID/content`, as far as it has backups: of this node, whichever is named.

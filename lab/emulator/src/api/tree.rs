@@ -39,7 +39,6 @@ pub fn call(request: &Request<'_>) -> Answer {
         (_, ["cluster", "notifications", rest @ ..]) => notifications::call(request, rest),
         ("POST", ["cluster", "backup"]) => backups::change(request, None),
         ("PUT" | "DELETE", ["cluster", "backup", id]) => backups::change(request, Some(id)),
-        ("GET", ["cluster", "jobs", "schedule-analyze"]) => backups::times(request),
         ("GET", ["nodes", _, "storage", id, "content"]) => backups::stored(host, id),
         ("GET", ["nodes", node, kind @ ("qemu" | "lxc")]) => listings::guests(request, Some((node, kind))),
         ("GET", ["storage", id]) => listings::storage(request, id),

@@ -56,14 +56,6 @@ fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> 
         }
         ["cluster", _, "targets", ..] if machine.path(REFUSING).exists() => return Err("535 bad login\n"),
         ["cluster", _, "targets", ..] => {}
-        ["cluster", "jobs", _] if value("schedule") == "nightly" => {
-            return Err("400 Parameter verification failed.\nschedule: invalid\npvesh get");
-        }
-        // Every day at midnight.
-        ["cluster", "jobs", _] => {
-            let day = value("starttime").parse::<u64>().unwrap() / DAY;
-            return Ok(json!([{"timestamp": (day + 1) * DAY}, {"timestamp": (day + 2) * DAY}]).to_string());
-        }
         ["nodes", _, "storage", "gone", _] => return Err("storage 'gone' is not online\n"),
         ["nodes", node, "storage", id, _] => {
             return Ok(format!("[{}]", machine.read(&format!("/backups/{node}-{id}"))));
@@ -71,6 +63,13 @@ fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> 
         ref other => panic!("{other:?}"),
     }
     Ok(String::new())
+}
+
+/// Every schedule is midnight.
+fn calendar(words: &[&str]) -> Result<String, &'static str> {
+    let number = |word: &str| word.parse::<u64>().unwrap();
+    let time = |moment: &&str| format!("{}\n", (number(moment) / DAY + number(words[1])) * DAY);
+    if words[0] == "nightly" { Err("unable to parse\n") } else { Ok(words[2..].iter().map(time).collect()) }
 }
 
 fn member() -> Fake {
@@ -83,13 +82,14 @@ fn member() -> Fake {
     fake.on(|machine, cmd| {
         let words: Vec<&str> =
             cmd.args.iter().map(String::as_str).chain(cmd.input().split_terminator('\0')).collect();
-        let words = match (cmd.program.as_str(), words.as_slice()) {
+        let answer = match (cmd.program.as_str(), words.as_slice()) {
             ("env", [_, "pvesh", words @ ..] | [_, "perl", "-e", _, "--", words @ ..]) | ("pvesh", words) => {
-                words
+                pvesh(machine, words)
             }
+            ("perl", ["-MPVE::CalendarEvent", "-e", _, "--", words @ ..]) => calendar(words),
             _ => return None,
         };
-        Some(Ok(match pvesh(machine, words) {
+        Some(Ok(match answer {
             Ok(stdout) => Output { code: Some(0), stdout, stderr: String::new() },
             Err(stderr) => Output { code: Some(255), stdout: String::new(), stderr: stderr.to_owned() },
         }))
@@ -177,7 +177,7 @@ fn what_would_not_work_changes_nothing() {
         (json!({"backup_storage": "local"}), "[ERROR backup-kept] the storage local has backups already"),
         (
             json!({"backup_schedule": "nightly"}),
-            "[ERROR backup-schedule] the schedule \"nightly\" is refused: schedule: invalid (",
+            "[ERROR backup-schedule] the schedule \"nightly\" is refused: unable to parse (",
         ),
         (json!({"backup_keep": "7"}), "does not say which backups are kept"),
     ] {

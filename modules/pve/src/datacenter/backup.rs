@@ -69,18 +69,6 @@ pub(super) fn stored(node: &Node, on: &str, storage: &str) -> anyhow::Result<Vec
     listed.with_context(|| format!("{on} can't read the storage {storage}"))
 }
 
-/// The next so many times of a schedule after a moment, as Proxmox VE's scheduler works them out.
-pub(super) fn times(node: &Node, schedule: &str, after: u64, count: usize) -> anyhow::Result<Vec<u64>> {
-    #[derive(Deserialize)]
-    struct Time {
-        timestamp: u64,
-    }
-    let parameters =
-        ["--schedule", schedule, "--starttime", &after.to_string(), "--iterations", &count.to_string()];
-    let times: Vec<Time> = pvesh::get(node, "/cluster/jobs/schedule-analyze", &parameters)?;
-    Ok(times.iter().map(|time| time.timestamp).collect())
-}
-
 /// Our job as the cluster has it.
 #[derive(Clone, Debug)]
 pub(super) struct Config(Option<Section>);

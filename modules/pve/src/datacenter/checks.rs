@@ -11,7 +11,7 @@ use crate::formats::facts::{Address, NodeFacts};
 use crate::formats::finding::Finding;
 use crate::formats::network::Network;
 use crate::formats::storages;
-use crate::tools::{names, network};
+use crate::tools::{calendar, names, network};
 
 /// The cluster's storages.
 pub const STORAGES: &str = "/etc/pve/storage.cfg";
@@ -123,14 +123,11 @@ fn mail_server(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Res
     Finding::failed(text, "set pve_monitoring_smarthost to a server that every node reaches")
 }
 
-fn backup_schedule(&Subject { node, there, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn backup_schedule(&Subject { node, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
-    if there.backup.plan(&wanted.backup).is_none() {
-        return Finding::passed("the job has this schedule");
-    }
     let hint = "write it as 02:00, or as sat 21:30";
-    match backup::times(node, &job.schedule, node.now().duration_since(UNIX_EPOCH)?.as_secs(), 1) {
-        Ok(times) if times.is_empty() => {
+    match calendar::after(node, &job.schedule, 1, &[node.now().duration_since(UNIX_EPOCH)?.as_secs()]) {
+        Ok(times) if times == [None] => {
             Finding::failed(format!("the schedule {:?} has no next time", job.schedule), hint)
         }
         Ok(_) => Finding::passed(""),

@@ -12,6 +12,7 @@ use crate::formats::finding::Finding;
 use crate::formats::ha_config::Section;
 use crate::formats::user_config::UserConfig;
 use crate::formats::{dates, storages};
+use crate::tools::calendar;
 use crate::{Node, access};
 
 /// The node's tasks: one that runs has its id and one more word (PVE/INotify.pm, `write_active_workers`).
@@ -127,15 +128,9 @@ fn overdue(
     let is_running = String::from_utf8_lossy(&tasks)
         .lines()
         .any(|line| line.contains(":vzdump:") && line.split(' ').count() == 2);
-    // Each question takes a second or two. Asked from the oldest backup on, one is enough where all is well.
-    let mut missed = 0;
-    while let Some(oldest) = late.values().flatten().copied().filter(|time| *time >= missed).min() {
-        let times = backup::times(node, schedule, oldest, 2)?;
-        if times.get(usize::from(is_running)).is_none_or(|due| due + START > now) {
-            break;
-        }
-        missed = times[0].max(oldest + 1);
-    }
-    late.retain(|_, last| last.is_none_or(|last| last < missed));
+    let made: Vec<u64> = late.values().flatten().copied().collect();
+    let due: BTreeMap<_, _> =
+        made.iter().zip(calendar::after(node, schedule, 1 + u8::from(is_running), &made)?).collect();
+    late.retain(|_, last| last.is_none_or(|last| due[&last].is_some_and(|due| due + START <= now)));
     Ok(late)
 }

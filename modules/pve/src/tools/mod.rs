@@ -3,6 +3,7 @@
 pub mod api;
 pub mod apt;
 pub mod apt_get;
+pub mod calendar;
 pub mod ceph;
 pub mod cfgtool;
 pub mod cloud_init;
