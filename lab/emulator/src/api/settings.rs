@@ -255,6 +255,7 @@ pub fn add_storage(request: &Request<'_>) -> Answer {
         required("type", Kind::Text),
         required("storage", Kind::Text),
         optional("path", Kind::Text),
+        optional("is_mountpoint", Kind::Text),
         optional("content", Kind::Text),
     ];
     schema::verify(&schema, params)?;
