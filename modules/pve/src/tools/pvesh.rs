@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const LOCALE: &str = "LC_ALL=C.UTF-8";
 
 /// All that /usr/bin/pvesh does, with further arguments from standard input: it has no other way to take a secret unseen.
-const FED: &str = r"local $/; push @ARGV, split(/\0/, <STDIN>); require PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()";
+const FED: &str = r"push @ARGV, split(/\0/, do { local $/; <STDIN> }); require PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()";
 
 /// One call that changes something.
 #[derive(Clone, Debug)]
