@@ -252,6 +252,20 @@ fn a_test_message_is_sent_until_the_server_takes_it_and_again_when_the_login_cha
 }
 
 #[test]
+fn a_port_that_proxmox_ve_takes_for_a_text_is_sent_again() {
+    let (fake, mut left) = (member(), 2);
+    fake.on(move |_, cmd| {
+        (left > 0 && cmd.line().contains("--port")).then(|| {
+            left -= 1;
+            let stderr = "error: invalid type: string \"587\", expected u16\n".to_owned();
+            Ok(Output { code: Some(255), stdout: String::new(), stderr })
+        })
+    });
+    assert_eq!(call(&fake, json!({})).get("changed"), Some(&json!(true)));
+    assert_eq!(fake.calls().iter().filter(|call| call.contains("--port")).count(), 3);
+}
+
+#[test]
 fn what_is_not_named_stays_and_what_is_absent_goes() {
     let fake = member();
     call(&fake, json!({}));

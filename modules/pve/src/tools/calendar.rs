@@ -1,5 +1,5 @@
 //! Schedules, by the library of Proxmox VE's own scheduler (PVE/CalendarEvent.pm). The API's `schedule-analyze` takes one moment a call,
-//! and hands it to that library as a text, which is refused.
+//! and may hand it to that library as a text, which is refused.
 
 use std::time::Duration;
 

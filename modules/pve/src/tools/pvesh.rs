@@ -18,6 +18,11 @@ const LOCALE: &str = "LC_ALL=C.UTF-8";
 /// All that /usr/bin/pvesh does, with further arguments from standard input: it has no other way to take a secret unseen.
 const FED: &str = r"push @ARGV, split(/\0/, do { local $/; <STDIN> }); require PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()";
 
+/// What Proxmox VE says now and then of a correct number, before it has changed anything: whether its Rust library takes one for a
+/// text depends on the order of a Perl hash (perlmod's `RSPL_type_flags`). Such a call is repeated so many times.
+const NUMBER_AS_TEXT: &str = "invalid type: string";
+const REPEATS: usize = 8;
+
 /// One call that changes something.
 #[derive(Clone, Debug)]
 pub struct Change {
@@ -56,7 +61,14 @@ impl Change {
                     .stdin(format!("--{key}\0{}", value.expose_secret()).into())
             }
         };
-        Ok(node.run(&cmd)?)
+        let mut output = node.run(&cmd)?;
+        for _ in 0..REPEATS {
+            if !output.stderr.contains(NUMBER_AS_TEXT) {
+                break;
+            }
+            output = node.run(&cmd)?;
+        }
+        Ok(output)
     }
 }
 
