@@ -22,13 +22,13 @@
   ansible.builtin.import_playbook: monitoring.yml
   when: "(groups.monitoring | default([]) or __pve_metrics_wanted) and __pve_has_cluster"
 
+- name: Change the settings of the whole cluster
+  ansible.builtin.import_playbook: datacenter.yml
+  when: __pve_datacenter_wanted and __pve_has_cluster
+
 - name: Make logins for tools
   ansible.builtin.import_playbook: access.yml
   when: __pve_access_wanted and __pve_has_cluster
-
-- name: Set the migration network, the mail and the nightly backup
-  ansible.builtin.import_playbook: datacenter.yml
-  when: __pve_datacenter_wanted and __pve_has_cluster
 
 - name: Show the state of the cluster
   ansible.builtin.import_playbook: check.yml
@@ -51,8 +51,8 @@
         __pve_metrics_wanted else 'not asked for (a host in the group monitoring)' }}
       - "logins for tools: {{ 'as pve_access_logins says' if __pve_access_wanted else 'not asked for (pve_access_logins)' }}"
       - >-
-        migration network, mail and backup: {{ 'as far as they are named' if __pve_datacenter_wanted else
-        'not asked for (pve_migration_network, pve_notification_mail, pve_backup_storage)' }}
+        settings of the cluster: {{ 'as far as they are named' if __pve_datacenter_wanted else
+        'not asked for (pve_migration_network, pve_notification_mail, pve_backup_storage, pve_api_address)' }}
   tasks:
     - name: Show the summary
       ansible.builtin.debug:

@@ -21,7 +21,7 @@ __pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ha_resources')
 __pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"
 __pve_access_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_access_logins') | length > 0 }}"
 __pve_datacenter_wanted: >-
-  {{ groups.all | sddc.pve.collect(hostvars, ['pve_migration_network', 'pve_notification_mail', 'pve_backup_storage']) | dict2items
+  {{ groups.all | sddc.pve.collect(hostvars, ['pve_migration_network', 'pve_notification_mail', 'pve_backup_storage', 'pve_api_address']) | dict2items
   | selectattr('value') | list | length > 0 }}
 __pve_has_cluster: >-
   {{ not ansible_check_mode or

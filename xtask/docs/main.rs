@@ -23,7 +23,7 @@ fn main() -> Result<()> {
 }
 
 /// Each module that has checks, with all of them.
-fn tables() -> [(&'static str, Vec<Check>); 7] {
+fn tables() -> [(&'static str, Vec<Check>); 8] {
     [
         ("pve_preflight", preflight::checks()),
         ("pve_link_probe", compare::checks()),
@@ -32,6 +32,7 @@ fn tables() -> [(&'static str, Vec<Check>); 7] {
         ("pve_ceph_plan", ceph::plan::checks()),
         ("pve_ha", [describe(ha::checks::OF_ALL_NODES), describe(ha::checks::CHECKS)].concat()),
         ("pve_datacenter", describe(datacenter::checks::CHECKS)),
+        ("pve_api_address", describe(datacenter::address::checks::CHECKS)),
     ]
 }
 

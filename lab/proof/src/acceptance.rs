@@ -2,6 +2,7 @@
 //! other tools than our own modules. This file owns the list and its running.
 
 mod access;
+mod api_address;
 mod broken;
 mod ceph;
 mod ceph_disk;
@@ -405,6 +406,7 @@ fn scenarios() -> impl Iterator<Item = &'static Scenario> {
         .chain(monitoring::SCENARIOS)
         .chain(provision::SCENARIOS)
         .chain(day_after::SCENARIOS)
+        .chain(api_address::SCENARIOS)
         .chain(deploy::SCENARIOS)
         .chain(documented::SCENARIOS)
         .chain(ha_disarm::SCENARIOS)

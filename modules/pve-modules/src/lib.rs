@@ -11,6 +11,7 @@ mod forming;
 pub mod operating;
 pub mod pve_access;
 pub mod pve_access_info;
+pub mod pve_api_address;
 pub mod pve_audit_info;
 pub mod pve_ceph;
 pub mod pve_ceph_info;
@@ -83,6 +84,7 @@ pub static MODULES: &[&Module] = &[
     &pve_access::MODULE,
     &pve_access_info::MODULE,
     &pve_datacenter::MODULE,
+    &pve_api_address::MODULE,
     &pve_network::MODULE,
     &pve_ha_disarm::MODULE,
     &pve_preflight::MODULE,

@@ -10,6 +10,7 @@ use pve::cluster::answer;
 use pve::cluster::answer::pvecm::{self, Served};
 use pve::cluster::work::Work;
 use pve::credential::{password, question};
+use pve::datacenter::address;
 use pve::ha::disarm;
 use pve::prepare::firewall::trial;
 use pve::{Cmd, Node, link_probe, monitor, operation};
@@ -37,6 +38,10 @@ fn main() -> ExitCode {
         [_, command] if command == password::COMMAND => printed(password::restore_as_unit(&Node::real())),
         [_, command] if command == disarm::COMMAND => printed(disarm::arm_as_unit(&Node::real())),
         [_, command] if command == trial::COMMAND => printed(trial::undo_as_unit(&Node::real())),
+        [_, command, cluster] if command == address::ALIVE => {
+            ended(address::ensure_alive(&Node::real(), cluster))
+        }
+        [_, command, cluster] if command == address::RENEW => ended(address::renew(&Node::real(), cluster)),
         [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {
             None => replied(&answer::answer(&Node::real(), id, &question())),
             Some(served) => serve(served),

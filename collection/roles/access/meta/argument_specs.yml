@@ -37,7 +37,7 @@ argument_specs:
         description: Password with which Ansible Vault encrypts each C(NAME.token). The lookup C(file) reads such a file like any other.
       pve_access_host:
         type: str
-        description: Name or address of the API in what is shown. Default is the address of the first node that answers.
+        description: Name or address of the API in what is shown. Default is the cluster's address, else that of the first node that answers.
       pve_audit:
         type: str
         choices: [required, best_effort]

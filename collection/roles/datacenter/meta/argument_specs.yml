@@ -1,7 +1,7 @@
 ---
 argument_specs:
   main:
-    short_description: Set the migration network, the mail and the nightly backup of a Proxmox VE cluster
+    short_description: Set the migration network, the mail, the nightly backup and the API's address of a Proxmox VE cluster
     description:
       - Checks on all nodes first, and refuses before anything changes where a setting would not work, with M(sddc.pve.pve_datacenter).
       - What is not named stays as it is. V(absent) removes a setting.
@@ -31,10 +31,16 @@ argument_specs:
         description:
           - Which backups of each guest are kept, as in V(keep-last=3,keep-monthly=6) or V(keep-all=1). B(The job deletes the others.)
           - A new job has V(keep-daily=7,keep-weekly=4). Required if the storage has backups already.
+      pve_api_address:
+        type: str
+        default: ""
+        description:
+          - A free IPv4 address at which a living member's API answers, by keepalived, see M(sddc.pve.pve_api_address).
+          - It must be in a network of all nodes, and outside of those for migration and Ceph. Run this again when nodes have joined.
       pve_datacenter_ignore:
         type: list
         elements: str
-        choices: [migration-network, mail-server, backup-schedule, backup-storage, backup-shared]
+        choices: [migration-network, mail-server, backup-schedule, backup-storage, backup-shared, address-ceph, address-certificate]
         default: []
         description: Checks that may fail, by id.
       pve_audit:

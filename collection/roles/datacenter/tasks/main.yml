@@ -2,10 +2,11 @@
 - name: Check the variables
   ansible.builtin.assert:
     that:
-      - "[pve_migration_network, pve_notification_mail, pve_backup_storage] is any"
+      - "[pve_migration_network, pve_notification_mail, pve_backup_storage, pve_api_address] is any"
       - __pve_mail.faults | length == 0
     fail_msg: >-
-      {{ __pve_mail.faults | first | default('nothing is named: set pve_migration_network, pve_notification_mail or pve_backup_storage') }}
+      {{ __pve_mail.faults | first
+      | default('nothing is named: set pve_migration_network, pve_notification_mail, pve_backup_storage or pve_api_address') }}
     quiet: true
   run_once: true
   any_errors_fatal: true
@@ -32,8 +33,23 @@
     backup_schedule: "{{ pve_backup_schedule }}"
     backup_keep: "{{ pve_backup_keep | default(omit) }}"
     nodes: "{{ __pve_nodes_with_keys }}"
-    ignore: "{{ pve_datacenter_ignore }}"
+    ignore: "{{ __pve_settings_ignored }}"
     audit: "{{ pve_audit }}"
+  check_mode: true
+  diff: false
+  changed_when: false
+  any_errors_fatal: true
+
+- name: Check on every node whether it can take the API's address
+  sddc.pve.pve_api_address: &address
+    cluster_name: "{{ cluster_name }}"
+    address: "{{ pve_api_address }}"
+    nodes: "{{ __pve_nodes_with_keys }}"
+    migration_network: "{{ pve_migration_network }}"
+    wait: "{{ __pve_waits | default(false) }}"
+    ignore: "{{ __pve_address_ignored }}"
+    audit: "{{ pve_audit }}"
+  when: pve_api_address | length > 0
   check_mode: true
   diff: false
   changed_when: false
@@ -44,10 +60,34 @@
   run_once: true
   any_errors_fatal: true
 
+- name: Set up the API's address, or remove it
+  sddc.pve.pve_api_address: *address
+  when: pve_api_address | length > 0
+  any_errors_fatal: true
+
+- name: Prove the API's address
+  when: pve_api_address not in ['', 'absent'] and not ansible_check_mode
+  any_errors_fatal: true
+  block:
+    - name: Ask from every node who answers at the address
+      sddc.pve.pve_api_address: *address
+      vars:
+        __pve_waits: true
+      register: __pve_address
+
+    - name: Check that only one node has the address
+      ansible.builtin.assert:
+        that: __pve_address_holders | length == 1
+        fail_msg: >-
+          {{ __pve_address_holders | join(' and ') }} have {{ pve_api_address }} at the same time, since they do not hear each other:
+          let VRRP (IP protocol 112) pass between the nodes, or set pve_api_address=absent
+        quiet: true
+      run_once: true
+
 - name: Send a test message from each node that has not sent one
   sddc.pve.pve_datacenter:
     cluster_name: "{{ cluster_name }}"
     mail: "{{ __pve_mail.route }}"
-    ignore: "{{ pve_datacenter_ignore }}"
+    ignore: "{{ __pve_settings_ignored }}"
     audit: "{{ pve_audit }}"
   when: __pve_mail.route.to is defined and not ansible_check_mode

@@ -11,8 +11,9 @@ use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use anyhow::Context;
 use pve::Node;
 use pve::access::{self, Config, Wanted};
+use pve::datacenter::address::certificate;
 use pve::observe::gather::gather;
-use pve::tools::names;
+use pve::tools::{keepalived, names};
 
 use crate::settings::{self, Work};
 use crate::steps::Steps;
@@ -22,9 +23,6 @@ use usage::Place;
 
 /// The module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call) };
-
-/// A certificate that the API shows in place of the one that the cluster's authority has signed.
-const OWN_CERTIFICATE: &str = "/etc/pve/local/pveproxy-ssl.pem";
 
 fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let args: Args = ranges::args(call)?;
@@ -47,11 +45,12 @@ fn look_and_apply(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps
     let before = Config::read(node)?;
     wanted.check(&before)?;
     steps.warnings.extend(access::warnings(&before, &wanted));
-    let host = match &args.api_host {
-        Some(host) => host.clone(),
-        None => names::own_address(node)?.to_string(),
+    let host = match (&args.api_host, keepalived::address(node)?) {
+        (Some(host), _) => host.clone(),
+        (None, Some(address)) => address.to_string(),
+        (None, None) => names::own_address(node)?.to_string(),
     };
-    let has_own_certificate = node.exists(OWN_CERTIFICATE);
+    let has_own_certificate = certificate::is_foreign(node)?;
     if has_own_certificate && args.api_host.is_none() && !kept.is_empty() {
         let text = "the API has a certificate of your own: set pve_access_host to a name in that certificate";
         steps.warnings.push(text.to_owned());

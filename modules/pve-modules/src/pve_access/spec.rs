@@ -63,7 +63,7 @@ const TABLE: Spec = Spec {
         Opt::new("revoke", Kind::List, &["Names of logins whose token, user and role are removed, also if they are among O(logins)."])
             .elements(Kind::Str)
             .default("[]"),
-        Opt::new("api_host", Kind::Str, &["Name or address of the API in RV(usage). Default is this node's address."]),
+        Opt::new("api_host", Kind::Str, &["Name or address of the API in RV(usage). Default is the cluster's address, else this node's."]),
         Opt::new("directory", Kind::Str, &["Where RV(usage) expects C(NAME.token) and C(authority.pem). The module writes neither."])
             .default_text("."),
         Opt::new("vault", Kind::Bool, &["Whether RV(usage) expects that Ansible Vault has encrypted C(NAME.token)."]).default("false"),

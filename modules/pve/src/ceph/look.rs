@@ -38,7 +38,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
         version,
         missing,
         daemons: ceph::here(node)?,
-        addresses: network::addresses(node, limit)?,
+        addresses: network::possible_addresses(node, limit)?,
         clock_offset: time_sync::query(node, limit)?
             .filter(|sync| sync.is_synchronised)
             .map(|sync| sync.offset.unwrap_or(0.0)),

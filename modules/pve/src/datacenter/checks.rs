@@ -68,7 +68,7 @@ pub const CHECKS: &[Check<Look>] = &[
 
 fn migration_network(&Subject { node, name, others, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(network) = wanted.migration.value() else { return Finding::skipped(NOT_WANTED) };
-    let addresses = network::addresses(node, LIMIT)?;
+    let addresses = network::possible_addresses(node, LIMIT)?;
     match within(network, &addresses)[..] {
         [_] => {}
         [] => {

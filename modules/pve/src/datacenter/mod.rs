@@ -1,5 +1,7 @@
-//! Settings of a whole cluster: the network for migrations, who gets Proxmox VE's own mail, and the nightly backup.
+//! Settings of a whole cluster: the network for migrations, who gets Proxmox VE's own mail, the nightly backup, and one address for
+//! the API.
 
+pub mod address;
 pub mod backup;
 pub mod checks;
 pub mod mail;

@@ -5,7 +5,7 @@
 mod files;
 pub mod firewall;
 pub mod interfaces;
-mod packages;
+pub mod packages;
 mod repositories;
 mod time;
 

@@ -8,7 +8,7 @@ use crate::tools::packages::missing;
 use crate::{Deadline, Node, Output};
 
 /// Installs them from the lists at hand, else from fresh ones.
-pub(super) fn install(node: &Node, names: &[String], deadline: Deadline) -> anyhow::Result<()> {
+pub fn install(node: &Node, names: &[String], deadline: Deadline) -> anyhow::Result<()> {
     if names.is_empty() {
         return Ok(());
     }

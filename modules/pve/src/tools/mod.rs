@@ -12,6 +12,7 @@ pub mod corosync_log;
 pub mod disks;
 pub mod guests;
 pub mod ha_manager;
+pub mod keepalived;
 pub mod lrm;
 pub mod mail;
 pub mod mounts;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::keepalived;
 use crate::formats::facts::Address;
 use crate::{Cmd, Node};
 
@@ -21,11 +22,26 @@ struct Interface {
 struct Info {
     local: Option<String>,
     prefixlen: Option<u8>,
+    label: Option<String>,
 }
 
-/// All addresses of the node, loopback apart.
+/// All addresses of the node, apart from loopback and from the one that the cluster's API moves between the nodes.
 pub fn addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>> {
     parse(&node.run_ok(&Cmd::new("ip", ["-json", "address"], timeout))?.stdout)
+}
+
+/// The same with the address of the cluster's API, which the node may get at any time: for where Proxmox VE wants a node to have
+/// just one in a network.
+pub fn possible_addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>> {
+    let mut all = addresses(node, timeout)?;
+    let interface = keepalived::LABEL.to_owned();
+    all.extend(keepalived::address(node)?.map(|one| Address {
+        interface,
+        address: one.to_string(),
+        prefix: 32,
+        mtu: None,
+    }));
+    Ok(all)
 }
 
 /// Reads the JSON of `ip address`; some versions hold an empty object for what a filter left out.
@@ -37,9 +53,18 @@ pub fn parse(text: &str) -> anyhow::Result<Vec<Address>> {
     Ok(own
         .flat_map(|interface| {
             let (name, mtu) = (interface.ifname, interface.mtu);
-            interface.addr_info.into_iter().filter_map(move |info| {
-                Some(Address { interface: name.clone(), address: info.local?, prefix: info.prefixlen?, mtu })
-            })
+            interface
+                .addr_info
+                .into_iter()
+                .filter(|info| info.label.as_deref() != Some(keepalived::LABEL))
+                .filter_map(move |info| {
+                    Some(Address {
+                        interface: name.clone(),
+                        address: info.local?,
+                        prefix: info.prefixlen?,
+                        mtu,
+                    })
+                })
         })
         .collect())
 }
@@ -75,6 +100,20 @@ pub fn interface(node: &Node, name: &str) -> anyhow::Result<InterfaceState> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_address_of_the_cluster_is_not_the_nodes_own() {
+        let listed = r#"[{"ifname": "vmbr0", "addr_info": [{"local": "10.0.0.1", "prefixlen": 24, "label": "vmbr0"},
+            {"local": "10.0.0.9", "prefixlen": 32, "label": "sddc:api"}]}]"#;
+        let fake = crate::fake::Fake::standalone("pve1", "10.0.0.1");
+        fake.answer("ip -json address", 0, listed);
+        fake.write(keepalived::CONF, "    10.0.0.9/32 label sddc:api\n");
+        let found = [addresses, possible_addresses].map(|look| {
+            Vec::from_iter(look(&fake.node(), Duration::ZERO).unwrap().into_iter().map(|own| own.address))
+                .join(" ")
+        });
+        assert_eq!(found, ["10.0.0.1", "10.0.0.1 10.0.0.9"]);
+    }
     use crate::fake::Fake;
 
     #[test]

@@ -1,0 +1,86 @@
+//! One address for the cluster's API, by Debian's keepalived: it follows a living node, and no node loses anything by it.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use super::Scenario;
+use super::scene::{Scene, refused, same};
+use crate::lab::{LINKS, Node};
+use xtask::command::Cmd;
+
+const LIMIT: Duration = Duration::from_secs(90);
+/// Prints the node that answers at the address, once one other than `$3` does so with a certificate that is good for it.
+const ASK: &str = r#"for i in $(seq 60); do
+    name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
+        sed -n 's/^subject=.*CN *= *//p')
+    if [ -n "$name" ] && [ "$name" != "$3" ]; then echo "$name"; exit; fi
+    sleep 1
+done; echo "nobody answers at $1" >&2; exit 1"#;
+
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "api-address",
+    what: "the API's address leaves a node without API, quorum or power; one that is taken is refused; absent leaves nothing",
+    is_long: true,
+    run: follows,
+}];
+
+fn follows(scene: &Scene<'_>) -> Result<()> {
+    let nodes = scene.formed(3)?;
+    scene.lab.delays(false)?;
+    scene.lab.offer(&nodes, &["keepalived"])?;
+    let address = LINKS[0].subnet().replace(".0/24", ".200");
+    let play = |label: &str, address: &str| {
+        scene.play("datacenter.yml", label).args(["-e", &format!("pve_api_address={address}")])
+    };
+    let networks = || -> Result<Vec<String>> {
+        nodes.iter().map(|node| scene.sh(*node, "ip -4 -brief address; ip -4 route")).collect()
+    };
+    let (own, before) = (networks()?, scene.untouched(&nodes)?);
+    refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"], LIMIT)?;
+    scene.still(&before)?;
+
+    play("set-up", &address).succeed()?;
+    same("changes of the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
+    same("changes of site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
+    let authority = scene.dir().join("authority.pem");
+    fs::write(&authority, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
+    let holder = |but: &str| -> Result<Node> {
+        let name = Cmd::new("sh").args(["-c", ASK, "ask", &address]).arg(&authority).arg(but).read()?;
+        nodes
+            .iter()
+            .copied()
+            .find(|node| node.name() == name.trim())
+            .with_context(|| format!("{name} answers"))
+    };
+    let mut has_it = holder("")?;
+    for unit in ["pveproxy", "corosync"] {
+        scene.sh(has_it, &format!("systemctl stop {unit}"))?;
+        let next = holder(&has_it.name())?;
+        scene.sh(has_it, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
+        scene.healthy(&nodes)?;
+        has_it = next;
+    }
+    scene.lab.kill(has_it)?;
+    holder(&has_it.name())?;
+    scene.lab.start(has_it)?;
+    scene.healthy(&nodes)?;
+
+    // Proxmox VE renews the node's certificate.
+    let served = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
+    let renew = "pvecm updatecerts --force && systemctl start sddc-pve-api-certificate";
+    scene.sh(nodes[0], &format!("was=$({served}) && {renew} && [ \"$was\" != \"$({served})\" ]"))?;
+    scene.play("check.yml", "check").succeed()?;
+
+    play("absent", "absent").succeed()?;
+    same("addresses and routes", &own, &networks()?)?;
+    for node in &nodes {
+        same(
+            "what is left",
+            &"",
+            &scene.sh(*node, "find /etc -name '*sddc-pve-api*' -o -name 'pveproxy-ssl.*'")?.trim(),
+        )?;
+    }
+    scene.lab.down(false)
+}
