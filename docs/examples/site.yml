@@ -1,6 +1,7 @@
 ---
 # One site by two collections: sddc.pve forms the cluster and makes a login, with which community.proxmox adds a storage, to which
-# sddc.pve has all guests backed up. The controller needs community.proxmox 2, and Python's proxmoxer 2.3 and requests.
+# sddc.pve backs up all guests. The controller needs community.proxmox 2, and Python's proxmoxer 2.3 and requests.
+# In a site of your own, put the variables pve_… into the inventory, so that access.yml and datacenter.yml know them too.
 - name: Form the cluster
   ansible.builtin.import_playbook: sddc.pve.site
 

@@ -17,6 +17,7 @@ pub fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     let id = id.or(params.get("id").map(String::as_str)).unwrap_or_default();
     let refusal = match request.method {
         "POST" => ApiError::die(format!("Job '{id}' already exists\n")),
+        "DELETE" => ApiError::parameters([("id".to_owned(), format!("No such job '{id}'"))].into()),
         _ => ApiError::die("no such vzdump job\n"),
     };
     lock::with_cluster_lock(host, "file-jobs_cfg", || {

@@ -34,7 +34,8 @@ pub fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
         }
         let named: BTreeSet<&str> = params.get("privs").iter().flat_map(|list| list.split(',')).collect();
         if let Some(unknown) = named.iter().find(|one| !PRIVILEGES.split(' ').any(|known| known == **one)) {
-            return Err(ApiError::die(format!("invalid privilege '{unknown}'\n")));
+            let fault = format!("invalid format - invalid privilege '{unknown}'\n");
+            return Err(ApiError::parameters([("privs".to_owned(), fault)].into()));
         }
         users.lines.retain(|line| !(line[0] == "role" && line[1] == id));
         if verb != "delete" {

@@ -22,7 +22,7 @@ fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'stat
     let value = |key: &str| rest.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
     let (gone, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
         (_, ["roles", ..]) if rest.concat().contains("VM.Monitor") => {
-            return "invalid privilege 'VM.Monitor'\n";
+            return "400 Parameter verification failed.\nprivs: invalid format - invalid privilege 'VM.Monitor'\n\npvesh create <api_path>\n";
         }
         ("create", ["roles"]) => (String::new(), format!("role:{}:{}:\n", value("roleid"), value("privs"))),
         ("set", ["roles", id]) => (format!("role:{id}:"), format!("role:{id}:{}:\n", value("privs"))),
@@ -150,7 +150,7 @@ fn a_refusal_changes_nothing() {
         (json!({"cluster_name": "other"}), "this node is in cluster \"oracle\", not in \"other\""),
         (
             json!({"logins": [{"name": "a", "privileges": ["VM.Monitor"]}]}),
-            "Proxmox VE failed to make the role sddc-a: invalid privilege 'VM.Monitor'",
+            "Proxmox VE failed to make the role sddc-a: privs: invalid format - invalid privilege 'VM.Monitor'",
         ),
     ] {
         let fake = member();

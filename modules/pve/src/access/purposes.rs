@@ -27,9 +27,11 @@ pub enum Purpose {
 /// Proxmox VE 8 does not know it, and refuses a role with a privilege that it does not know.
 const SINCE_9: &str = "VM.GuestAgent.Audit";
 
-const GUESTS: &str = "Datastore.AllocateSpace Datastore.AllocateTemplate Datastore.Audit Pool.Audit SDN.Use Sys.Audit VM.Allocate \
-    VM.Audit VM.Clone VM.Config.CDROM VM.Config.CPU VM.Config.Cloudinit VM.Config.Disk VM.Config.HWType VM.Config.Memory \
-    VM.Config.Network VM.Config.Options VM.GuestAgent.Audit VM.Migrate VM.PowerMgmt";
+const GUESTS: &str = "VM.Allocate VM.Audit VM.Clone VM.Config.CDROM VM.Config.CPU VM.Config.Cloudinit VM.Config.Disk \
+    VM.Config.HWType VM.Config.Memory VM.Config.Network VM.Config.Options VM.GuestAgent.Audit VM.Migrate VM.PowerMgmt";
+/// Their disks, images and bridges, and the lists of nodes and pools.
+const FOR_GUESTS: &str =
+    "Datastore.AllocateSpace Datastore.AllocateTemplate Datastore.Audit Pool.Audit SDN.Use Sys.Audit";
 
 impl Purpose {
     fn privileges(self) -> &'static [&'static str] {
@@ -38,9 +40,9 @@ impl Purpose {
                 &["Datastore.Audit Mapping.Audit Pool.Audit SDN.Audit Sys.Audit VM.Audit VM.GuestAgent.Audit"]
             }
             Self::Storages => &["Datastore.Allocate Datastore.Audit"],
-            Self::Guests => &[GUESTS],
+            Self::Guests => &[GUESTS, FOR_GUESTS],
             // Packer types on the console, and deletes the medium that it has uploaded.
-            Self::Templates => &[GUESTS, "Datastore.Allocate VM.Console"],
+            Self::Templates => &[GUESTS, FOR_GUESTS, "Datastore.Allocate VM.Console"],
             Self::Downloads => &["Datastore.AllocateTemplate Datastore.Audit Sys.AccessNetwork"],
             Self::Backups => &["Datastore.AllocateSpace Datastore.Audit VM.Audit VM.Backup"],
         }

@@ -106,6 +106,7 @@ pub fn get<T: DeserializeOwned>(node: &Node, path: &str, parameters: &[&str]) ->
 /// Why a call failed, without the usage that follows a wrong parameter.
 pub fn reason(output: &Output) -> String {
     let lines = output.stderr.lines().map(str::trim).take_while(|line| !line.starts_with("pvesh "));
-    let lines: Vec<&str> = lines.filter(|line| !line.is_empty() && !line.starts_with("400 ")).collect();
+    let lines: Vec<&str> =
+        lines.filter(|line| !line.is_empty() && !line.starts_with("400 Parameter verification")).collect();
     if lines.is_empty() { "it gave no reason".to_owned() } else { lines.join(" | ") }
 }

@@ -97,6 +97,8 @@ pub fn remove(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
 }
 
 fn stop(node: &Node) -> anyhow::Result<()> {
+    // A run that was cut off may have left units that systemd has not read.
+    systemctl(node, &["daemon-reload"], LIMIT)?;
     let [service, _, timer, _] = paths();
     for path in [service, timer].iter().filter(|path| node.exists(path)) {
         systemctl(node, &["disable", "--now", path.rsplit('/').next().unwrap_or_default()], LIMIT)?;
