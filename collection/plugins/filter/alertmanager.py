@@ -122,8 +122,7 @@ def mailboxes(written: Any, name: str) -> list[str]:
         end = person.end()
     if not found or end < len(text):
         raise UnusableError(
-            f"{name} is {text!r}: give mail addresses, as in admin@example.org or "
-            "Jane Doe <jane@example.org>"
+            f"{name} is {text!r}: give mail addresses, as in admin@example.org or Jane Doe <jane@example.org>"
         )
     return found
 

@@ -153,6 +153,22 @@ fn an_address_that_could_do_harm_changes_nothing() {
 }
 
 #[test]
+fn a_worker_that_still_shows_the_former_certificate_is_no_reason_to_start_again() {
+    let (fake, mut is_first) = (member(), true);
+    call(&fake, json!({}));
+    fake.on_https(move |_, _| {
+        let certificate = fingerprint_of_pem(&pem("former")).unwrap().parse().unwrap();
+        std::mem::take(&mut is_first).then_some(Ok(Reply {
+            certificate,
+            status: None,
+            date: None,
+            body: String::new(),
+        }))
+    });
+    assert_eq!(call(&fake, json!({}))["changed"], false);
+}
+
+#[test]
 fn a_certificate_of_the_administrator_stays() {
     let fake = member();
     fake.write(SERVED, pem("bought"));

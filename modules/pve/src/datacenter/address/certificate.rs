@@ -2,13 +2,14 @@
 //! cluster's authority, and valid for just as long. A certificate of the administrator's is never touched.
 
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use anyhow::Context;
 
-use super::{LIMIT, LOOK};
+use super::LIMIT;
 use crate::formats::certificate::{digest, first_of_pem};
 use crate::observe::node_certificate::AUTHORITY;
-use crate::tools::{api, names, services};
+use crate::tools::{names, services};
 use crate::{Cmd, Deadline, FileMode, Node, observe};
 
 /// What the API shows in place of the node's own, where its key is there too (PVE/Service/pveproxy.pm).
@@ -17,6 +18,7 @@ const SERVED_KEY: &str = "/etc/pve/local/pveproxy-ssl.key";
 const OWN: &str = "/etc/pve/local/pve-ssl.pem";
 const OWN_KEY: &str = "/etc/pve/local/pve-ssl.key";
 const AUTHORITY_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
+const RELOAD: Duration = Duration::from_secs(15);
 /// Begins the unit in the subject of ours. What it was made from follows.
 const MARK: &str = "sddc.pve API address";
 
@@ -28,10 +30,10 @@ pub fn is_foreign(node: &Node) -> anyhow::Result<bool> {
 /// Whether the API shows what it should: one for this address, or without an address none of ours.
 pub(super) fn is_current(node: &Node, address: Option<Ipv4Addr>) -> anyhow::Result<bool> {
     let Some(address) = address else { return Ok(!has(node, MARK)?) };
+    // For some seconds after a reload, workers from before it answer now and then.
     let is_served = || {
         anyhow::Ok(
-            api::served_certificate(node, names::own_address(node)?, LOOK).ok()
-                == observe::own_certificate(node)?,
+            observe::wait_for_api(node, names::own_address(node)?, Deadline::after(node, RELOAD)).is_ok(),
         )
     };
     Ok(is_foreign(node)? || (has(node, &unit(node, address)?)? && is_served()?))

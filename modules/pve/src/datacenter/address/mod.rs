@@ -109,12 +109,7 @@ fn stop(node: &Node) -> anyhow::Result<()> {
 /// Fails unless this node may have the address. An API without quorum still answers, so that is asked by itself.
 pub fn ensure_alive(node: &Node, cluster: &str) -> anyhow::Result<()> {
     ensure!(quorum_in(node, cluster)? == Some(true), "this node has no quorum in cluster {cluster:?}");
-    ensure!(
-        services::query(node, &["pvedaemon"], LOOK)?
-            .values()
-            .all(|unit| unit.is_active() || unit.is_reloading()),
-        "pvedaemon does not run"
-    );
+    ensure!(runs(node, "pvedaemon")?, "pvedaemon does not run");
     ensure!(node.exists(certificate::SERVED), "the API has no certificate for the address");
     api::served_certificate(node, names::own_address(node)?, LOOK)?;
     Ok(())
@@ -127,10 +122,15 @@ pub fn renew(node: &Node, cluster: &str) -> anyhow::Result<()> {
         Some(false) => return Ok(()),
         None => None,
     };
-    if certificate::is_current(node, address)? {
+    // An API that somebody has stopped stays so.
+    if !runs(node, "pveproxy")? || certificate::is_current(node, address)? {
         return Ok(());
     }
     certificate::update(node, address, Deadline::after(node, LIMIT))
+}
+
+fn runs(node: &Node, unit: &str) -> anyhow::Result<bool> {
+    Ok(services::query(node, &[unit], LOOK)?.values().all(|unit| unit.is_active() || unit.is_reloading()))
 }
 
 /// Whether this node has quorum; `None` where it is not in this cluster.
