@@ -220,13 +220,22 @@ fn the_member_that_answers_is_known_by_its_certificate() {
 
 #[test]
 fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+    let files = |fake: &Fake| [keepalived::CONF, SERVED].map(|path| fake.machine().read(path));
+    let whole = member();
+    call(&whole, json!({}));
     for number in 1.. {
         let fake = member();
         if killed_at(&fake, number, |node| run(node, &wanted(json!({})))).is_some() {
             assert!(number > 5);
             break;
         }
-        assert_eq!(call(&fake, json!({})).get("changed"), Some(&json!(true)), "killed at {number}");
+        let result = call(&fake, json!({}));
+        assert!(!result.contains_key("failed"), "killed at {number}: {result:?}");
+        assert_eq!(files(&fake), files(&whole), "killed at {number}");
+        assert!(
+            fake.machine().units["sddc-pve-api-address.service"].active == "active",
+            "killed at {number}"
+        );
         assert_eq!(call(&fake, json!({}))["changed"], false, "killed at {number}");
     }
 }
