@@ -35,7 +35,7 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
         scene.play("datacenter.yml", label).args(["-e", &format!("pve_api_address={address}")])
     };
     let networks = || -> Result<Vec<String>> {
-        nodes.iter().map(|node| scene.sh(*node, "ip -4 -brief address; ip -4 route")).collect()
+        nodes.iter().map(|node| scene.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
     };
     let (own, before) = (networks()?, scene.untouched(&nodes)?);
     refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"], LIMIT)?;
