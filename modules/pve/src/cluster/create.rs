@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::cluster::head_start;
 use crate::cluster::separation::separate;
 use crate::credential::authorized_keys;
 use crate::formats::corosync_conf::{self, AUTHKEY, CorosyncConf, LOCAL_CONF, LinkAddress, SHARED_CONF};
@@ -122,20 +123,21 @@ impl Operation for Request {
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
             let cmd = Cmd::new("pvecm", self.command(), run.deadline.left(run.node));
-            let output = run.node.run(&cmd)?;
+            let (output, helped) = head_start::beside(run.node, || run.node.run(&cmd));
+            let output = output?;
             // Exit 0 proves nothing; another one, or no configuration, is at least a reason.
             ensure!(
                 run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF),
                 "pvecm create made no configuration: {}",
                 output.tail()
             );
-            Ok(((), output.tail().replace('\n', " | ")))
+            let late = helped.err().map(|error| format!(" | corosync had no head start: {error:#}"));
+            Ok(((), output.tail().replace('\n', " | ") + &late.unwrap_or_default()))
         })?;
         let deadline = if is_armed { run.deadline.within(run.node, UNARMED) } else { run.deadline };
         run.step("wait for corosync", |run| {
             observe::wait_until_votes_suffice(run.node, deadline)?;
-            // PVE starts pmxcfs before corosync (the units' order). One that found no corosync looks again only seconds
-            // later (pmxcfs: loop.c); started again it finds it at once.
+            // Where corosync had no head start, a pmxcfs that is started again finds it at once.
             if observe::is_pmxcfs_quorate(run.node)? {
                 return Ok(((), "quorate, and so is pmxcfs".to_owned()));
             }

@@ -10,6 +10,7 @@ pub mod claim;
 pub mod create;
 mod delist;
 pub mod dependents;
+mod head_start;
 pub mod join;
 pub mod maintenance;
 pub mod plan;
