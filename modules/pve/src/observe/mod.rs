@@ -24,7 +24,9 @@ use crate::{Deadline, Node, Progress};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// quorumtool and a file cost 5 ms together.
-const LOOK: Duration = Duration::from_millis(150);
+const LOOK: Duration = Duration::from_millis(75);
+/// A handshake takes the processor from a pveproxy that is starting.
+const API_LOOK: Duration = Duration::from_millis(150);
 
 /// What a member sees of its cluster.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
@@ -176,7 +178,7 @@ pub fn wait_for_api(node: &Node, address: IpAddr, deadline: Deadline) -> anyhow:
         return Ok(api);
     }
     let what = format!("the API on {address} to serve certificate {expected}");
-    deadline.wait(node, &what, LOOK, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
+    deadline.wait(node, &what, API_LOOK, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
         Ok(shown) if shown == expected => Ok(Progress::Done(api)),
         Ok(shown) => Ok(Progress::Pending(format!("it serves {shown}"))),
         Err(error) => Ok(Progress::Pending(error.to_string())),

@@ -35,7 +35,7 @@ const LOCK: &str = "/run/sddc-pve/operation.lock";
 /// cluster whose holder was killed is anybody's after 120 s.
 const UNDO_TIME: Duration = Duration::from_secs(180);
 /// How often the journal of a running operation is looked at: an operation has a step every second or so.
-const LOOK: Duration = Duration::from_millis(100);
+const LOOK: Duration = Duration::from_millis(25);
 
 /// What came of an operation that succeeded.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -208,7 +208,7 @@ fn wait_for_end(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Repo
         // A unit that is gone while its journal still says running was killed. It may also have ended just
         // between the two looks, so one look is not enough; asking systemd each time would cost more than it is worth.
         looks_without_unit += 1;
-        if looks_without_unit % 20 == 0 && unit::is_known_to_be_gone(node)? {
+        if looks_without_unit % 80 == 0 && unit::is_known_to_be_gone(node)? {
             let journal = Journal::of_begun(node, id)?;
             ensure!(
                 journal.state != State::Running,

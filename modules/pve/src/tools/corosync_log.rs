@@ -10,9 +10,28 @@ use crate::{Cmd, Node};
 /// Enough to hold the last change of a busy cluster.
 const LINES: &str = "500";
 
+/// Whether members and links have not changed for so long. If no more than `patience` of it is lacking, that is waited for.
+pub fn stays_unchanged(
+    node: &Node,
+    members: &[u32],
+    wanted: Duration,
+    patience: Duration,
+    timeout: Duration,
+) -> bool {
+    let lacking = || Some(wanted.saturating_sub(unchanged_for(node, members, timeout)?));
+    match lacking() {
+        Some(Duration::ZERO) => true,
+        Some(left) if left <= patience => {
+            node.sleep(left);
+            lacking() == Some(Duration::ZERO)
+        }
+        _ => false,
+    }
+}
+
 /// How long members and links have not changed; none where the journal does not report, or reports other members than these,
 /// as where corosync logs elsewhere.
-pub fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
+fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
     let args = ["_UID=0", "-t", "corosync", "-n", LINES, "-o", "short-unix", "--no-pager", "-q"];
     let output = node.run(&Cmd::new("journalctl", args, timeout)).ok()?.stdout;
     let changed = last_change(&output, members)?;
@@ -58,6 +77,27 @@ mod tests {
         let flapped =
             format!("{log}1796000050.500000 pve2 corosync[614]:   [KNET  ] link: host: 1 link: 1 is down\n");
         assert_eq!(at(&flapped, &[1, 2]), Some(1_796_000_050.5));
+    }
+
+    #[test]
+    fn the_last_moment_is_waited_for_and_what_happens_in_it_counts() {
+        let stays = |wanted_ms: u64, is_flapping: bool| {
+            let fake = Fake::standalone("pve2", "10.88.0.12");
+            let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+            // The last change was 5.75 s ago, and one second later if a link flaps.
+            let mut from = now - 19;
+            fake.on(move |_, _| {
+                let stdout = logged(from);
+                from += u64::from(is_flapping);
+                Some(Ok(crate::Output { code: Some(0), stdout, ..crate::Output::default() }))
+            });
+            let (wanted, half) = (Duration::from_millis(wanted_ms), Duration::from_millis(500));
+            stays_unchanged(&fake.node(), &[1, 2], wanted, half, half)
+        };
+        assert_eq!(
+            [stays(5000, true), stays(6000, false), stays(6000, true), stays(7000, false)],
+            [true, true, false, false]
+        );
     }
 
     #[test]

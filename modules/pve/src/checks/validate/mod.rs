@@ -24,6 +24,8 @@ use crate::{Deadline, Node, Progress};
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
+const LOOK: Duration = Duration::from_millis(500);
+
 /// All of them, with those that are made where Ceph, high availability or backup jobs are in use.
 pub fn checks() -> Vec<Check> {
     [describe(CHECKS), describe(ceph::CHECKS), ha::checks(), vec![overdue::CHECK]].concat()
@@ -168,7 +170,7 @@ pub fn wait_until_good(
     // The look at the deadline is the one that is reported, so it too leaves the programs of a busy node time to answer.
     let (shortest, longest) = (Duration::from_secs(5), Duration::from_secs(10));
     let (mut last, mut looks, mut good_since) = (None::<Look>, 0, None);
-    let waited = deadline.wait(node, "the cluster to be healthy", Duration::from_millis(500), || {
+    let waited = deadline.wait(node, "the cluster to be healthy", LOOK, || {
         let limit = deadline.left(node).clamp(shortest, longest);
         // What was written in worse times may not have come to the others.
         let earlier = last.take().filter(Look::is_good).and_then(|look| look.view?.nonce);
@@ -183,7 +185,13 @@ pub fn wait_until_good(
             let members =
                 observed.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
             node.monotonic().saturating_sub(since) >= stable_for
-                || corosync_log::unchanged_for(node, members, limit).is_some_and(|calm| calm >= stable_for)
+                || corosync_log::stays_unchanged(
+                    node,
+                    members,
+                    stable_for,
+                    LOOK.min(deadline.left(node)),
+                    limit,
+                )
         };
         let is_over = observed.is_final() || (is_good && is_stable());
         last = Some(observed);
