@@ -16,9 +16,11 @@ from typing import Any
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible.module_utils.common.yaml import yaml_load
-from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
+from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 
 ROLES = Path(__file__).parents[2] / "roles"
+# As -vvv.
+SHOWS_ARGUMENTS = 3
 # The same for all hosts and tasks of a run: core loads the plugin before it forks a worker for each.
 RUN = {"run_id": secrets.token_hex(10), "key": secrets.token_urlsafe(32)}
 
@@ -72,6 +74,8 @@ class ActionModule(BinaryAction):
                     module = "*" if name.startswith("group/") else name.rpartition(".")[2]
                     found[module] = self._templar.template(defaults[name])
         module_args["_ansible_defaults_of_modules"] = found
+        # Ansible would go through the whole plan again in every result.
+        module_args["_ansible_inject_invocation"] = display.verbosity >= SHOWS_ARGUMENTS
 
     def _variables(self, roles: list[str], task_vars: dict[str, Any]) -> dict[str, Any]:
         """Return the variables of each role, checked and converted, or all mistakes in them.

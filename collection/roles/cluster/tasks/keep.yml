@@ -7,10 +7,21 @@
   when: inventory_hostname in __pve_plan.acts.check
   any_errors_fatal: true
 
-- name: Prepare the nodes
-  ansible.builtin.import_role:
-    name: sddc.pve.node_prepare
-    tasks_from: supply
+- name: Set up what the members lack, and validate the cluster
+  sddc.pve.pve_site:
+    step: keep
+    plan: "{{ __pve_plan.document }}"
+  register: __pve_step
+  any_errors_fatal: true
 
-- name: Prove that the cluster is healthy
-  ansible.builtin.import_tasks: validate.yml
+- name: Compare what the members see
+  sddc.pve.pve_site:
+    step: compare
+    plan: "{{ __pve_plan.document }}"
+    after: __pve_step
+  register: __pve_step
+  any_errors_fatal: true
+
+- name: Repair what is left, and prove that the cluster is healthy
+  ansible.builtin.include_tasks: validate.yml
+  when: not __pve_step.is_proven

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::plan::{Job, Part, Phase, Plan, refusal};
-use super::step::{Fields, Step, fields, read};
+use super::step::{Fields, Step, read, sharing};
 
 /// Checks that find a node's own ports closed: the other nodes then can't reach it either.
 const CLOSING: [&str; 2] = ["packet-filter-open", "pve-firewall-open"];
@@ -32,7 +32,7 @@ struct Row {
 pub(super) fn check(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, part) = (step.plan()?, step.part()?);
     step.ask(part, Job::CheckSources, json!({ "nodes": plan.nodes }))?;
-    Ok(fields(json!({ "share": run(step, part, Job::Check)? })))
+    Ok(sharing(run(step, part, Job::Check)?))
 }
 
 /// Runs the checks of a job; nothing where the plan does not have it.

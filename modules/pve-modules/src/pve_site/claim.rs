@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::plan::{Job, Part, standing};
 use super::probe;
-use super::step::{Fields, Step, fields};
+use super::step::{Fields, Step, sharing};
 
 /// Claims this node, and begins the probe of the links unless another controller has changed the node meanwhile.
 pub(super) fn claim(step: &mut Step<'_>) -> Result<Fields, Failure> {
@@ -14,7 +14,7 @@ pub(super) fn claim(step: &mut Step<'_>) -> Result<Fields, Failure> {
     step.ask(part, Job::Claim, json!({}))?;
     step.say("claimed for this run");
     let facts = step.facts()?;
-    Ok(fields(json!({ "share": probe::listen(step, standing(&facts) != part.standing)? })))
+    Ok(sharing(probe::listen(step, standing(&facts) != part.standing)?))
 }
 
 /// A claim is short, so that the next run need not wait long for a controller that has died. Where this was late, another controller

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Failure;
+use pve::ExposeSecret;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -118,7 +119,8 @@ pub(super) fn join(step: &mut Step<'_>) -> Result<Fields, Failure> {
         return Ok(fields(json!({ "share": Joined { key: make_key(step, part), ..Joined::default() } })));
     };
     let mut args = admission.args.clone();
-    args.extend(fields(json!({ "password": step.args.password.as_ref().filter(|_| part.needs_password) })));
+    let password = step.args.password.as_ref().filter(|_| part.needs_password);
+    args.extend(fields(json!({ "password": password.map(ExposeSecret::expose_secret) })));
     let joined = match &admission.failure {
         // Where it was refused, another controller may have made it a member meanwhile.
         Some(reason) if !admission.is_refused => Err(Failure::new(reason)),

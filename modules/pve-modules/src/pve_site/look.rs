@@ -10,12 +10,17 @@ use super::claim;
 use super::join::{self, Key};
 use super::plan::Job;
 use super::probe::{self, Measured};
-use super::step::{Fields, Step, fields};
+use super::step::{Fields, Step, sharing};
 use crate::pve_cluster_info;
 
-/// What a host shares for the plan. Its facts stand beside it, as `pve_cluster_info` returns them.
+/// The facts that every node gets of every other.
+const PUBLIC_FACTS: [&str; 5] = ["node", "hostname", "addresses", "name_addresses", "host_keys"];
+
+/// What a host shares for the plan.
 #[derive(Default, Deserialize, Serialize)]
 pub(super) struct Look {
+    /// As `pve_cluster_info` returns them.
+    pub facts: Value,
     pub variables: Value,
     /// Ansible runs on this node itself.
     pub is_local: bool,
@@ -46,14 +51,24 @@ pub(super) fn look_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Fai
 }
 
 fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failure> {
-    let args = step.args;
+    let (args, gathered) = (step.args, step.call(&pve_cluster_info::MODULE, json!({}))?);
     let look = Look {
+        facts: step.adopt(gathered).remove("info").unwrap_or_default(),
         variables: json!(args.variables),
         is_local: args.is_local,
         is_prepared: args.is_prepared,
         is_script_due: args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark)),
         ..found
     };
-    let facts = step.call(&pve_cluster_info::MODULE, json!({}))?;
-    Ok(fields(json!({ "info": step.adopt(facts).remove("info"), "share": look })))
+    // For the plays that follow.
+    let mut info = public(&look.facts);
+    info["state"] = look.facts["state"].clone();
+    let mut result = sharing(look);
+    result.insert("info".to_owned(), info);
+    Ok(result)
+}
+
+/// Those of a node's facts that every node gets.
+pub(super) fn public(facts: &Value) -> Value {
+    PUBLIC_FACTS.into_iter().filter_map(|name| Some((name, facts.get(name)?.clone()))).collect()
 }

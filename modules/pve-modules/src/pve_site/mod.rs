@@ -17,16 +17,18 @@ use pve::Node;
 use serde_json::json;
 
 use plan::Job;
+pub use spec::SPEC;
 use spec::{Args, Name};
 use step::{Caller, Fields, Step};
 
 /// The module.
 pub static MODULE: Module = Module {
-    spec: &spec::SPEC,
+    spec: &SPEC,
     run: |call| run(&Node::real(), call, &mut |module, args, is_check| call.call(module, args, is_check)),
 };
 
-fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Outcome, Failure> {
+/// Runs a step on a node; the caller runs the modules that it calls.
+pub fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Outcome, Failure> {
     let args: Args = call.args()?;
     let mut step = Step::new(&args, call.check_mode, caller);
     let ended = match args.step {
@@ -47,6 +49,7 @@ fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Outcom
         Name::Join => join::join(&mut step),
         Name::Close => join::close(&mut step),
         Name::Release => join::release(&mut step),
+        Name::Keep => validate::keep(&mut step),
         Name::Trust => validate::trust(&mut step),
         Name::Validate => validate::validate(&mut step),
         Name::Compare => validate::compare(&mut step),

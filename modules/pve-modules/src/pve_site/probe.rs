@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::plan::{Job, Plan};
-use super::step::{Fields, Step, field, fields, read};
+use super::step::{Fields, Step, field, read, sharing};
 
 /// What a node knows of the probe so far.
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -41,7 +41,7 @@ pub(super) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
         let row = step.apply(part, Job::Measure, json!({ "key": step.args.key, "listeners": listeners }))?;
         measured.row = row.and_then(|mut row| row.remove("row")).unwrap_or_default();
     }
-    Ok(fields(json!({ "share": measured })))
+    Ok(sharing(measured))
 }
 
 /// Stops the responder. What it heard is half of the proof.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{Kind, Opt, Ret, SeeAlso, Spec};
+use pve::SecretString;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -32,6 +33,7 @@ pub(super) enum Name {
     Join,
     Close,
     Release,
+    Keep,
     Trust,
     Validate,
     Compare,
@@ -51,13 +53,14 @@ pub(super) struct Args {
     pub is_prepared: bool,
     pub wave: Option<Vec<String>>,
     pub admissions: Option<BTreeMap<String, Admission>>,
-    pub password: Option<String>,
+    pub password: Option<SecretString>,
     pub run_id: Option<String>,
     pub key: Option<String>,
     pub connection: u32,
 }
 
-pub(super) static SPEC: Spec = TABLE.as_sent();
+/// Its options and documentation.
+pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
     options: OPTIONS,
@@ -88,7 +91,7 @@ const TABLE: Spec = Spec {
 const OPTIONS: &[Opt] = &[
     Opt::new("step", Kind::Str, &["The step."]).required().choices(&[
         "look", "plan", "disarm", "settle", "arm", "check", "judge", "prepare", "return", "claim", "measure",
-        "recheck", "create", "admit", "join", "close", "release", "trust", "validate", "compare",
+        "recheck", "create", "admit", "join", "close", "release", "keep", "trust", "validate", "compare",
     ]),
     Opt::new("plan", Kind::Dict, &["RV(document) of the latest plan."]),
     Opt::new("hosts", Kind::List, &["For a plan: as O(sddc.pve.pve_inventory#module:hosts)."])
@@ -141,7 +144,9 @@ const RETURNS: &[Ret] = &[
     Ret::new("waves", Kind::List, &["As RV(sddc.pve.pve_cluster_plan#module:waves)."])
         .elements(Kind::List)
         .returned("with a plan"),
-    Ret::new("share", Kind::Dict, &["What the next step needs of this host."])
+    Ret::new("share", Kind::Raw, &["What the next step needs of this host, as JSON where it is large."])
         .returned("by steps that find something out"),
+    Ret::new("is_proven", Kind::Bool, &["False where a member has shared no view."])
+        .returned("by the step V(compare)"),
     MSG,
 ];

@@ -2,6 +2,7 @@
 
 use ansible_module::{Failure, Module, Outcome};
 use pve::formats::facts::NodeFacts;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
@@ -41,7 +42,11 @@ impl<'a> Step<'a> {
     /// What a host shared in the step before; nothing where it is lost, was skipped or got no result.
     pub fn shared<T: DeserializeOwned>(&self, host: &str) -> Result<Option<T>, Failure> {
         let share = self.args.results.as_ref().and_then(|results| results.get(host)?.get("share"));
-        share.map(|share| read(share, "share")).transpose()
+        let parsed = |share: &Value| match share.as_str() {
+            Some(text) => serde_json::from_str(text).map_err(|error| unreadable("share", &error)),
+            None => read(share, "share"),
+        };
+        share.map(parsed).transpose()
     }
 
     /// Calls a module. Only its warnings become the step's.
@@ -62,7 +67,7 @@ impl<'a> Step<'a> {
         if job.needs_claim() {
             args.insert("claim".to_owned(), self.args.run_id.clone().into());
         }
-        self.call_in(job.module(), args.into(), self.is_check || job == Job::CheckSources).map(Some)
+        self.call_in(job.module(), args.into(), self.is_check || job.only_looks()).map(Some)
     }
 
     /// Does a job whose changes and message are the step's; nothing where the plan does not have it.
@@ -110,8 +115,18 @@ pub(super) fn fields(object: Value) -> Fields {
 
 /// What this program wrote in an earlier step, or a module of it returned.
 pub(super) fn read<T: DeserializeOwned>(value: &Value, what: &str) -> Result<T, Failure> {
-    T::deserialize(value)
-        .map_err(|error| Failure::new(format!("can't read {what}: {error}: please report it")))
+    T::deserialize(value).map_err(|error| unreadable(what, &error))
+}
+
+fn unreadable(what: &str, error: &serde_json::Error) -> Failure {
+    Failure::new(format!("can't read {what}: {error}: please report it"))
+}
+
+/// A result that shares this with the next step, as one text: Ansible copies, tags and searches every value of a result several
+/// times. Not for a step that has a password, which is removed from texts wherever it stands.
+pub(super) fn sharing(found: impl Serialize) -> Fields {
+    let found = json!(found);
+    fields(json!({ "share": (!found.is_null()).then(|| found.to_string()) }))
 }
 
 /// A field of a module's result; null where there is none.

@@ -170,8 +170,9 @@ impl Run {
 
     fn plan_after(&mut self, look: &str) -> Value {
         self.everywhere(look, json!({}));
-        let host = |(host, (facts, _)): (&String, &(Value, Value))| json!({ "host": host, "reached_at": address(host), "info": facts });
-        let hosts: Vec<Value> = self.hosts.iter().map(host).collect();
+        let info = |host: &String| self.results.get(host).map(|result| &result["info"]);
+        let host = |host: &String| json!({ "host": host, "reached_at": address(host), "info": info(host) });
+        let hosts: Vec<Value> = self.hosts.keys().map(host).collect();
         self.once("plan", json!({ "hosts": hosts }))
     }
 

@@ -1,10 +1,27 @@
 //! The look at the result: keys and certificates of a member, the cluster as it sees it, and whether all members see the same.
 
-use ansible_module::Failure;
+use ansible_module::{Failure, Outcome};
 use serde_json::{Value, json};
 
 use super::plan::Job;
-use super::step::{Fields, Step, fields};
+use super::prepare;
+use super::step::{Fields, Step, fields, sharing};
+
+/// All that a healthy member needs in one step: it is prepared, and shares its view if there was nothing to supply, to repair or to
+/// wait for. Otherwise the steps below are taken, which change and report.
+pub(super) fn keep(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let (plan, part) = (step.plan()?, step.part()?);
+    let mut result = prepare::prepare(step)?;
+    let is_trusted = |found: Option<Outcome>| found.is_none_or(|outcome| !outcome.changed);
+    if !step.outcome.changed
+        && step.args.connection == 0
+        && step.ask(part, Job::CheckTrust, json!({ "nodes": plan.nodes })).is_ok_and(is_trusted)
+        && let Ok(shared) = view(step, Job::Glance)
+    {
+        result.extend(shared);
+    }
+    Ok(result)
+}
 
 /// Repairs host keys, root's keys and the certificate of this member.
 pub(super) fn trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
@@ -14,9 +31,13 @@ pub(super) fn trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
 /// Waits until the cluster is healthy, and shares this member's view of it.
 pub(super) fn validate(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    view(step, Job::Validate)
+}
+
+fn view(step: &mut Step<'_>, job: Job) -> Result<Fields, Failure> {
     let (plan, part) = (step.plan()?, step.part()?);
-    let result = step.apply(part, Job::Validate, json!({ "nodes": plan.expected, "absent": plan.absent }))?;
-    Ok(fields(json!({ "share": Value::from(result)["view"] })))
+    let result = step.apply(part, job, json!({ "nodes": plan.expected, "absent": plan.absent }))?;
+    Ok(sharing(&Value::from(result)["view"]))
 }
 
 /// On every member, since each must read what the others wrote.
@@ -26,11 +47,14 @@ pub(super) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     for other in &plan.parts {
         views.extend(step.shared(&other.host)?);
     }
+    let is_proven =
+        views.len() == plan.parts.iter().filter(|part| part.jobs.contains_key(&Job::Validate)).count();
+    let result = fields(json!({ "is_proven": is_proven }));
     // With --limit there are views of some members only, and each of those was validated.
     if views.len() < plan.expected.iter().filter(|name| !plan.absent.contains(name)).count() {
-        step.say("not compared: some members are not in this run");
-        return Ok(Fields::new());
+        step.say("not compared: some members have shared no view");
+        return Ok(result);
     }
     step.apply(part, Job::Compare, json!({ "nodes": plan.expected, "absent": plan.absent, "views": views }))?;
-    Ok(Fields::new())
+    Ok(result)
 }

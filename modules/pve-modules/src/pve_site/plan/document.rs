@@ -56,6 +56,9 @@ pub(in crate::pve_site) enum Job {
     SettleFailedJoin,
     Arm,
     Release,
+    CheckTrust,
+    /// A validation that waits for nothing.
+    Glance,
     Trust,
     Validate,
     Compare,
@@ -74,9 +77,14 @@ impl Job {
             Disarm | Arm => &crate::pve_ha_disarm::MODULE,
             Outgrow | Admit | Withdraw => &crate::pve_cluster_member::MODULE,
             Issue | Revoke => &crate::pve_join_credential::MODULE,
-            Trust => &crate::pve_cluster_trust::MODULE,
-            Validate | Compare => &crate::pve_cluster_validate::MODULE,
+            CheckTrust | Trust => &crate::pve_cluster_trust::MODULE,
+            Glance | Validate | Compare => &crate::pve_cluster_validate::MODULE,
         }
+    }
+
+    /// Whether its module runs in check mode in any case.
+    pub fn only_looks(self) -> bool {
+        matches!(self, Job::CheckSources | Job::CheckTrust)
     }
 
     pub fn needs_claim(self) -> bool {

@@ -233,6 +233,7 @@ fn prove(draft: &mut Draft<'_>, variables: &Cluster) {
     }
     let trust =
         json!({ "renew_days": variables.pve_trust_renew_days, "timeout": variables.pve_trust_timeout });
+    draft.add_if(variables.pve_trust && !is_forming, Job::CheckTrust, trust.clone());
     draft.add_if(variables.pve_trust, Job::Trust, trust);
     // Ceph or high availability that recovers, as after a boot, says nothing against the cluster: check.yml reports them.
     let upper: Vec<&str> = validate::upper_checks().collect();
@@ -241,6 +242,7 @@ fn prove(draft: &mut Draft<'_>, variables: &Cluster) {
     let stable_for = if is_forming { variables.pve_validate_stable_for.min(timeout - 1) } else { 0 };
     let patience =
         if is_forming || situation.has_returned { timeout } else { timeout.min(UNCHANGED_TIMEOUT) };
+    draft.add_if(!is_forming, Job::Glance, json!({ "skip": upper, "timeout": 1 }));
     draft.add(Job::Validate, json!({ "skip": upper, "timeout": patience, "stable_for": stable_for }));
     draft.add(Job::Compare, json!({ "skip": ([&NOT_COMPARED[..], &upper].concat()), "timeout": timeout }));
 }

@@ -11,15 +11,12 @@ use pve::formats::facts::{ClusterState, NodeFacts};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::look::Look;
+use super::look::{self, Look};
 use super::step::{Fields, Step, field, fields, read};
 use super::{check, probe};
 use crate::{pve_cluster_plan, pve_inventory};
 pub(super) use document::{Job, Part, Phase, Plan};
 use variables::{Method, Variables};
-
-/// The facts that every node gets of every other.
-const PUBLIC_FACTS: [&str; 5] = ["node", "hostname", "addresses", "name_addresses", "host_keys"];
 
 /// A host that has answered.
 struct Host {
@@ -174,22 +171,26 @@ pub(super) fn standing(facts: &NodeFacts) -> String {
 
 /// The hosts that have answered, and all nodes of the inventory with what was found on them.
 fn hosts(step: &mut Step<'_>) -> Result<(Vec<Host>, Vec<Value>), Failure> {
-    let written = step.args.hosts.as_deref().unwrap_or_default();
+    let mut written = step.args.hosts.clone().unwrap_or_default();
     let mut looks: Vec<Option<Look>> = Vec::new();
-    for host in written {
-        looks.push(step.shared(host["host"].as_str().unwrap_or_default())?);
+    for host in &mut written {
+        let mut look: Option<Look> = step.shared(host["host"].as_str().unwrap_or_default())?;
+        if let Some(look) = &mut look {
+            host["info"] = look.facts.take();
+        }
+        looks.push(look);
     }
-    valid(written, &looks)?;
+    valid(&written, &looks)?;
     let Some(first) = looks.iter().flatten().next() else { return Ok((Vec::new(), Vec::new())) };
     let args = json!({ "cluster_name": first.variables["inventory"]["cluster_name"], "hosts": written });
     let completed = step.call(&pve_inventory::MODULE, args)?;
     let mut nodes: Vec<Value> = read(&field(Some(completed), "nodes"), "nodes")?;
     let mut hosts = Vec::new();
-    for ((node, written), look) in nodes.iter_mut().zip(written).zip(looks) {
+    for ((node, mut written), look) in nodes.iter_mut().zip(written).zip(looks) {
         node["host"] = written["host"].clone();
         // Facts of a host that is not in this run are those of an earlier play.
         let Some(look) = look else { continue };
-        node["info"] = written["info"].clone();
+        node["info"] = written["info"].take();
         hosts.push(Host {
             host: read(&node["host"], "a host")?,
             name: read(&node["name"], "a name")?,
@@ -297,8 +298,8 @@ fn lacks_password<'a>(host: &'a Host, part: &Part) -> Option<&'a str> {
 
 fn with_public_facts(node: &Value) -> Value {
     let mut node = node.clone();
-    if let Some(Value::Object(facts)) = node.get_mut("info") {
-        facts.retain(|name, _| PUBLIC_FACTS.contains(&name.as_str()));
+    if let Some(facts) = node.get_mut("info").filter(|facts| facts.is_object()) {
+        *facts = look::public(facts);
     }
     node
 }

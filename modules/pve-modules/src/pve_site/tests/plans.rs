@@ -30,6 +30,31 @@ fn a_formed_cluster_is_validated_soon_and_claimed_by_nobody() {
 }
 
 #[test]
+fn a_member_that_lacks_nothing_is_proven_at_once_and_any_other_by_the_long_way() {
+    let kept = |troubled: &'static str, answer: fn() -> Result<Outcome, Failure>| {
+        let mut run = Run::grown(1);
+        run.plan_after("look");
+        run.answer = Box::new(move |_, module, _| (module == troubled).then(answer));
+        let kept = run.everywhere("keep", json!({}))["pve1"].take();
+        let is_proven = run.everywhere("compare", json!({}))["pve1"]["is_proven"].take();
+        let modules: Vec<&str> = run.calls.iter().map(|(_, module, _)| *module).collect();
+        (kept["changed"].as_bool(), is_proven.as_bool(), modules.join(" "))
+    };
+    let (changed, failed) = (|| Ok(Outcome::changed("to do")), || Err(Failure::new("wrong")));
+    let all = "node_prepare cluster_trust cluster_validate";
+    assert_eq!(kept("", changed), (Some(false), Some(true), format!("{all} cluster_validate")));
+    assert_eq!(kept("node_prepare", changed), (Some(true), Some(false), "node_prepare".to_owned()));
+    assert_eq!(kept("node_prepare", failed).0, None);
+    for answer in [changed, failed] {
+        assert_eq!(
+            kept("cluster_trust", answer),
+            (Some(false), Some(false), "node_prepare cluster_trust".to_owned())
+        );
+    }
+    assert_eq!(kept("cluster_validate", failed), (Some(false), Some(false), all.to_owned()));
+}
+
+#[test]
 fn each_host_is_checked_by_its_own_variables() {
     let mut run = Run::fresh(2);
     run.host("pve2").1["cluster"]["pve_preflight_ignore"] = json!(["bridge-up, disk-space"]);
@@ -212,7 +237,7 @@ fn host_keys_are_written_and_views_compared_only_with_all_hosts() {
     run.everywhere("validate", json!({}));
     assert_eq!(
         run.everywhere("compare", json!({}))["pve1"]["msg"],
-        "not compared: some members are not in this run"
+        "not compared: some members have shared no view"
     );
 }
 
