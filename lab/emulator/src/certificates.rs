@@ -24,7 +24,9 @@ fn checked(output: Output, what: &str) -> io::Result<String> {
 }
 
 fn new_key(host: &Host, bits: &str) -> io::Result<String> {
-    checked(host.run(&["openssl", "genrsa", bits]), "openssl genrsa")
+    // Four short primes are found ten times as fast as two long ones. ring takes no such key, but only openssl uses the authority's.
+    let primes = if bits == "4096" { "4" } else { "2" };
+    checked(host.run(&["openssl", "genrsa", "-primes", primes, bits]), "openssl genrsa")
 }
 
 fn ensure_key(host: &Host, path: &str, bits: &str, mode: u32) -> io::Result<()> {

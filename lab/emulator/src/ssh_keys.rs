@@ -53,8 +53,9 @@ pub fn ensure_root_key(host: &Host) -> io::Result<()> {
     if !host.exists(ROOT_KEY) {
         let comment = format!("root@{}", host.nodename());
         let path = host.path(ROOT_KEY).to_string_lossy().into_owned();
+        // PVE's has 4096 bits, which take most of a node's first boot.
         let made =
-            host.run(&["ssh-keygen", "-q", "-t", "rsa", "-b", "4096", "-N", "", "-C", &comment, "-f", &path]);
+            host.run(&["ssh-keygen", "-q", "-t", "rsa", "-b", "2048", "-N", "", "-C", &comment, "-f", &path]);
         if !made.succeeded() {
             return Err(io::Error::other(format!("ssh-keygen: {}", made.stderr.trim())));
         }

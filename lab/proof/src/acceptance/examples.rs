@@ -14,6 +14,8 @@ use crate::lab::{LINKS, Node};
 use xtask::{tree, venv};
 
 const COLLECTION: &str = "sddc.pve.";
+/// By this name examples take facts from other nodes.
+const FACTS: &str = "node";
 /// Words with which the argument check refuses: an example that meets one is wrong, whatever the node is like.
 const ARGUMENTS: [&str; 12] = [
     "Unsupported parameters",
@@ -46,18 +48,24 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
 fn play_all(scene: &Scene<'_>, has_library: bool) -> Result<()> {
     let nodes = scene.formed(3)?;
     let before = scene.untouched(&nodes)?;
-    let (mut played, mut refused) = (0, Vec::new());
+    let mut modules = BTreeMap::new();
     for (module, text) in examples(scene)? {
         let tasks = tasks(scene, &text, &nodes).with_context(|| format!("examples of {module}"))?;
         ensure!(tasks.iter().any(|task| action(task).is_some()), "{module} has no example of itself");
-        let collection = play(scene, &format!("{module}-collection"), &tasks, false)?;
-        if has_library {
-            let library = play(scene, &format!("{module}-library"), &tasks, true)?;
-            equal(&collection, &library).with_context(|| format!("{module} in a role's library/ differs"))?;
-        }
-        for (task, result) in tasks.iter().zip(collection.values()) {
+        modules.insert(module, tasks);
+    }
+    let collection = play(scene, "collection", &modules, false)?;
+    if has_library {
+        equal(&collection, &play(scene, "library", &modules, true)?)
+            .context("in a role's library/ it differs")?;
+    }
+    let (mut played, mut refused) = (0, Vec::new());
+    for (module, tasks) in &modules {
+        for (index, task) in tasks.iter().enumerate() {
             let Some(name) = action(task) else { continue };
             let title = task["name"].as_str().unwrap_or(name);
+            let result =
+                collection[module].get(index).with_context(|| format!("{module}: {title} has no result"))?;
             if let Some(reason) = verdict(title, result).with_context(|| format!("{module}: {title}"))? {
                 refused.push(format!("  {module}: {title}: {reason}"));
             }
@@ -131,11 +139,8 @@ fn action(task: &Value) -> Option<&str> {
     task.as_object()?.keys().map(String::as_str).find(|key| key.starts_with(COLLECTION))
 }
 
-/// Runs the tasks on the first node in check mode; returns their results in order.
-fn play(scene: &Scene<'_>, label: &str, tasks: &[Value], is_library: bool) -> Result<Map<String, Value>> {
-    let (folder, file) = (scene.dir().join(label), scene.dir().join(format!("{label}.json")));
-    let role = folder.join("roles/mine");
-    fs::create_dir_all(role.join("tasks"))?;
+/// A module's examples as they are played. A last task keeps their results, and hides them from the examples of the next module.
+fn recorded(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec<Value>> {
     let mut all = Vec::new();
     let mut names = Vec::new();
     for (index, task) in tasks.iter().enumerate() {
@@ -154,8 +159,27 @@ fn play(scene: &Scene<'_>, label: &str, tasks: &[Value], is_library: bool) -> Re
         names.push(name);
         all.push(Value::Object(task));
     }
-    let results: Vec<String> =
-        names.iter().enumerate().map(|(index, name)| format!("'{index:03}': {name}")).collect();
+    let kept = (format!("of_{module}"), Value::from(format!("{{{{ [{}] }}}}", names.join(", "))));
+    let hidden = names.into_iter().filter(|name| name != FACTS).map(|name| (name, Value::Null));
+    all.push(json!({ "name": "Keep the results", "ansible.builtin.set_fact": hidden.chain([kept]).collect::<Map<_, _>>() }));
+    Ok(all)
+}
+
+/// Plays the tasks on the first node in check mode; returns the results of each module in order.
+fn play(
+    scene: &Scene<'_>,
+    label: &str,
+    modules: &BTreeMap<String, Vec<Value>>,
+    is_library: bool,
+) -> Result<Map<String, Value>> {
+    let (folder, file) = (scene.dir().join(label), scene.dir().join(format!("{label}.json")));
+    let role = folder.join("roles/mine");
+    fs::create_dir_all(role.join("tasks"))?;
+    let mut all = Vec::new();
+    for (module, tasks) in modules {
+        all.extend(recorded(module, tasks, is_library)?);
+    }
+    let results: Vec<String> = modules.keys().map(|module| format!("'{module}': of_{module}")).collect();
     all.push(json!({
         "name": "Write down",
         "ansible.builtin.copy": {
@@ -191,7 +215,7 @@ fn play(scene: &Scene<'_>, label: &str, tasks: &[Value], is_library: bool) -> Re
     let plays = json!([
         { "hosts": "proxmox_nodes", "gather_facts": false, "tasks": [
             { "name": "Facts that examples take from other nodes",
-              if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": "node" }
+              if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": FACTS }
         ]},
         { "hosts": "pve1", "gather_facts": false, "vars": variables, "roles": ["mine"] },
     ]);

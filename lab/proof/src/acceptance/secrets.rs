@@ -14,7 +14,8 @@ use crate::lab::Node;
 const WATCH: &str = "\
 while [ -e /run/ps-watch ]; do
   for f in $(grep -ls 'OPENSSH PRIVATE KEY' /run/sddc-pve/*); do cat $f >/root/taps/key; done
-  for f in /proc/[0-9]*/cmdline /proc/[0-9]*/environ; do tr '\\0' ' ' <$f; echo; done
+  grep -ahz '' /proc/[0-9]*/cmdline /proc/[0-9]*/environ | tr '\\0' '\\n'
+  sleep 0.1
 done >/root/ps-watch.log 2>/dev/null
 touch /run/ps-watch.over
 ";
