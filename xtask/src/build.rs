@@ -15,6 +15,7 @@ use crate::tool;
 pub const PROGRAMS: [&str; 2] = ["pve", "pve-provision"];
 /// What the binary may weigh: each node receives it once.
 const BUDGET: usize = 10_000_000;
+const STATIC: &str = "-Ctarget-feature=+crt-static";
 
 /// A built and checked binary.
 pub struct Binary {
@@ -54,7 +55,7 @@ pub fn build(project: &Project, target: Option<&str>) -> Result<Binary> {
 
 /// The same for any program.
 pub fn build_program(project: &Project, program: &'static str, target: Option<&str>) -> Result<Binary> {
-    let binary = compile(project, program, target, &[])?;
+    let binary = compile(project, program, target, &[], &rustflags(project))?;
     let bytes = fs::read(&binary.path)?;
     if program == PROGRAMS[0] && has(&bytes, WEB_SERVER) {
         bail!(
@@ -76,7 +77,18 @@ pub fn build_program(project: &Project, program: &'static str, target: Option<&s
 pub fn build_quickly(project: &Project, program: &'static str) -> Result<Binary> {
     let quick = ["opt-level=0", "lto=\"off\"", "codegen-units=64", "incremental=true", "strip=true"];
     let quick = quick.map(|setting| format!("profile.release.{setting}"));
-    compile(project, program, None, &quick)
+    compile(project, program, None, &quick, STATIC)
+}
+
+/// Builds an example of the workspace, and returns its path. With the features of all members it shares every library with the
+/// unit tests.
+pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
+    tool::linker()?;
+    Cmd::cargo()
+        .args(["build", "--quiet", "--locked", "--workspace", "--example", name])
+        .dir(project.root())
+        .run()?;
+    Ok(project.cargo_target().join("debug/examples").join(name))
 }
 
 /// With these settings of cargo beside those of the checkout.
@@ -85,6 +97,7 @@ fn compile(
     program: &'static str,
     target: Option<&str>,
     settings: &[String],
+    rustflags: &str,
 ) -> Result<Binary> {
     tool::linker()?;
     let target = match target {
@@ -99,7 +112,7 @@ fn compile(
         .args(["rustc", "--quiet", "--locked", "--package", "pve-modules", "--bin", program, "--release"])
         .args(["--target", &target])
         .args(settings.iter().flat_map(|setting| ["--config", setting]))
-        .env("CARGO_ENCODED_RUSTFLAGS", rustflags(project))
+        .env("CARGO_ENCODED_RUSTFLAGS", rustflags)
         .env("CARGO_TARGET_DIR", project.cargo_target())
         .dir(project.root())
         .run()?;
@@ -115,7 +128,7 @@ fn compile(
 /// Static, and the same bytes wherever the checkout and cargo's home are.
 fn rustflags(project: &Project) -> String {
     let home = std::env::var("CARGO_HOME").or_else(|_| std::env::var("HOME").map(|home| home + "/.cargo"));
-    let mut flags = vec!["-C".to_owned(), "target-feature=+crt-static".to_owned()];
+    let mut flags = vec![STATIC.to_owned()];
     flags.push(format!("--remap-path-prefix={}=.", project.root().display()));
     flags.extend(home.map(|home| format!("--remap-path-prefix={home}=cargo")));
     flags.join("\u{1f}")

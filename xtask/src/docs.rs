@@ -8,8 +8,8 @@ use anyhow::{Context, Result, bail};
 
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::stage;
 use crate::venv::TESTED;
+use crate::{build, stage};
 
 /// The page of all checks in the collection.
 const PAGE: &str = "docs/checks.md";
@@ -42,11 +42,10 @@ pub fn files(project: &Project) -> Result<BTreeMap<PathBuf, String>> {
 }
 
 fn render(project: &Project) -> Result<Rendered> {
-    let program =
-        ["run", "--quiet", "--locked", "--package", "xtask", "--bin", "xtask-docs", "--features", "docs"];
-    let rendered = Cmd::cargo().args(program).dir(project.root()).read()?;
-    let mut modules: BTreeMap<String, String> = serde_json::from_str(&rendered).context("xtask-docs")?;
-    let page = modules.remove("checks.md").context("xtask-docs prints no page of checks")?;
+    let rendered = Cmd::new(build::example(project, "docs")?).read()?;
+    let mut modules: BTreeMap<String, String> =
+        serde_json::from_str(&rendered).context("the example docs")?;
+    let page = modules.remove("checks.md").context("the example docs prints no page of checks")?;
     Ok(Rendered { modules, page })
 }
 

@@ -34,6 +34,7 @@ cargo xtask COMMAND
   formation [--write]       the table of BENCHMARKS.md of clusters formed one by one and in waves
   bench [--write [ROUNDS]]  what a task costs by each way a module can come: BENCHMARKS.md
   soak [--rounds N] [--write]  form, add, rejoin, remove, reset, 50 times: what piles up, BENCHMARKS.md; resumable
+  large [--write]           site.yml for up to 50 simulated nodes, and what each costs the controller: BENCHMARKS.md
   measure [--write]         durations and sizes, measured in the lab: BENCHMARKS.md
   measure --against COMMIT [ROUNDS]  site.yml of this checkout and of another commit in turn, step by step
 ";
@@ -64,8 +65,8 @@ fn run(args: &[String]) -> Result<()> {
         "test" => test::run(&project, rest),
         "layer" => test::run_one(&project, rest),
         "tidy" => tidy::run(&project, rest),
-        "acceptance" | "bench" | "demo" | "exposure" | "faults" | "formation" | "lab" | "measure"
-        | "soak" => proof::become_it(&project, args),
+        "acceptance" | "bench" | "demo" | "exposure" | "faults" | "formation" | "lab" | "large"
+        | "measure" | "soak" => proof::become_it(&project, args),
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(())

@@ -34,6 +34,11 @@ impl Project {
         Project { cargo_target: root.join("target"), root }
     }
 
+    /// The same checkout, compiled in another directory.
+    pub fn compiled_in(self, cargo_target: PathBuf) -> Project {
+        Project { cargo_target, ..self }
+    }
+
     /// The top of the checkout.
     pub fn root(&self) -> &Path {
         &self.root

@@ -18,6 +18,8 @@ const BINARIES: &str = "plugins/plugin_utils/_bin";
 pub const NODES: &str = "pve";
 /// The variable that gives `--quick` to every command that stages the collection on its way.
 const QUICK: &str = "SDDC_PVE_QUICK";
+/// The variable that names a checkout whose collection was staged just now: asking cargo again would wait for whatever it compiles.
+pub const STAGED: &str = "SDDC_PVE_STAGED";
 /// The machine whose binary the links in `plugins/modules` point to.
 const LINKED_MACHINE: &str = "x86_64";
 /// Pages and files from outside of `collection` that an installed collection carries: the README and what it links to.
@@ -26,6 +28,9 @@ const FILES: [&str; 2] = ["LICENSE", "inventory.example"];
 
 /// The command: `stage [--quick | --target TRIPLE…]`, one binary a target.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
+    if args.is_empty() && is_fresh(project) {
+        return Ok(());
+    }
     if matches!(args, [flag] if flag == "--quick") || args.is_empty() && std::env::var_os(QUICK).is_some() {
         let programs = build::PROGRAMS.iter();
         return assemble(
@@ -45,6 +50,11 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         targets.push(None);
     }
     stage(project, &targets)
+}
+
+/// Whether the test command has just built this checkout.
+pub fn is_fresh(project: &Project) -> bool {
+    std::env::var_os(STAGED).is_some_and(|root| root == project.root())
 }
 
 /// Builds for each target (none: this machine) and assembles the collection.

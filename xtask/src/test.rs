@@ -22,7 +22,8 @@ use anyhow::{Context, Result, bail};
 use crate::command::Cmd;
 use crate::duration::clock;
 use crate::project::Project;
-use crate::{lab_number, proof, tool};
+use crate::{lab_number, proof, stage, tool};
+use lanes::Lane;
 use layers::{LAYERS, Layer};
 use record::Record;
 use tally::Tally;
@@ -68,11 +69,10 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     fs::create_dir_all(&logs).with_context(|| format!("can't make {}", logs.display()))?;
     let start = Instant::now();
     println!("running {} layers, logs in {}", choice.layers.len(), logs.display());
-    let shares_lab = choice.layers.iter().any(|layer| layer.uses_lab);
-    if shares_lab {
+    let has_lab = choice.layers.iter().any(|layer| layer.lane.has_lab());
+    if has_lab {
         println!("the lab's nodes are made anew, and removed at the end");
     }
-    let has_lab = shares_lab || choice.layers.iter().any(|layer| layer.has_own_lab);
     let run = Run {
         project,
         record: Mutex::new(if choice.is_full { Some(Record::open(project)?) } else { None }),
@@ -87,9 +87,9 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             Verdict::Failed
         })
     });
-    // Any of those that share a lab knows which.
-    let sharing = layers.iter().find(|layer| layer.uses_lab);
-    for layer in sharing.into_iter().chain(layers.iter().filter(|layer| layer.has_own_lab)) {
+    // Any layer of a lane knows its lab.
+    let labs = Lane::ALL.into_iter().filter(|lane| lane.has_lab());
+    for layer in labs.filter_map(|lane| layers.iter().find(|layer| layer.lane == lane)) {
         let down = Cmd::new(myself()).args(["lab", "down"]).envs(run.environment(layer)).run();
         if let Err(error) = down {
             println!("the lab of {} could not be taken down: {error:#}", layer.name);
@@ -138,8 +138,8 @@ impl Run<'_> {
         let is_full = self.choice.is_full;
         let deadline = if is_full { layer.deadline * LONGER } else { layer.deadline };
         // All containers together get no more of a busy processor than one ordinary process (cgroup v1): without this, the
-        // compilers beside them would starve the lab until its nodes lose each other.
-        let niceness = if layer.uses_lab { "0" } else { "10" };
+        // compilers beside them would starve the lab until its nodes lose each other. The labs wait for `build`.
+        let niceness = if layer.lane.has_lab() || layer.name == "build" { "0" } else { "10" };
         // timeout leads a process group of its own: when we are interrupted, setpriv has it end with us.
         let status = Cmd::new("setpriv")
             .args(["--pdeathsig", "TERM", "nice", "-n", niceness])
@@ -170,10 +170,14 @@ impl Run<'_> {
     }
 
     fn environment(&self, layer: &Layer) -> Vec<(&'static str, OsString)> {
-        let lab = layer.has_own_lab.then(|| (lab_number::VARIABLE, lab_number::beside().into()));
+        let lab =
+            (layer.lane == Lane::SecondLab).then(|| (lab_number::VARIABLE, lab_number::beside().into()));
+        let is_staged =
+            layer.needs.contains(&"build") && self.choice.layers.iter().any(|other| other.name == "build");
+        let staged = is_staged.then(|| (stage::STAGED, self.project.root().into()));
         let proof = self.proof.as_ref().map(|built| (proof::BUILT, built.path().into()));
         let manifest = self.project.path("xtask").into_os_string();
-        lab.into_iter().chain(proof).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
+        lab.into_iter().chain(staged).chain(proof).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
     }
 }
 

@@ -28,6 +28,7 @@ mod health;
 mod inventories;
 mod ipv6;
 mod killed;
+mod large;
 mod leave;
 mod link_probe;
 mod middle;
@@ -36,7 +37,7 @@ mod networks;
 mod operator;
 mod packages;
 mod passwords;
-mod play;
+pub mod play;
 mod power;
 mod provision;
 mod qdevice;
@@ -67,7 +68,7 @@ use xtask::project::Project;
 use xtask::{stage, venv};
 
 /// A promise and its proof.
-struct Scenario {
+pub struct Scenario {
     name: &'static str,
     what: &'static str,
     /// Left to the full test: others cover most of it.
@@ -391,30 +392,38 @@ const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// All of them: those of an area of their own are listed there.
+/// Those of the cluster itself. Some files list their own.
+pub const OF_CLUSTER: &[&[Scenario]] = &[
+    SCENARIOS,
+    commands::SCENARIOS,
+    documented::SCENARIOS,
+    killed::SCENARIOS,
+    concurrent::SCENARIOS,
+    broken::SCENARIOS,
+    inventories::SCENARIOS,
+    large::SCENARIOS,
+    upgrade::SCENARIOS,
+];
+
+/// Those of what comes before and after it. The test command plays them on a second lab.
+pub const OF_AREAS: &[&[Scenario]] = &[
+    ceph::SCENARIOS,
+    ceph_disk::SCENARIOS,
+    ceph_killed::SCENARIOS,
+    ceph_leave::SCENARIOS,
+    ceph_filesystem::SCENARIOS,
+    ceph_volumes::SCENARIOS,
+    ha::SCENARIOS,
+    ha_disarm::SCENARIOS,
+    monitoring::SCENARIOS,
+    provision::SCENARIOS,
+    day_after::SCENARIOS,
+    api_address::SCENARIOS,
+    deploy::SCENARIOS,
+];
+
 fn scenarios() -> impl Iterator<Item = &'static Scenario> {
-    SCENARIOS
-        .iter()
-        .chain(ceph::SCENARIOS)
-        .chain(ceph_disk::SCENARIOS)
-        .chain(ceph_killed::SCENARIOS)
-        .chain(ceph_leave::SCENARIOS)
-        .chain(ceph_filesystem::SCENARIOS)
-        .chain(ceph_volumes::SCENARIOS)
-        .chain(commands::SCENARIOS)
-        .chain(ha::SCENARIOS)
-        .chain(monitoring::SCENARIOS)
-        .chain(provision::SCENARIOS)
-        .chain(day_after::SCENARIOS)
-        .chain(api_address::SCENARIOS)
-        .chain(deploy::SCENARIOS)
-        .chain(documented::SCENARIOS)
-        .chain(ha_disarm::SCENARIOS)
-        .chain(killed::SCENARIOS)
-        .chain(concurrent::SCENARIOS)
-        .chain(broken::SCENARIOS)
-        .chain(inventories::SCENARIOS)
-        .chain(upgrade::SCENARIOS)
+    OF_CLUSTER.iter().chain(OF_AREAS).copied().flatten()
 }
 
 /// The command.
@@ -422,9 +431,12 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     play_all(project, choose(args)?)
 }
 
-/// What the test command runs: all scenarios, or a covering selection.
-pub fn layer(project: &Project, is_full: bool) -> Result<()> {
-    play_all(project, scenarios().filter(|scenario| is_full || !scenario.is_long).collect())
+/// What the test command runs: all of these scenarios, or a covering selection.
+pub fn layer(project: &Project, lists: &[&[Scenario]], is_full: bool) -> Result<()> {
+    play_all(
+        project,
+        lists.iter().copied().flatten().filter(|scenario| is_full || !scenario.is_long).collect(),
+    )
 }
 
 fn play_all(project: &Project, chosen: Vec<&Scenario>) -> Result<()> {

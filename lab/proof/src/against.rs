@@ -64,7 +64,8 @@ fn checkout(project: &Project, commit: &str) -> Result<PathBuf> {
 
 /// The collection of another commit with a binary that does the same, and takes a fraction of the time to build.
 pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
-    let other = Project::at(sources(project, commit)?);
+    // Releases have most of their dependencies in common.
+    let other = Project::at(sources(project, commit)?).compiled_in(project.target().join("against/compiled"));
     if !other.staged().exists() {
         stage::assemble(&other, vec![build::build_quickly(&other, build::PROGRAMS[0])?])?;
     }

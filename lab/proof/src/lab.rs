@@ -188,7 +188,7 @@ impl Options {
 /// Refuses a path that a later message would show only as "not found".
 fn check_emulator(path: &Path) -> Result<()> {
     if !path.is_file() {
-        bail!("no emulator at {}: build it with `cargo build --profile quick -p pve-lab`", path.display());
+        bail!("no emulator at {}: build it with `cargo build -p pve-lab`", path.display());
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ mod exposure;
 mod faults;
 mod formation;
 mod lab;
+mod large;
 mod measure;
 mod page;
 mod quorum_watch;
@@ -48,11 +49,16 @@ fn run(args: &[String]) -> Result<()> {
         ["faults", ..] => faults::run(&project, rest),
         ["formation", ..] => formation::run(&project, rest),
         ["lab", ..] => lab::run(&project, rest),
+        ["large", ..] => large::run(&project, rest),
         ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
         // What the test command plays of them.
-        ["layer", "acceptance"] => acceptance::layer(&project, false),
-        ["layer", "acceptance", "--full"] => acceptance::layer(&project, true),
+        ["layer", "acceptance", more @ ..] => {
+            acceptance::layer(&project, acceptance::OF_CLUSTER, more == ["--full"])
+        }
+        ["layer", "areas", more @ ..] => {
+            acceptance::layer(&project, acceptance::OF_AREAS, more == ["--full"])
+        }
         ["layer", "faults", ..] => faults::sample(&project),
         ["layer", "soak"] => soak::layer(&project, false),
         ["layer", "soak", "--full"] => soak::layer(&project, true),

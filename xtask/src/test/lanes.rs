@@ -1,4 +1,4 @@
-//! The order in which layers run: those on the lab mostly wait for its nodes, so they run beside the others, which keep
+//! The order in which layers run: those on a lab often wait for its nodes, so they run beside the others, which keep
 //! the processors busy. Each lane keeps the order of its layers; what a layer needs is waited for, in whichever lane it is.
 
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -6,6 +6,29 @@ use std::thread;
 
 use super::Verdict;
 use super::layers::Layer;
+
+/// Layers that take turns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// They would wait for cargo's lock on its directory anyway.
+    Cargo,
+    /// Python's and Ansible's tools.
+    Tools,
+    /// On the lab that the caller has chosen.
+    Lab,
+    /// On the lab beside it.
+    SecondLab,
+}
+
+impl Lane {
+    /// Each of them.
+    pub const ALL: [Lane; 4] = [Lane::Cargo, Lane::Tools, Lane::Lab, Lane::SecondLab];
+
+    /// Whether its layers leave nodes behind.
+    pub fn has_lab(self) -> bool {
+        matches!(self, Lane::Lab | Lane::SecondLab)
+    }
+}
 
 /// How layers ended.
 pub type Verdicts = Vec<(&'static str, Verdict)>;
@@ -26,18 +49,19 @@ pub fn play(
 ) -> Verdicts {
     let board = Board::default();
     let chosen: Vec<&str> = layers.iter().map(|layer| layer.name).collect();
-    let (on_lab, other): (Vec<&'static Layer>, Vec<&'static Layer>) =
-        layers.iter().copied().partition(|layer| layer.uses_lab && !is_one_lane);
-    let lane = |lane: &[&'static Layer]| {
-        for layer in lane {
+    let follow = |lane: Lane| {
+        let is_here = |layer: &&&Layer| if is_one_lane { lane == Lane::ALL[0] } else { lane == layer.lane };
+        for layer in layers.iter().filter(is_here) {
             let needs = layer.needs.iter().copied().filter(|need| chosen.contains(need));
             let lost = needs.into_iter().find(|need| board.verdict_of(need) != Verdict::Passed);
             board.settle(layer.name, play(layer, lost));
         }
     };
+    let follow = &follow;
     thread::scope(|threads| {
-        threads.spawn(|| lane(&on_lab));
-        lane(&other);
+        for lane in Lane::ALL {
+            threads.spawn(move || follow(lane));
+        }
     });
     board.verdicts.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
@@ -77,7 +101,7 @@ mod tests {
         let (began, begun) = mpsc::channel();
         let begun = Mutex::new(begun);
         let verdicts = play(&[named("clippy"), named("lab")], false, |layer, _| {
-            if layer.uses_lab {
+            if layer.lane.has_lab() {
                 began.send(()).unwrap();
                 return Verdict::Passed;
             }
@@ -93,17 +117,12 @@ mod tests {
     #[test]
     fn a_lane_waits_for_what_it_needs_of_the_other_and_hears_that_it_was_lost() {
         let verdicts =
-            play(&[named("build"), named("lab"), named("acceptance")], false, |layer, lost| {
-                match (layer.name, lost) {
-                    ("build", None) => Verdict::Failed,
-                    ("lab", Some("build")) | ("acceptance", Some("build" | "lab")) => Verdict::Skipped,
-                    _ => Verdict::Passed,
-                }
+            play(&[named("build"), named("acceptance")], false, |layer, lost| match (layer.name, lost) {
+                ("build", None) => Verdict::Failed,
+                ("acceptance", Some("build")) => Verdict::Skipped,
+                _ => Verdict::Passed,
             });
-        assert_eq!(
-            verdicts,
-            [("build", Verdict::Failed), ("lab", Verdict::Skipped), ("acceptance", Verdict::Skipped)]
-        );
+        assert_eq!(verdicts, [("build", Verdict::Failed), ("acceptance", Verdict::Skipped)]);
     }
 
     #[test]

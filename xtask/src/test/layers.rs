@@ -2,14 +2,16 @@
 //! and does not find, it makes.
 
 use std::time::Duration;
+use std::{panic, thread};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use super::lanes::Lane;
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, lab_number, proof, report, stage, tidy, tool, venv};
+use crate::{build, docs, lab_number, proof, report, stage, tidy, tool, venv};
 
 /// A part of the whole test.
 pub struct Layer {
@@ -23,10 +25,8 @@ pub struct Layer {
     pub deadline: Duration,
     /// Left to the full test, unless it is named.
     pub is_long: bool,
-    /// Whether its covering selection leaves a lab behind.
-    pub uses_lab: bool,
-    /// Whether it has a lab of its own, so that it is played beside those that share one.
-    pub has_own_lab: bool,
+    /// With which layers it takes turns.
+    pub lane: Lane,
     /// The layer itself; the flag asks for the whole product where there is a covering selection.
     pub run: fn(&Project, bool) -> Result<()>,
 }
@@ -37,111 +37,98 @@ const fn minutes(count: u64) -> Duration {
 
 const fn quick(name: &'static str, what: &'static str, run: fn(&Project, bool) -> Result<()>) -> Layer {
     let (needs, deadline): (&[&str], _) = (&[], minutes(5));
-    Layer { name, what, needs, deadline, is_long: false, uses_lab: false, has_own_lab: false, run }
+    Layer { name, what, needs, deadline, is_long: false, lane: Lane::Tools, run }
 }
 
-/// Every layer, in the order of running within its lane (`lanes`).
+/// One that compiles.
+const fn cargo(limit: u64, layer: Layer) -> Layer {
+    Layer { deadline: minutes(limit), lane: Lane::Cargo, ..layer }
+}
+
+/// One that looks at the staged collection.
+const fn staged(layer: Layer) -> Layer {
+    Layer { needs: &["build", "venv"], deadline: minutes(20), ..layer }
+}
+
+/// One that plays on nodes. The layer `lab` has made what the images of both labs are made of.
+const fn played(lane: Lane, limit: u64, layer: Layer) -> Layer {
+    Layer { needs: &["build", "venv", "lab"], deadline: minutes(limit), lane, ..layer }
+}
+
+/// Every layer, in the order of running within its lane.
 pub const LAYERS: &[Layer] = &[
-    quick("fmt", "Rust is formatted", fmt),
-    quick("tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[])),
-    // The lab's layers begin as soon as these two have passed.
+    cargo(5, quick("fmt", "Rust is formatted", fmt)),
+    cargo(5, quick("tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[]))),
+    cargo(20, quick("build", "the binary is static and within its budget", build_layer)),
+    quick("venv", "ansible-core and tools at their pinned versions", |project, _| venv::ensure(project)),
+    cargo(35, quick("unit", "plans, parsers, modules over a fake root", unit)),
+    cargo(25, quick("contract", "the emulator answers as genuine nodes did", contract)),
+    Layer {
+        needs: &["venv"],
+        ..cargo(15, quick("differential", "arguments as ansible-core itself takes them", differential))
+    },
+    cargo(20, quick("clippy", "no warning in any target", clippy)),
+    staged(quick("roles", "role variables, defaults and their declarations", collection::roles)),
+    staged(quick("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint)),
+    staged(quick("action", "the action plugin", collection::action)),
+    staged(quick("manual", "ansible-doc shows every module and role", collection::manual)),
+    staged(quick("changelog", "the fragments are valid and make a release", sanity::changelog)),
+    staged(quick("sanity", "ansible-test's own tests of a collection", sanity::sanity)),
+    staged(quick("galaxy", "tarball, installation, one module dropped into a role", collection::galaxy)),
+    staged(quick("packages", "wheel and tarball, installed and used without Rust", packages::packages)),
+    staged(quick(
+        "report",
+        "the report in Chromium: escaped, legible, nothing from elsewhere",
+        report::report,
+    )),
     Layer {
         deadline: minutes(15),
-        ..quick("build", "the binary is static and within its budget", build_layer)
-    },
-    quick("venv", "ansible-core and tools at their pinned versions", |project, _| venv::ensure(project)),
-    Layer { deadline: minutes(10), ..quick("clippy", "no warning in any target", clippy) },
-    Layer { deadline: minutes(35), ..quick("unit", "plans, parsers, modules over a fake root", unit) },
-    Layer {
-        needs: &["venv"],
-        deadline: minutes(10),
-        ..quick("differential", "arguments as ansible-core itself takes them", differential)
-    },
-    Layer {
-        deadline: minutes(25),
-        ..quick("contract", "the emulator answers as genuine nodes did", contract)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        ..quick("roles", "role variables, defaults and their declarations", collection::roles)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        deadline: minutes(10),
-        ..quick("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        deadline: minutes(10),
-        ..quick("action", "the action plugin", collection::action)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        ..quick("manual", "ansible-doc shows every module and role", collection::manual)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        ..quick("changelog", "the fragments are valid and make a release", sanity::changelog)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        deadline: minutes(10),
-        ..quick("sanity", "ansible-test's own tests of a collection", sanity::sanity)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        ..quick("galaxy", "tarball, installation, one module dropped into a role", collection::galaxy)
-    },
-    Layer {
-        needs: &["build", "venv"],
-        deadline: minutes(10),
-        ..quick("packages", "wheel and tarball, installed and used without Rust", packages::packages)
-    },
-    Layer {
-        needs: &["venv"],
-        ..quick("report", "the report in Chromium: escaped, legible, nothing from elsewhere", report::report)
-    },
-    Layer {
-        needs: &["build"],
-        deadline: minutes(12),
-        uses_lab: true,
+        lane: Lane::Lab,
         ..quick("lab", "nodes, networks and faults of the lab itself", |project, _| {
             proof::become_it(project, &["lab", "selftest"])
         })
     },
-    Layer {
-        // That one has made what the images of both are made of.
-        needs: &["build", "lab"],
-        deadline: minutes(15),
-        has_own_lab: true,
-        ..quick(
+    played(
+        Lane::Lab,
+        60,
+        quick(
+            "acceptance",
+            "what users are promised of a cluster, one scenario at a time",
+            |project, is_full| on_lab(project, "acceptance", is_full),
+        ),
+    ),
+    played(
+        Lane::SecondLab,
+        40,
+        quick(
+            "areas",
+            "the same of Ceph, high availability, monitoring and provisioning",
+            |project, is_full| on_lab(project, "areas", is_full),
+        ),
+    ),
+    played(
+        Lane::SecondLab,
+        15,
+        quick(
             "faults",
             "operations are struck in the middle: a sample of the fault matrix",
             |project, is_full| on_lab(project, "faults", is_full),
-        )
-    },
+        ),
+    ),
+    played(
+        Lane::SecondLab,
+        15,
+        quick("molecule", "site.yml on fresh nodes: check, converge, idempotence, verify", molecule),
+    ),
     Layer {
-        needs: &["build", "venv", "lab"],
-        deadline: minutes(60),
-        uses_lab: true,
-        ..quick("acceptance", "what users are promised, one scenario at a time", |project, is_full| {
-            on_lab(project, "acceptance", is_full)
-        })
-    },
-    Layer {
-        needs: &["build", "venv", "lab"],
-        deadline: minutes(12),
-        uses_lab: true,
-        ..quick("molecule", "site.yml on fresh nodes: check, converge, idempotence, verify", molecule)
-    },
-    Layer {
-        needs: &["build", "venv", "lab"],
-        deadline: minutes(20),
         is_long: true,
-        uses_lab: true,
-        ..quick("soak", "form, add, rejoin, remove, reset: nothing piles up", |project, is_full| {
-            on_lab(project, "soak", is_full)
-        })
+        ..played(
+            Lane::Lab,
+            20,
+            quick("soak", "form, add, rejoin, remove, reset: nothing piles up", |project, is_full| {
+                on_lab(project, "soak", is_full)
+            }),
+        )
     },
 ];
 
@@ -209,7 +196,12 @@ fn unit(project: &Project, is_full: bool) -> Result<()> {
 }
 
 fn build_layer(project: &Project, _: bool) -> Result<()> {
-    build::run(project, &[])?;
+    // The last half of the binary's build keeps only one processor busy.
+    thread::scope(|threads| {
+        let documented = threads.spawn(|| docs::files(project));
+        build::run(project, &[])?;
+        documented.join().unwrap_or_else(|panic| panic::resume_unwind(panic)).map(drop)
+    })?;
     stage::run(project, &[])
 }
 

@@ -14,8 +14,8 @@ use super::layout;
 use super::say;
 use xtask::command::Cmd;
 use xtask::project::Project;
-use xtask::tool;
 use xtask::tree::{self, Tree};
+use xtask::{stage, tool};
 
 pub(super) const SUITE: &str = "trixie";
 pub(super) const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
@@ -81,7 +81,7 @@ impl Kind {
 pub fn build(project: &Project, emulator: Option<&Path>, kind: Kind) -> Result<String> {
     let emulator = match emulator {
         Some(path) => path.to_owned(),
-        None => build_emulator(project)?,
+        None => emulator_of(project)?,
     };
     let recipe = project.path(RECIPE);
     let context = project.lab().join("context");
@@ -113,11 +113,21 @@ pub fn build(project: &Project, emulator: Option<&Path>, kind: Kind) -> Result<S
 
 fn build_emulator(project: &Project) -> Result<PathBuf> {
     say("building the emulator pve-lab");
-    Cmd::cargo()
-        .args(["build", "--quiet", "--profile", "quick", "--locked", "--package", "pve-lab"])
-        .dir(project.root())
-        .run()?;
-    Ok(project.cargo_target().join("quick/pve-lab"))
+    // The very program that the contract tests try, so it is compiled once.
+    let build = ["test", "--quiet", "--locked", "--workspace", "--no-run", "--test", "contract"];
+    Cmd::cargo().args(build).dir(project.root()).run()?;
+    Ok(project.cargo_target().join("debug/pve-lab"))
+}
+
+/// The one that the test command has built, else a new one.
+fn emulator_of(project: &Project) -> Result<PathBuf> {
+    let built = project.target().join("pve-lab");
+    if !(stage::is_fresh(project) && built.exists()) {
+        let new = built.with_extension(std::process::id().to_string());
+        fs::copy(build_emulator(project)?, &new).with_context(|| format!("can't write {}", new.display()))?;
+        fs::rename(&new, &built)?;
+    }
+    Ok(built)
 }
 
 /// The base layer of a kind of node, and the packages that it is made of.

@@ -1,0 +1,197 @@
+//! Stands in for the binary on nodes that are not there, so that `site.yml` can be played for more of them than a machine carries.
+//! Steps, plan, facts, views and the comparison of links are the product's own, over the fake node; what would change a node
+//! changes the folder that `SIMULATED` names. `cargo xtask large` plays it.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ansible_module::{Failure, Invocation, Module, Outcome};
+use anyhow::{Context, Result};
+use pve::checks::validate::View;
+use pve::fake::{Fake, golden};
+use pve::formats::base64;
+use pve::formats::corosync_conf::{ConfNode, CorosyncConf};
+use pve::formats::facts::{HostKey, NodeFacts};
+use pve::link_probe::{Ear, Heard, Listener, Path, RoundTrip, Row};
+use pve::observe::gather::gather;
+use pve_modules::pve_site;
+use serde_json::{Map, Value, json};
+
+static SITE: Module = Module { spec: &pve_site::SPEC, run };
+const PROBES: u32 = 20;
+
+fn main() {
+    ansible_module::main(&[&SITE]);
+}
+
+/// One of the nodes `pve1`, `pve2`, …, which have the addresses 10.88.0.11, 10.88.0.12, ….
+struct Host {
+    name: String,
+    /// Has the cluster's `corosync.conf`, a file in `nodes` for each node and one in `members` for each member, and `calls`.
+    /// Where it has `ha`, high availability is in use.
+    folder: PathBuf,
+}
+
+fn run(call: &Invocation) -> Result<Outcome, Failure> {
+    let folder = std::env::var_os("SIMULATED").context("SIMULATED names no folder")?.into();
+    let host = Host { name: call.params["host"].as_str().context("no host")?.to_owned(), folder };
+    let fake = Fake::standalone(&host.name, &address(&host.name)?);
+    let ended = pve_site::run(&fake.node(), call, &mut |module, args, is_check| match host
+        .answer(module.spec.name, &Value::from(args.clone()))?
+    {
+        Some(outcome) => Ok(outcome),
+        None => call.call(module, args, is_check),
+    });
+    let returned = ended.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
+    let mut calls =
+        File::options().create(true).append(true).open(host.folder.join("calls")).context("calls")?;
+    let line = format!("{} {}\n", size(&call.params) + returned, ticks()?);
+    calls.write_all(line.as_bytes()).context("calls")?;
+    ended
+}
+
+fn size(fields: &Map<String, Value>) -> usize {
+    json!(fields).to_string().len()
+}
+
+/// The processor's time that this process has had: `utime` and `stime` of proc_pid_stat(5).
+fn ticks() -> Result<u64> {
+    let stat = fs::read_to_string("/proc/self/stat")?;
+    let fields = stat.rsplit_once(") ").context("/proc/self/stat")?.1.split(' ');
+    fields.skip(11).take(2).map(|field| Ok(field.parse::<u64>()?)).sum()
+}
+
+fn number(name: &str) -> Result<u32> {
+    name.trim_start_matches("pve").parse().with_context(|| format!("{name} is not simulated"))
+}
+
+fn address(name: &str) -> Result<String> {
+    Ok(format!("10.88.0.{}", 10 + number(name)?))
+}
+
+impl Host {
+    /// What a module would answer on the node; nothing for one that only computes.
+    fn answer(&self, module: &str, args: &Value) -> Result<Option<Outcome>> {
+        let done = Outcome::unchanged("simulated");
+        Ok(Some(match (module, args["state"].as_str()) {
+            ("pve_inventory" | "pve_cluster_plan", _) | ("pve_link_probe", Some("compared")) => {
+                return Ok(None);
+            }
+            ("pve_cluster_info", _) => done.with("info", self.facts(&self.fake()?)?),
+            ("pve_preflight", _) => done.with("checks", json!([])),
+            ("pve_link_probe", Some("listening")) => done.with("listener", self.listener(&[])?),
+            ("pve_link_probe", Some("absent")) => done.with("listener", self.listener(&self.others()?)?),
+            ("pve_link_probe", _) => done.with("row", self.row()?),
+            ("pve_cluster_create", None) => {
+                self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
+                self.come_up()?
+            }
+            ("pve_cluster_member", Some("present")) => self.admit(&args["nodes"])?,
+            ("pve_cluster_join", Some("requested")) => {
+                done.with("join_request", json!({ "public_key": "k".repeat(44) }))
+            }
+            ("pve_cluster_join", None) => self.come_up()?,
+            ("pve_cluster_validate", _) => {
+                let fake = self.fake()?;
+                done.with("view", View::of(&fake.node(), &self.facts(&fake)?, "oracle")?)
+            }
+            _ => done,
+        }))
+    }
+
+    fn write(&self, file: &str, text: &str) -> Result<()> {
+        fs::write(self.folder.join(file), text).with_context(|| format!("can't write {file}"))
+    }
+
+    fn conf(&self) -> Result<CorosyncConf> {
+        Ok(CorosyncConf::parse(&fs::read_to_string(self.folder.join("corosync.conf"))?)?)
+    }
+
+    fn names(&self, of: &str) -> Result<Vec<String>> {
+        let entries = fs::read_dir(self.folder.join(of)).with_context(|| format!("no {of}"))?;
+        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    }
+
+    fn others(&self) -> Result<Vec<String>> {
+        Ok(self.names("nodes")?.into_iter().filter(|name| *name != self.name).collect())
+    }
+
+    fn come_up(&self) -> Result<Outcome> {
+        anyhow::ensure!(self.conf()?.node(&self.name).is_some(), "{} was not admitted", self.name);
+        self.write(&format!("members/{}", self.name), "")?;
+        Ok(Outcome::changed("simulated"))
+    }
+
+    fn admit(&self, nodes: &Value) -> Result<Outcome> {
+        let mut conf = self.conf()?;
+        let names: Vec<&str> =
+            nodes.as_array().into_iter().flatten().filter_map(|node| node["name"].as_str()).collect();
+        for name in &names {
+            let links = [(0, address(name)?)].into();
+            conf.put_node(&ConfNode { name: (*name).to_owned(), nodeid: number(name)?, votes: 1, links });
+        }
+        conf.increase_version();
+        self.write("corosync.conf", &conf.render())?;
+        let material = base64::encode(conf.render().as_bytes());
+        let material: Value = names.into_iter().map(|name| (name, material.clone())).collect();
+        Ok(Outcome::changed("simulated").with("join_material", material))
+    }
+
+    fn fake(&self) -> Result<Fake> {
+        let (members, address) = (self.names("members")?, address(&self.name)?);
+        if !members.contains(&self.name) {
+            return Ok(Fake::standalone(&self.name, &address));
+        }
+        let fake = Fake::member(&self.name, &address, &self.conf()?.render());
+        let pem = |of: &str| {
+            format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                base64::encode(of.as_bytes())
+            )
+        };
+        fake.write("/etc/pve/pve-root-ca.pem", pem("the authority"));
+        members.iter().for_each(|name| fake.write(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"), pem(name)));
+        if self.folder.join("ha").exists() {
+            fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
+        }
+        Ok(fake)
+    }
+
+    /// With host keys of its own, as long as those that Debian makes.
+    fn facts(&self, fake: &Fake) -> Result<NodeFacts> {
+        let own = number(&self.name)?;
+        let key = |(algorithm, length): (&str, usize)| HostKey {
+            algorithm: algorithm.to_owned(),
+            key: format!("{own:A>length$}"),
+            fingerprint: format!("SHA256:{length}{own:A>40}"),
+        };
+        let host_keys = [("ssh-ed25519", 68), ("ecdsa-sha2-nistp256", 140), ("ssh-rsa", 544)].map(key).into();
+        Ok(NodeFacts { host_keys, ..gather(&fake.node(), Duration::from_secs(1)) })
+    }
+
+    fn listener(&self, heard: &[String]) -> Result<Value> {
+        let links = vec![Ear { number: 0, address: address(&self.name)?, port: 5405, is_beside: false }];
+        let heard = heard.iter().map(|node| Heard { node: node.clone(), link: 0, count: PROBES }).collect();
+        Ok(Listener { node: self.name.clone(), links, heard }.to_json())
+    }
+
+    fn row(&self) -> Result<Value> {
+        let path = |to: String| -> Result<Path> {
+            Ok(Path {
+                address: address(&to)?,
+                to,
+                port: 5405,
+                sent: PROBES,
+                answered: PROBES,
+                round_trip: Some(RoundTrip { fastest: 0.112, median: 0.205, p99: 0.331, jitter: 0.021 }),
+                path_mtu: Some(1500),
+                interface_mtu: Some(1500),
+                ..Path::default()
+            })
+        };
+        let paths = self.others()?.into_iter().map(path).collect::<Result<_>>()?;
+        Ok(Row { node: self.name.clone(), paths, corosync: None }.to_json())
+    }
+}
