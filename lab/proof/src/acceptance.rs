@@ -405,7 +405,7 @@ pub const OF_CLUSTER: &[&[Scenario]] = &[
     upgrade::SCENARIOS,
 ];
 
-/// Those of what comes before and after it. The test command plays them on a second lab.
+/// Those of what comes before and after it. The test command runs them on a second lab.
 pub const OF_AREAS: &[&[Scenario]] = &[
     ceph::SCENARIOS,
     ceph_disk::SCENARIOS,

@@ -1,4 +1,4 @@
-//! `cargo xtask large [--write]`: `site.yml`, played by Ansible itself for more nodes than a machine carries, and what each node
+//! `cargo xtask large [--write]`: `site.yml`, run by Ansible itself for more nodes than a machine carries, and what each node
 //! costs the controller. The nodes are `modules/pve-modules/examples/simulated.rs`.
 
 use std::fmt::Write as _;
@@ -119,7 +119,7 @@ impl<'a> Simulation<'a> {
         Ok(u32::try_from(fs::read_dir(self.state("members"))?.count())?)
     }
 
-    /// Plays `site.yml`.
+    /// Runs `site.yml`.
     pub fn site(&self, label: &str) -> Result<Run> {
         let shown = |path: PathBuf| path.display().to_string();
         Play::new(self.project, "sddc.pve.site", self.dir.join(format!("{label}.log")))

@@ -1,6 +1,6 @@
-//! Stands in for the binary on nodes that are not there, so that `site.yml` can be played for more of them than a machine carries.
+//! Stands in for the binary on nodes that are not there, so that `site.yml` can run for more of them than a machine carries.
 //! Steps, plan, facts, views and the comparison of links are the product's own, over the fake node; what would change a node
-//! changes the folder that `SIMULATED` names. `cargo xtask large` plays it.
+//! changes the folder that `SIMULATED` names. `cargo xtask large` runs it.
 
 use std::fs::{self, File};
 use std::io::Write as _;

@@ -139,7 +139,7 @@ fn action(task: &Value) -> Option<&str> {
     task.as_object()?.keys().map(String::as_str).find(|key| key.starts_with(COLLECTION))
 }
 
-/// A module's examples as they are played. A last task keeps their results, and hides them from the examples of the next module.
+/// A module's examples as they are run. A last task keeps their results, and hides them from the examples of the next module.
 fn recorded(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec<Value>> {
     let mut all = Vec::new();
     let mut names = Vec::new();
@@ -165,7 +165,7 @@ fn recorded(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec<Value
     Ok(all)
 }
 
-/// Plays the tasks on the first node in check mode; returns the results of each module in order.
+/// Runs the tasks on the first node in check mode; returns the results of each module in order.
 fn play(
     scene: &Scene<'_>,
     label: &str,
