@@ -28,7 +28,6 @@ mod health;
 mod inventories;
 mod ipv6;
 mod killed;
-mod large;
 mod leave;
 mod link_probe;
 mod middle;
@@ -48,6 +47,7 @@ mod report;
 mod rivals;
 mod scene;
 mod secrets;
+mod simulated;
 mod ssh;
 mod stuck;
 mod trail;
@@ -401,7 +401,7 @@ pub const OF_CLUSTER: &[&[Scenario]] = &[
     concurrent::SCENARIOS,
     broken::SCENARIOS,
     inventories::SCENARIOS,
-    large::SCENARIOS,
+    simulated::SCENARIOS,
     upgrade::SCENARIOS,
 ];
 

@@ -87,7 +87,9 @@ impl<'a> Simulation<'a> {
     /// So many nodes, which are in no cluster.
     pub fn fresh(&self, count: u32) -> Result<()> {
         tree::remove(&self.state(""))?;
-        ["nodes", "members"].iter().try_for_each(|folder| fs::create_dir_all(self.state(folder)))?;
+        ["nodes", "members", "claims"]
+            .iter()
+            .try_for_each(|folder| fs::create_dir_all(self.state(folder)))?;
         self.grow(count)
     }
 
@@ -105,6 +107,16 @@ impl<'a> Simulation<'a> {
     /// Has the cluster use high availability.
     pub fn use_ha(&self) -> Result<()> {
         Ok(fs::write(self.state("ha"), "")?)
+    }
+
+    /// Has a call fail: `HOST MODULE STATE`, with `-` for no state.
+    pub fn fail(&self, call: &str) -> Result<()> {
+        Ok(fs::write(self.state(call), "")?)
+    }
+
+    /// What was last done to the claim on each node that had one.
+    pub fn claims(&self) -> Result<Vec<String>> {
+        tree::list(&self.state("claims"))?.iter().map(|claim| Ok(fs::read_to_string(claim)?)).collect()
     }
 
     /// Edits the cluster's corosync.conf.

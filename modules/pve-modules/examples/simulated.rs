@@ -30,7 +30,7 @@ fn main() {
 struct Host {
     name: String,
     /// Has the cluster's `corosync.conf`, a file in `nodes` for each node and one in `members` for each member, and `calls`.
-    /// Where it has `ha`, high availability is in use.
+    /// Where it has `ha`, high availability is in use; a file `HOST MODULE STATE` lets that call fail. `claims` has the last word on each claim.
     folder: PathBuf,
 }
 
@@ -74,6 +74,8 @@ fn address(name: &str) -> Result<String> {
 impl Host {
     /// What a module would answer on the node; nothing for one that only computes.
     fn answer(&self, module: &str, args: &Value) -> Result<Option<Outcome>> {
+        let call = format!("{} {module} {}", self.name, args["state"].as_str().unwrap_or("-"));
+        anyhow::ensure!(!self.folder.join(&call).exists(), "{call} is to fail");
         let done = Outcome::unchanged("simulated");
         Ok(Some(match (module, args["state"].as_str()) {
             ("pve_inventory" | "pve_cluster_plan", _) | ("pve_link_probe", Some("compared")) => {
@@ -84,6 +86,10 @@ impl Host {
             ("pve_link_probe", Some("listening")) => done.with("listener", self.listener(&[])?),
             ("pve_link_probe", Some("absent")) => done.with("listener", self.listener(&self.others()?)?),
             ("pve_link_probe", _) => done.with("row", self.row()?),
+            ("pve_cluster_create", Some(state)) => {
+                self.write(&format!("claims/{}", self.name), state)?;
+                done
+            }
             ("pve_cluster_create", None) => {
                 self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
                 self.come_up()?

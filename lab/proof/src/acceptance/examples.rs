@@ -217,7 +217,10 @@ fn play(
             { "name": "Facts that examples take from other nodes",
               if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": FACTS }
         ]},
-        { "hosts": "pve1", "gather_facts": false, "vars": variables, "roles": ["mine"] },
+        // The example that compares views has only this node's, and would wait a minute for the others.
+        { "hosts": "pve1", "gather_facts": false, "vars": variables, "roles": ["mine"], "module_defaults": {
+            if is_library { "pve_cluster_validate" } else { "sddc.pve.pve_cluster_validate" }: { "timeout": 12 }
+        }},
     ]);
     fs::write(&playbook, serde_json::to_string_pretty(&plays)?)?;
     let mut play = Play::new(scene.project, &playbook, scene.dir().join(format!("{label}.log")));
