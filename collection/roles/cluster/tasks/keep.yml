@@ -1,12 +1,5 @@
 ---
 # No node is to join.
-- name: Check that every node can have the package sources
-  sddc.pve.pve_site:
-    step: check
-    plan: "{{ __pve_plan.document }}"
-  when: inventory_hostname in __pve_plan.acts.check
-  any_errors_fatal: true
-
 - name: Set up what the members lack, and validate the cluster
   sddc.pve.pve_site:
     step: keep

@@ -20,6 +20,8 @@ pub(in crate::pve_site) enum Phase {
     Ready,
     /// Create the cluster, or join nodes.
     Form,
+    /// Check that all nodes can have the package sources, then keep.
+    Sources,
     /// The members stay as they are.
     #[default]
     Keep,

@@ -277,6 +277,8 @@ fn phase(situation: &Situation<'_>, parts: &[Part]) -> Phase {
         Phase::Ready
     } else if situation.decided.is_forming() {
         Phase::Form
+    } else if parts.iter().any(|part| part.jobs.contains_key(&Job::CheckSources)) {
+        Phase::Sources
     } else {
         Phase::Keep
     }

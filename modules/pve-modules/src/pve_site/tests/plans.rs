@@ -55,6 +55,14 @@ fn a_member_that_lacks_nothing_is_proven_at_once_and_any_other_by_the_long_way()
 }
 
 #[test]
+fn other_package_sources_are_checked_before_any_member_gets_them() {
+    let mut run = Run::grown(1);
+    run.host("pve1").1["node_prepare"]["pve_repository"] = json!("enterprise");
+    let plan = run.plan_after("look");
+    assert_eq!((&plan["phase"], &plan["acts"]["check"]), (&json!("sources"), &json!(["pve1"])));
+}
+
+#[test]
 fn each_host_is_checked_by_its_own_variables() {
     let mut run = Run::fresh(2);
     run.host("pve2").1["cluster"]["pve_preflight_ignore"] = json!(["bridge-up, disk-space"]);

@@ -1,0 +1,10 @@
+---
+- name: Check that every node can have the package sources
+  sddc.pve.pve_site:
+    step: check
+    plan: "{{ __pve_plan.document }}"
+  when: inventory_hostname in __pve_plan.acts.check
+  any_errors_fatal: true
+
+- name: Keep the cluster
+  ansible.builtin.import_tasks: keep.yml
