@@ -20,6 +20,8 @@ rm -f /etc/corosync/corosync.conf
 # Proxmox' sources as the installer of Proxmox VE leaves them. None can be reached from the lab.
 rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/99mmdebstrap
 install -d /etc/apt/sources.list.d /var/lib/apt/lists/partial
+# A container that is killed loses nothing that it has written.
+echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/80lab
 source_of() {
     printf 'Types: deb\nURIs: %s\nSuites: trixie\nComponents: %s\nSigned-By: /usr/share/keyrings/proxmox-archive-keyring.gpg\n' "$@"

@@ -116,7 +116,7 @@ pub const LAYERS: &[Layer] = &[
         ),
     ),
     played(
-        Lane::SecondLab,
+        Lane::Lab,
         15,
         quick("molecule", "site.yml on fresh nodes: check, converge, idempotence, verify", molecule),
     ),
