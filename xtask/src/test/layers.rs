@@ -36,7 +36,8 @@ const fn minutes(count: u64) -> Duration {
 }
 
 const fn quick(name: &'static str, what: &'static str, run: fn(&Project, bool) -> Result<()>) -> Layer {
-    let (needs, deadline): (&[&str], _) = (&[], minutes(5));
+    // Each lane has only its share of the processors: a minute's work can take five.
+    let (needs, deadline): (&[&str], _) = (&[], minutes(20));
     Layer { name, what, needs, deadline, is_long: false, lane: Lane::Tools, run }
 }
 
@@ -47,7 +48,7 @@ const fn cargo(limit: u64, layer: Layer) -> Layer {
 
 /// One that looks at the staged collection.
 const fn staged(layer: Layer) -> Layer {
-    Layer { needs: &["build", "venv"], deadline: minutes(20), ..layer }
+    Layer { needs: &["build", "venv"], ..layer }
 }
 
 /// One that plays on nodes. The layer `lab` has made what the images of both labs are made of.
@@ -57,8 +58,8 @@ const fn played(lane: Lane, limit: u64, layer: Layer) -> Layer {
 
 /// Every layer, in the order of running within its lane.
 pub const LAYERS: &[Layer] = &[
-    cargo(5, quick("fmt", "Rust is formatted", fmt)),
-    cargo(5, quick("tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[]))),
+    cargo(10, quick("fmt", "Rust is formatted", fmt)),
+    cargo(10, quick("tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[]))),
     cargo(20, quick("build", "the binary is static and within its budget", build_layer)),
     quick("venv", "ansible-core and tools at their pinned versions", |project, _| venv::ensure(project)),
     cargo(35, quick("unit", "plans, parsers, modules over a fake root", unit)),
@@ -82,7 +83,6 @@ pub const LAYERS: &[Layer] = &[
         report::report,
     )),
     Layer {
-        deadline: minutes(15),
         lane: Lane::Lab,
         ..quick("lab", "nodes, networks and faults of the lab itself", |project, _| {
             proof::become_it(project, &["lab", "selftest"])
@@ -108,7 +108,7 @@ pub const LAYERS: &[Layer] = &[
     ),
     played(
         Lane::SecondLab,
-        15,
+        20,
         quick(
             "faults",
             "operations are struck in the middle: a sample of the fault matrix",
@@ -117,7 +117,7 @@ pub const LAYERS: &[Layer] = &[
     ),
     played(
         Lane::Lab,
-        15,
+        20,
         quick("molecule", "site.yml on fresh nodes: check, converge, idempotence, verify", molecule),
     ),
     Layer {
