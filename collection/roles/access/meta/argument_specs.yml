@@ -13,9 +13,9 @@ argument_specs:
         default:
           - name: ansible
         description: >-
-          Logins, each with a C(name) and any of C(purposes) (V(read), which is the default, V(storages), V(guests), V(templates),
+          Logins, each with a C(name) and any of C(purposes) (V(read), V(storages), V(guests), V(templates),
           V(downloads), V(backups)), further C(privileges), and the C(tool) (V(ansible), V(opentofu), V(packer)).
-          M(sddc.pve.pve_access) says what each purpose allows.
+          M(sddc.pve.pve_access) says what each purpose allows. With only a name, a new login reads and one that exists keeps its rights.
       pve_access_rotate:
         type: list
         elements: str

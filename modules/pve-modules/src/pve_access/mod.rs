@@ -36,13 +36,13 @@ fn look_and_apply(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps
     let revoked = commas::split(&args.revoke);
     let kept: Vec<_> = args.logins.iter().filter(|one| !revoked.contains(&one.login.name)).collect();
     let version = gather(node, Duration::from_secs(10)).version;
+    let before = Config::read(node)?;
     let wanted = Wanted {
-        logins: kept.iter().map(|one| one.login.clone()).collect(),
+        logins: kept.iter().map(|one| one.login.or_as_in(&before)).collect(),
         rotated: commas::split(&args.rotate),
         revoked,
         version: version.context("the version of Proxmox VE can't be read")?.major,
     };
-    let before = Config::read(node)?;
     wanted.check(&before)?;
     steps.warnings.extend(access::warnings(&before, &wanted));
     let host = match (&args.api_host, keepalived::address(node)?) {

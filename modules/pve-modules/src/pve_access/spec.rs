@@ -36,6 +36,7 @@ const LOGIN: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Makes the user C(NAME@pve), its role C(sddc-NAME) and its token C(NAME@pve!api)."]).required(),
     Opt::new("purposes", Kind::List, &[
         "What the login is for, in the whole cluster. C(--diff) shows the privileges.",
+        "Default is V(read), but a login that exists and has no O(logins[].privileges) named keeps what it may do.",
         "V(read) lists nodes, guests, storages and their settings.",
         "V(storages) adds, changes and removes storages. Proxmox VE lets it delete what lies on them, too.",
         "V(guests) makes, clones, changes, starts, moves and removes guests, and uploads images.",
@@ -44,8 +45,7 @@ const LOGIN: &[Opt] = &[
         "V(backups) makes, restores and deletes backups.",
     ])
     .elements(Kind::Str)
-    .choices(&["read", "storages", "guests", "templates", "downloads", "backups"])
-    .default(r#"["read"]"#),
+    .choices(&["read", "storages", "guests", "templates", "downloads", "backups"]),
     Opt::new("privileges", Kind::List, &["Further privileges as pveum(1) names them, such as V(VM.Snapshot)."])
         .elements(Kind::Str)
         .default("[]"),

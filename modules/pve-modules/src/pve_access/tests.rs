@@ -105,6 +105,16 @@ fn a_login_is_made_once_with_just_the_privileges_of_its_purpose() {
 }
 
 #[test]
+fn a_login_that_is_only_named_keeps_its_rights_and_a_new_one_reads() {
+    let fake = member();
+    call(&fake, json!({}));
+    call(&fake, json!({"logins": [{"name": "ansible"}, {"name": "new"}], "rotate": ["ansible"]}));
+    let users = fake.machine().read(access::USERS);
+    assert!(users.contains("role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\n"), "{users}");
+    assert!(users.contains("role:sddc-new:Datastore.Audit,Mapping.Audit,"), "{users}");
+}
+
+#[test]
 fn a_secret_goes_only_to_a_task_that_is_not_logged_and_only_that_of_a_login() {
     let fake = member();
     call(&fake, json!({}));

@@ -64,10 +64,24 @@ impl Config {
 pub struct Login {
     /// Its name.
     pub name: String,
-    /// What it is for.
-    pub purposes: Vec<Purpose>,
+    /// What it is for; without that it reads.
+    pub purposes: Option<Vec<Purpose>>,
     /// What it may do beside that, as Proxmox VE names it.
     pub privileges: Vec<String>,
+}
+
+impl Login {
+    /// One that is only named keeps what it may do: a rotation from the command line must not take a tool's rights away.
+    #[must_use]
+    pub fn or_as_in(&self, there: &Config) -> Self {
+        match there.users.roles.get(&role(&self.name)) {
+            Some(has) if self.purposes.is_none() && self.privileges.is_empty() => {
+                let privileges = has.iter().cloned().collect();
+                Self { name: self.name.clone(), purposes: Some(Vec::new()), privileges }
+            }
+            _ => self.clone(),
+        }
+    }
 }
 
 /// What is wanted. Nothing else is touched.

@@ -52,7 +52,8 @@ impl Purpose {
 impl Login {
     /// All that it may do, on this major version of Proxmox VE.
     pub fn may(&self, version: u32) -> BTreeSet<String> {
-        let needed = self.purposes.iter().flat_map(|purpose| purpose.privileges());
+        let purposes = self.purposes.as_deref().unwrap_or(&[Purpose::Read]);
+        let needed = purposes.iter().flat_map(|purpose| purpose.privileges());
         let needed = needed.flat_map(|words| words.split_whitespace());
         let needed = needed.filter(|word| version >= 9 || *word != SINCE_9);
         needed.map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
