@@ -21,7 +21,8 @@ use crate::{Cmd, Node, Progress, SecretString};
 
 /// A daemon is up within seconds; a monitor that has to fetch a large store needs longer.
 const UP: Duration = Duration::from_secs(180);
-const LOOK: Duration = Duration::from_millis(500);
+/// Each `ceph` starts Python, and takes the processor from the daemon that is awaited.
+const LOOK: Duration = Duration::from_secs(1);
 /// Makes it.
 pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let mut did = Did::default();

@@ -23,8 +23,10 @@ use crate::tools::{api, names, pveproxy, quorumtool};
 use crate::{Deadline, Node, Progress};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-/// quorumtool and a file cost 5 ms together.
+/// For files of pmxcfs.
 const LOOK: Duration = Duration::from_millis(75);
+/// quorumtool's four connections keep corosync from its own work for 20 ms.
+const VOTES_LOOK: Duration = Duration::from_millis(200);
 /// A handshake takes the processor from a pveproxy that is starting.
 const API_LOOK: Duration = Duration::from_millis(150);
 
@@ -55,34 +57,42 @@ pub fn wait_until_quorate(
 ) -> anyhow::Result<View> {
     let what = format!("this node to be a quorate member of {cluster:?}");
     deadline.wait(node, &what, LOOK, || {
-        if let Progress::Pending(state) = votes(node)? {
-            return Ok(Progress::Pending(state));
+        let shown = shown_by_pmxcfs(node, cluster, others)?;
+        // pmxcfs hears it from corosync, which is asked only to confirm it, or for the cause.
+        if matches!(shown, Progress::Pending(_)) && !deadline.is_over(node) {
+            return Ok(shown);
         }
-        let Some(text) = node.read("/etc/pve/.members")? else {
-            return Ok(Progress::Pending("pmxcfs is not mounted".to_owned()));
-        };
-        let members = Members::parse(&text)?;
-        let Some(shown) = members.cluster.as_ref().filter(|shown| shown.name == cluster) else {
-            return Ok(Progress::Pending("pmxcfs does not show the cluster yet".to_owned()));
-        };
-        let online = members.online();
-        let missing: Vec<&str> =
-            others.iter().map(String::as_str).filter(|name| !online.iter().any(|on| on == name)).collect();
-        if shown.quorate != 1 || !missing.is_empty() {
-            return Ok(Progress::Pending(format!(
-                "pmxcfs shows quorate: {}, not online: {}",
-                shown.quorate == 1,
-                if missing.is_empty() { "none".to_owned() } else { missing.join(", ") }
-            )));
-        }
-        let view = View { cluster: shown.name.clone(), config_version: shown.version, members: online };
-        Ok(Progress::Done(view))
+        Ok(match votes(node)? {
+            Progress::Pending(state) => Progress::Pending(state),
+            Progress::Done(_) => shown,
+        })
     })
+}
+
+fn shown_by_pmxcfs(node: &Node, cluster: &str, others: &[String]) -> anyhow::Result<Progress<View>> {
+    let Some(text) = node.read("/etc/pve/.members")? else {
+        return Ok(Progress::Pending("pmxcfs is not mounted".to_owned()));
+    };
+    let members = Members::parse(&text)?;
+    let Some(shown) = members.cluster.as_ref().filter(|shown| shown.name == cluster) else {
+        return Ok(Progress::Pending("pmxcfs does not show the cluster yet".to_owned()));
+    };
+    let online = members.online();
+    let missing: Vec<&str> =
+        others.iter().map(String::as_str).filter(|name| !online.iter().any(|on| on == name)).collect();
+    if shown.quorate != 1 || !missing.is_empty() {
+        return Ok(Progress::Pending(format!(
+            "pmxcfs shows quorate: {}, not online: {}",
+            shown.quorate == 1,
+            if missing.is_empty() { "none".to_owned() } else { missing.join(", ") }
+        )));
+    }
+    Ok(Progress::Done(View { cluster: shown.name.clone(), config_version: shown.version, members: online }))
 }
 
 /// Waits until corosync of this node is quorate, whatever pmxcfs is.
 pub fn wait_until_votes_suffice(node: &Node, deadline: Deadline) -> anyhow::Result<Quorum> {
-    deadline.wait(node, "corosync to be quorate", LOOK, || votes(node))
+    deadline.wait(node, "corosync to be quorate", VOTES_LOOK, || votes(node))
 }
 
 /// Whether pmxcfs of this node knows that there is quorum.
@@ -211,4 +221,19 @@ pub fn mappings(node: &Node) -> anyhow::Result<Mappings> {
     let read =
         |file: &str| node.read(&format!("/etc/pve/mapping/{file}")).map(|text| text.unwrap_or_default());
     Ok(Mappings { pci: read("pci.cfg")?, usb: read("usb.cfg")?, directory: read("directory.cfg")? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fake::Fake;
+
+    #[test]
+    fn corosync_is_left_alone_while_pmxcfs_has_no_quorum_and_names_the_cause_in_the_end() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let node = fake.node();
+        let waited = wait_until_quorate(&node, "oracle", &[], Deadline::after(&node, Duration::from_secs(5)));
+        assert!(waited.unwrap_err().to_string().contains("corosync does not answer"));
+        assert_eq!(fake.calls(), ["corosync-quorumtool -s"]);
+    }
 }

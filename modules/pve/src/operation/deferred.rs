@@ -56,12 +56,16 @@ impl Deferred {
         node.create_public_dir(DIR)?;
         node.write(&self.path("service"), service.as_bytes(), FileMode::Public)?;
         node.write(&self.path("timer"), timer.as_bytes(), FileMode::Public)?;
-        services::systemctl(node, &["daemon-reload"], TIMEOUT)?;
+        let [service, timer] = self.names();
+        // In one call: each makes systemd read all units again (systemctl(1)).
+        services::systemctl(node, &["enable", &service, &timer], TIMEOUT)?;
         // One of before may be at its work, or about to try again.
         self.stop(node)?;
-        services::systemctl(node, &["enable", &format!("{}.service", self.unit)], TIMEOUT)?;
-        services::systemctl(node, &["enable", &format!("{}.timer", self.unit)], TIMEOUT)?;
-        services::systemctl(node, &["restart", &format!("{}.timer", self.unit)], TIMEOUT)
+        services::systemctl(node, &["restart", &timer], TIMEOUT)
+    }
+
+    fn names(&self) -> [String; 2] {
+        ["service", "timer"].map(|kind| format!("{}.{kind}", self.unit))
     }
 
     /// Ends the unit, if it is at work.
@@ -79,9 +83,10 @@ impl Deferred {
         if !self.is_due(node) {
             return Ok(());
         }
+        let [service, timer] = self.names();
         // Where the timer runs this, it is only told not to come again; the service is this very process.
-        let _ = services::systemctl(node, &["disable", "--now", &format!("{}.timer", self.unit)], TIMEOUT);
-        let _ = services::systemctl(node, &["disable", &format!("{}.service", self.unit)], TIMEOUT);
+        let _ = services::systemctl(node, &["disable", "--no-reload", "--now", &timer], TIMEOUT);
+        let _ = services::systemctl(node, &["disable", "--no-reload", &service], TIMEOUT);
         node.remove(&self.path("timer"))?;
         // What systemd notes of a persistent timer.
         node.remove(&format!("/var/lib/systemd/timers/stamp-{}.timer", self.unit))?;
