@@ -138,8 +138,9 @@ impl Run<'_> {
         let is_full = self.choice.is_full;
         let deadline = if is_full { layer.deadline * LONGER } else { layer.deadline };
         // All containers together get no more of a busy processor than one ordinary process (cgroup v1): without this, the
-        // compilers beside them would starve the lab until its nodes lose each other. The labs wait for `build`.
-        let niceness = if layer.lane.has_lab() || layer.name == "build" { "0" } else { "10" };
+        // compilers beside them would starve the lab until its nodes lose each other. What the labs wait for comes first too.
+        let is_awaited = LAYERS.iter().any(|other| other.lane.has_lab() && other.needs.contains(&layer.name));
+        let niceness = if layer.lane.has_lab() || is_awaited { "0" } else { "10" };
         // timeout leads a process group of its own: when we are interrupted, setpriv has it end with us.
         let status = Cmd::new("setpriv")
             .args(["--pdeathsig", "TERM", "nice", "-n", niceness])

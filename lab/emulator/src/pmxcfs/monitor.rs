@@ -14,10 +14,12 @@ use crate::delays::Step;
 
 /// How often others' changes are looked for when nobody asks.
 const TICK: Duration = Duration::from_millis(100);
-/// How often corosync is asked shortly after news, and else.
+/// How often corosync is asked for its configuration shortly after news, and else.
 const AFTER_NEWS: Duration = Duration::from_millis(300);
 const BETWEEN_NEWS: Duration = Duration::from_millis(900);
 const NEWS_LASTS: Duration = Duration::from_secs(4);
+/// Its quorum costs five times as much: the pauses double from the news on, up to this.
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// Watches until the process ends.
 pub fn watch(cfs: &Arc<Cfs>) {
@@ -61,40 +63,54 @@ fn listen() -> Receiver<()> {
 
 /// Until corosync is gone.
 fn follow(cfs: &Cfs, news: &Receiver<()>) {
-    let mut next_look = Instant::now();
-    let mut news_until = Instant::now() + NEWS_LASTS;
-    let mut conf_seen = Vec::new();
+    let now = Instant::now();
+    let (mut latest_news, mut next_look, mut next_quorum) = (now, now, now);
+    let (mut conf_seen, mut info_seen) = (Vec::new(), None);
     loop {
-        match news.recv_timeout(TICK) {
+        let has_news = match news.recv_timeout(TICK) {
             Ok(()) => {
                 while news.try_recv().is_ok() {}
-                news_until = Instant::now() + NEWS_LASTS;
-                next_look = Instant::now();
+                true
             }
             Err(RecvTimeoutError::Disconnected) => return,
-            Err(RecvTimeoutError::Timeout) => cfs.tick(),
-        }
+            Err(RecvTimeoutError::Timeout) => {
+                cfs.tick();
+                false
+            }
+        };
+        let now = Instant::now();
         let conf = cfs.host.read("/etc/corosync/corosync.conf").unwrap_or_default();
-        if conf != conf_seen {
-            conf_seen = conf;
-            news_until = Instant::now() + NEWS_LASTS;
+        if has_news || conf != conf_seen {
+            (conf_seen, latest_news, next_look, next_quorum) = (conf, now, now, now);
         }
-        if Instant::now() >= next_look {
+        if now < next_look {
+            continue;
+        }
+        // Another configuration may have other votes.
+        let info = configuration(cfs);
+        if info != info_seen {
+            (info_seen, latest_news, next_quorum) = (info, now, now);
+        }
+        let quiet = now - latest_news;
+        if now >= next_quorum {
             if !look(cfs) {
                 return;
             }
-            let pause = if Instant::now() < news_until { AFTER_NEWS } else { BETWEEN_NEWS };
-            next_look = Instant::now() + pause;
+            next_quorum = Instant::now() + quiet.min(LONGEST_PAUSE);
         }
+        next_look = Instant::now() + if quiet < NEWS_LASTS { AFTER_NEWS } else { BETWEEN_NEWS };
     }
+}
+
+fn configuration(cfs: &Cfs) -> Option<ClusterInfo> {
+    ClusterInfo::from_cmap(&cfs.host.run(&["corosync-cmapctl"]).stdout)
 }
 
 /// Takes in what corosync says now; false when it says nothing.
 fn look(cfs: &Cfs) -> bool {
     let answer = cfs.host.run(&["corosync-quorumtool", "-s"]);
     let Some(view) = QuorumView::from_quorumtool(&answer.stdout) else { return false };
-    let map = cfs.host.run(&["corosync-cmapctl"]);
-    if let Some(info) = ClusterInfo::from_cmap(&map.stdout) {
+    if let Some(info) = configuration(cfs) {
         cfs.cluster_seen(info);
     }
     cfs.quorum_seen(view);

@@ -29,9 +29,9 @@ pub fn wait<T>(
     }
 }
 
-/// What systemd on the node says of itself: `starting`, `running`, `degraded`, …, or why it says nothing.
-pub fn system_state(node: Node) -> Result<String> {
-    let output = docker::exec(&node.container(), &["systemctl", "is-system-running"], 60)?;
+/// What systemd on the node says of itself once it has booted: `running`, `degraded`, …, or why it says nothing yet.
+fn system_state(node: Node) -> Result<String> {
+    let output = docker::exec(&node.container(), &["systemctl", "is-system-running", "--wait"], 60)?;
     let word = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     Ok(if word.is_empty() { String::from_utf8_lossy(&output.stderr).trim().to_owned() } else { word })
 }
