@@ -15,18 +15,18 @@ use crate::lab::Node;
 const PUBLISH: &str = r#"
     set -e
     package=/root/package; rm -rf "$package"; mkdir -p "$package/DEBIAN" /srv/repository
-    printf 'Package: sddc-lab\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDescription: asks for a reboot\n' "$1" >"$package/DEBIAN/control"
-    printf '#!/bin/sh\n[ -z "$2" ] || { sleep 4; touch /run/reboot-required; echo sddc-lab >>/run/reboot-required.pkgs; }\n' >"$package/DEBIAN/postinst"
+    printf 'Package: lab-sample\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDescription: asks for a reboot\n' "$1" >"$package/DEBIAN/control"
+    printf '#!/bin/sh\n[ -z "$2" ] || { sleep 4; touch /run/reboot-required; echo lab-sample >>/run/reboot-required.pkgs; }\n' >"$package/DEBIAN/postinst"
     chmod 755 "$package/DEBIAN/postinst"
-    file="/srv/repository/sddc-lab_$1.deb"; dpkg-deb --build "$package" "$file" >/dev/null
+    file="/srv/repository/lab-sample_$1.deb"; dpkg-deb --build "$package" "$file" >/dev/null
     { cat "$package/DEBIAN/control"; echo "Filename: ./${file##*/}"; echo "Size: $(stat -c %s "$file")"; echo "SHA256: $(sha256sum "$file" | cut -d' ' -f1)"; } \
         >/srv/repository/Packages
     rm -f /etc/apt/sources.list.d/*.sources
     echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list.d/lab.list
-    dpkg -s sddc-lab >/dev/null 2>&1 || dpkg --install "$file" >/dev/null
+    dpkg -s lab-sample >/dev/null 2>&1 || dpkg --install "$file" >/dev/null
 "#;
 const STARTED: &str = "systemctl show --property=UserspaceTimestamp";
-const VERSION: &str = "dpkg-query --showformat='${Version}' --show sddc-lab";
+const VERSION: &str = "dpkg-query --showformat='${Version}' --show lab-sample";
 const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
 /// A container is off while it moves, and no longer.
 const MOVE: Duration = Duration::from_secs(20);
@@ -70,7 +70,7 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let before = scene.untouched(nodes)?;
     let predicted = scene.play("update.yml", "check").args(["--check"]).succeed()?;
     ensure!(
-        predicted.output.contains("1 package (sddc-lab)"),
+        predicted.output.contains("1 package (lab-sample)"),
         "the packages are not reported:\n{}",
         predicted.output
     );
