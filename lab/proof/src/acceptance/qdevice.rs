@@ -119,7 +119,7 @@ fn loss_of_the_host(scene: &Scene<'_>, pair: &[Node], host: Node, play: &Plays<'
     awaited(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
     let run = play("check.yml", "host-down", &[])?;
     ensure!(!run.is_success, "check.yml finds nothing wrong without the QNetd host");
-    ensure!(run.output.contains("ERROR qdevice-votes]"), "qdevice-votes is not named:\n{}", run.output);
+    ensure!(run.output.contains("[qdevice-votes]"), "qdevice-votes is not named:\n{}", run.output);
     // The playbook brings back what it set up.
     let run = play("qdevice.yml", "host-back", &[])?;
     ensure!(run.is_success, "{}", run.messages());

@@ -104,7 +104,7 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn struck(scene: &Scene<'_>, node: Node) -> Result<Run> {
     let unit = "sddc-pve-operation";
     let line = format!(
-        "for i in $(seq 1200); do if pgrep -f '[s]ddc-lab.postinst' >/dev/null; then systemctl kill \
+        "for i in $(seq 1200); do if pgrep -f '[l]ab-sample.postinst' >/dev/null; then systemctl kill \
          --signal=KILL {unit}; exit; fi; sleep 0.1; done; exit 1"
     );
     thread::scope(|threads| {

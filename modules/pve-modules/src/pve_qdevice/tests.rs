@@ -233,7 +233,7 @@ fn a_device_that_gives_no_vote_is_undone() {
     let failed = set_up(&fake, &host).pop().unwrap();
     let msg = failed["msg"].as_str().unwrap();
     assert!(
-        msg.contains("this member says A,NV,NMW of the device") && msg.contains("it was undone"),
+        msg.contains("this node gets no vote from the quorum device") && msg.contains("it was undone"),
         "{msg}"
     );
     assert_eq!((conf(&fake).qdevice_votes(), conf(&fake).nodes()), (0, before.nodes()));

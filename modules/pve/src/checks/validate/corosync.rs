@@ -38,8 +38,7 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let status = quorumtool::query(subject.node, subject.timeout)?.unwrap_or_default();
-    let hint = "bring the QNetd host up, check that its port 5403/tcp can be reached, and journalctl -u corosync-qdevice; \
-                playbooks/qdevice.yml sets up what is missing";
+    let hint = "start the QNetd host, open its port 5403/tcp, and run playbooks/qdevice.yml";
     if let Some(fault) = qdevice::fault(&conf, &status) {
         return Finding::failed(fault, hint);
     }

@@ -220,13 +220,16 @@ pub fn fault(conf: &CorosyncConf, status: &QuorumStatus) -> Option<String> {
     let (votes, expected) = (conf.qdevice_votes(), conf.expected_votes() + conf.qdevice_votes());
     let cast = status.qdevice_votes.unwrap_or(0);
     // In the part without the device's vote its row says 0 and its flag NV (votequorum(5), corosync-quorumtool(8)).
-    (!own.starts_with("A,V") || cast != votes || status.quorum.expected_votes != expected).then(|| {
-        format!(
-            "this member says {own} of the device, {cast} of its {votes} votes are cast, {} votes are expected in place of \
-             {expected}",
-            status.quorum.expected_votes
-        )
-    })
+    if !own.starts_with("A,V") {
+        let what = if own.starts_with('A') { "gets no vote from" } else { "is not connected to" };
+        return Some(format!("this node {what} the quorum device (pvecm status shows {own})"));
+    }
+    if cast != votes {
+        return Some(format!("the quorum device gives {cast} votes instead of {votes}"));
+    }
+    let running = status.quorum.expected_votes;
+    (running != expected)
+        .then(|| format!("corosync expects {running} votes, but nodes and quorum device have {expected}"))
 }
 
 /// Stops the daemon and removes what this member has of the device; the last member that does takes it out of

@@ -116,7 +116,7 @@ fn a_quorum_device_must_vote_by_this_member_and_come_back_after_a_boot() {
     fake.write("/etc/corosync/qdevice/net/nssdb/Cluster Cert", "");
     let found = |fake: &Fake| fatal(fake, &expected(&ALL)).remove("qdevice-votes");
     let silent = found(&fake).unwrap();
-    assert!(silent.starts_with("this member says NR of the device, 0 of its 1 votes are cast"), "{silent}");
+    assert_eq!(silent, "this node is not connected to the quorum device (pvecm status shows NR)");
     fake.machine().start("corosync-qdevice.service");
     assert_eq!(found(&fake).as_deref(), Some("corosync-qdevice does not start at boot"));
     fake.machine().units.get_mut("corosync-qdevice.service").unwrap().enabled = "enabled".into();
