@@ -37,6 +37,8 @@ pub enum Step {
     OldWorkers,
     /// A lock that no quorum lets anybody take.
     LockAttempt,
+    /// For how long the kernel keeps the mode of a file of pmxcfs.
+    CachedMode,
     /// Between two looks at the membership.
     MembershipLook,
     /// Perl start-up of `ha-manager`.
@@ -75,6 +77,7 @@ impl Step {
             Step::ServerRestart => 2000,
             Step::OldWorkers => 6000,
             Step::LockAttempt => 1000,
+            Step::CachedMode => 1000,
             Step::MembershipLook => 200,
             Step::HaManagerStart => 1000,
             Step::HaRound => 10_000,

@@ -44,9 +44,7 @@ typed 'systemctl start {}' {}=corosync; await "$is_writable"
 
 for other in "$second" "$third"; do ssh -n "root@$other" systemctl stop corosync; done
 await '! corosync-quorumtool -s'
-# pmxcfs learns of the quorum in the second that pvecm takes to start, so the emulator must be as slow as Proxmox VE.
-echo 1 >/var/lib/pve-lab/delays
-typed 'pvecm expected {} && pvecm delnode {}' {}=1 {}=pve3
+typed 'pvecm expected {} && sleep 2 && pvecm delnode {}' {}=1 {}=pve3
 await '! grep -q pve3 /etc/corosync/corosync.conf && ! corosync-quorumtool -s'
 typed 'pvecm expected 1'
 typed 'pvecm expected {}' {}=1; await "$is_writable"

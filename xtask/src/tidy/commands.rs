@@ -28,7 +28,6 @@ const NOT_FOR_PEOPLE: &[&str] = &[
     "pvecm add",
     "pvecm add --use_ssh",
     "pvecm create",
-    "pvecm expected {} && pvecm delnode",
     "sanboot --no-describe --drive 0x80 || exit",
     "sudo -n {} {}",
 ];

@@ -4,7 +4,7 @@ use super::options::{self, Command};
 use super::output::{print, print_error};
 use super::{Status, pmxcfs_refusal, pvecm_add};
 use crate::api::schema::{Kind, Param, optional, required};
-use crate::api::{self, Caller, Params, updatecerts};
+use crate::api::{self, ApiError, Caller, Params, updatecerts};
 use crate::corosync::{self, CLUSTER_CONF};
 use crate::delays::Step;
 use crate::host::Host;
@@ -100,6 +100,9 @@ fn cluster_command(host: &Host, name: &str, rest: &[String]) -> Status {
             let path = format!("/cluster/config/nodes/{}", params.remove("node").unwrap_or_default());
             api_call(host, "POST", &path, params, ADDNODE.usage)
         }),
+        "delnode" if has_just_seen_no_quorum(host) => {
+            print_error(&ApiError::die("cluster not ready - no quorum?\n"), DELNODE.usage)
+        }
         "delnode" => with(&DELNODE, rest, |params| {
             let path = format!("/cluster/config/nodes/{}", params["node"]);
             api_call(host, "DELETE", &path, Params::new(), DELNODE.usage)
@@ -116,14 +119,28 @@ fn cluster_command(host: &Host, name: &str, rest: &[String]) -> Status {
         }
         "status" => with(&PLAIN, rest, |_| status(host)),
         "nodes" => with(&PLAIN, rest, |_| nodes(host)),
-        "expected" => {
-            with(&EXPECTED, rest, |params| pass_on(&corosync::quorumtool(host, &["-e", &params["expected"]])))
-        }
+        "expected" => with(&EXPECTED, rest, |params| {
+            if !corosync::has_quorum(host)
+                && let Err(error) = host.write(SEEN_NO_QUORUM, b"", 0o644)
+            {
+                eprintln!("{SEEN_NO_QUORUM}: {error}");
+            }
+            pass_on(&corosync::quorumtool(host, &["-e", &params["expected"]]))
+        }),
         _ => {
             eprintln!("No QDevice configured!");
             255
         }
     }
+}
+
+/// Written whenever `pvecm expected` finds no quorum.
+const SEEN_NO_QUORUM: &str = "/run/pve-lab-no-quorum";
+
+/// PVE knows quorum by the mode of /etc/pve/local, which the kernel keeps for a while.
+fn has_just_seen_no_quorum(host: &Host) -> bool {
+    let written = std::fs::metadata(host.path(SEEN_NO_QUORUM)).and_then(|file| file.modified());
+    written.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < host.delays.length(Step::CachedMode)))
 }
 
 /// Calls the API tree; what the call printed on the way is shown, its result is not.

@@ -97,8 +97,10 @@ pub(super) fn no_quorum(
         return;
     }
     let expected = sees.len();
-    // Each change of the list has corosync count again, and the next one needs quorum again.
-    let and_then = format!("; pvecm expected {expected} && pvecm delnode ");
+    // Each change of the list has corosync count again, and the next one needs quorum again. pvecm knows quorum by a file's mode,
+    // which the kernel keeps for a second (PVE/Cluster.pm, `check_cfs_quorum`).
+    let removal = |name: &str| format!("pvecm expected {expected} && sleep 2 && pvecm delnode {name}");
+    let others = names(conf, sees, false, ", ");
     diagnosis.add(
         Action::Person,
         "no-quorum",
@@ -106,10 +108,9 @@ pub(super) fn no_quorum(
         format!("no member is quorate; those that see each other: {}", parts.join(" | ")),
         format!(
             "bring up {others}, or repair the network between the parts. Only if these are off for good, which looks the same \
-             as a partition: on {node} pvecm expected {expected} && pvecm delnode {each}",
-            others = names(conf, sees, false, ", "),
+             as a partition: on {node} {commands}",
             node = truth.node,
-            each = names(conf, sees, false, &and_then),
+            commands = Vec::from_iter(others.split(", ").map(removal)).join("; "),
         ),
     );
 }
