@@ -40,6 +40,8 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
         play.args(["-e", &variables.to_string()]).succeed()
     };
     play("site.yml", "form", &json!({}))?;
+    // With its third OSD Ceph makes the pool `.mgr`, whose three copies must fit on this one node.
+    machine.sh("sed -i 's/^CEPH_ARGS=\"/&--osd-crush-chooseleaf-type=0 /' /etc/default/ceph")?;
     let shared = json!({ "device": disk(node, 1), "encrypted": true, "osds": 2 });
     let with_database =
         json!({ "device": disk(node, 2), "encrypted": true, "db_device": disk(node, 3), "db_size": 1 });
