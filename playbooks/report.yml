@@ -40,7 +40,7 @@
       when: pve_report_probe | default(false) | bool
 
     - name: Check each node by itself
-      sddc.pve.pve_preflight_info:
+      sddc.pve.pve_preflight:
         cluster_name: "{{ cluster_name }}"
         nodes: "{{ __pve_report_peers }}"
         node: "{{ __pve_name }}"

@@ -62,7 +62,7 @@ __pve_report_nodes: >-
   {%- endfor -%}
   {{ nodes }}
 
-# The nodes with what pve_preflight_info compares of them: all facts of all nodes for every node would be much.
+# The nodes with what pve_preflight compares of them: all facts of all nodes for every node would be much.
 __pve_report_peers: >-
   {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
   only=['node', 'machine_id', 'version', 'addresses', 'host_keys'])).values() | list }}

@@ -74,19 +74,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     formation::prepare(project, NODES)?;
     place(&binary.path, &nodes)?;
     let args = preflight_args(&lab, &nodes)?;
-    let names = [
-        "`pve_preflight_info` before a join, process time",
-        "`pve_preflight_info` before a join, wall clock",
-    ];
-    rows.extend(looks(
-        &lab,
-        nodes[2],
-        "pve_preflight_info",
-        "a prepared node",
-        names,
-        &args,
-        Some(PREFLIGHT),
-    )?);
+    let names = ["`pve_preflight` before a join, process time", "`pve_preflight` before a join, wall clock"];
+    rows.extend(looks(&lab, nodes[2], "pve_preflight", "a prepared node", names, &args, Some(PREFLIGHT))?);
     for method in ["brokered", "api"] {
         eprintln!("== {method}: fresh nodes");
         lab.reset(&nodes)?;
@@ -132,8 +121,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             None,
         ),
         (
-            "pve_preflight_info",
-            ["`pve_preflight_info`, process time", "`pve_preflight_info`, wall clock"],
+            "pve_preflight",
+            ["`pve_preflight`, process time", "`pve_preflight`, wall clock"],
             preflight,
             Some(PREFLIGHT),
         ),

@@ -25,7 +25,7 @@ fn main() {
 fn tables() -> [(&'static str, Vec<Check>); 10] {
     [
         ("pve_debian", describe(pve::debian::checks::CHECKS)),
-        ("pve_preflight_info", preflight::checks()),
+        ("pve_preflight", preflight::checks()),
         ("pve_link_findings_info", compare::checks()),
         ("pve_cluster_validate", validate::checks()),
         ("pve_cluster_findings_info", causes::CHECKS.to_vec()),

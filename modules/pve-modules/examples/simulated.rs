@@ -82,7 +82,7 @@ impl Host {
                 return Ok(None);
             }
             ("pve_cluster_info", _) => done.with("info", self.facts(&self.fake()?)?),
-            ("pve_preflight_info", _) => done.with("checks", json!([])),
+            ("pve_preflight", _) => done.with("checks", json!([])),
             ("pve_link_probe", Some("listening")) => done.with("listener", self.listener(&[])?),
             ("pve_link_probe", Some("absent")) => done.with("listener", self.listener(&self.others()?)?),
             ("pve_link_probe", _) => done.with("row", self.row()?),

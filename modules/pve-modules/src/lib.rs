@@ -43,7 +43,7 @@ pub mod pve_maintenance;
 pub mod pve_metrics;
 pub mod pve_network;
 pub mod pve_node_prepare;
-pub mod pve_preflight_info;
+pub mod pve_preflight;
 pub mod pve_provision;
 pub mod pve_provision_info;
 pub mod pve_qdevice;
@@ -102,7 +102,7 @@ pub static MODULES: &[&Module] = &[
     &pve_debian::MODULE,
     &pve_network::MODULE,
     &pve_ha_disarm::MODULE,
-    &pve_preflight_info::MODULE,
+    &pve_preflight::MODULE,
     &pve_node_prepare::MODULE,
     &pve_link_probe::MODULE,
     &pve_link_probe_info::MODULE,

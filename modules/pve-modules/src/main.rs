@@ -32,7 +32,7 @@ fn main() -> ExitCode {
         // A unit of an earlier release.
         [_, command] if command == "__provision" => {
             let cmd = Cmd::new(&operation::installer(), [command.as_str()], Duration::MAX);
-            eprintln!("{}: run provision.yml again", Node::real().become_program(&cmd));
+            eprintln!("{}: run sddc.pve.provision again", Node::real().become_program(&cmd));
             ExitCode::FAILURE
         }
         [_, command] if command == password::COMMAND => printed(password::restore_as_unit(&Node::real())),

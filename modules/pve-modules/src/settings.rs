@@ -17,11 +17,11 @@ pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?;
     match conf.as_ref().and_then(|conf| conf.cluster_name()) {
         Some(own) => ensure!(own == cluster_name, "this node is in cluster {own:?}, not in {cluster_name:?}"),
-        None => anyhow::bail!("this node is in no cluster: run playbooks/site.yml first"),
+        None => anyhow::bail!("this node is in no cluster: run sddc.pve.site first"),
     }
     ensure!(
         observe::is_pmxcfs_quorate(node)?,
-        "the cluster has no quorum: playbooks/recover.yml says what is wrong"
+        "the cluster has no quorum: sddc.pve.recover says what is wrong"
     );
     Ok(())
 }

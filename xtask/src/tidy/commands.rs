@@ -167,8 +167,7 @@ fn of_playbooks(text: &str) -> Vec<(String, String)> {
         text.split_whitespace().map(|word| word.trim_matches(['"', '(', ')', ',', ';', ':', '.'])).collect();
     let (mut found, mut playbook) = (Vec::new(), "");
     for pair in words.windows(2) {
-        let file = pair[0].trim_start_matches("playbooks/").strip_suffix(".yml");
-        playbook = file.or(pair[0].strip_prefix("sddc.pve.")).unwrap_or(playbook);
+        playbook = pair[0].strip_prefix("sddc.pve.").unwrap_or(playbook);
         if let ("-e", Some((name, value))) = (pair[0], pair[1].split_once('='))
             && name.starts_with("pve_")
         {
@@ -202,10 +201,10 @@ mod tests {
 
     #[test]
     fn a_command_that_no_test_types_is_found() {
-        let module = r#"f("run \"ceph osd in {id}\", or remove.yml -e pve_remove={name}");
+        let module = r#"f("run \"ceph osd in {id}\", or sddc.pve.remove -e pve_remove={name}");
 f("run \"ceph osd in {id} --now\"");
-f("run playbooks/remove.yml -e pve_gone=true");
-f("run playbooks/site.yml with -e pve_remove=NAME");"#;
+f("run sddc.pve.remove -e pve_gone=true");
+f("run sddc.pve.site with -e pve_remove=NAME");"#;
         let sources = [
             ("modules/pve/src/x.rs", module),
             ("collection/roles/a/files/a.yml", "cmd: ceph -v\ndescription: See \"ceph -s\" there."),

@@ -111,7 +111,8 @@ pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
     })
 }
 
-/// Every playbook, role, module and variable that a text of the product names is there.
+/// Every playbook, role, module and variable that a text of the product names is there. A playbook is named as it is run where
+/// the collection is installed, not by its file.
 pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
     let known: BTreeSet<String> = sources.iter().flat_map(defined).collect();
     findings(sources, texts::of_product, |source, text| {
@@ -124,7 +125,10 @@ pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
             .filter(|name| is_sentence && !name.contains(['/', '*']))
             .filter(|name| name.starts_with("pve_") || name.starts_with("sddc.pve.") || is_playbook(name))
             .filter(|name| !known.contains(*name))
-            .map(|name| format!("names {name:?}, which is no playbook, role, module or variable"))
+            .map(|name| match is_playbook(name) {
+                true => format!("names the file {name:?}: a playbook is sddc.pve.NAME"),
+                false => format!("names {name:?}, which is no playbook, role, module or variable"),
+            })
             .collect()
     })
 }
@@ -143,7 +147,7 @@ fn defined(source: &Source) -> Vec<String> {
             // A playbook's own variables are those that it passes to a filter, such as `default`.
             let before_filters = source.text.split(" | ").filter_map(|part| part.rsplit([' ', '(']).next());
             let name = format!("sddc.pve.{}", file.trim_end_matches(".yml"));
-            before_filters.chain([file, &name]).map(str::to_owned).collect()
+            before_filters.chain([name.as_str()]).map(str::to_owned).collect()
         }
         _ => Vec::new(),
     }
@@ -279,7 +283,8 @@ mod tests {
 
     #[test]
     fn a_command_names_only_what_exists() {
-        let module = "f(\"run playbooks/remove.yml -e pve_remove={name}\");\nf(\"run leave.yml\");\nf(\"set pve_gone\");";
-        assert_eq!(found(names_exist, MODULE, module), [2, 3]);
+        let module = "f(\"run sddc.pve.remove -e pve_remove={name}\");\nf(\"run sddc.pve.leave\");\nf(\"set pve_gone\");\n\
+                      f(\"run remove.yml\");\nf(\"run playbooks/remove.yml\");";
+        assert_eq!(found(names_exist, MODULE, module), [2, 3, 4, 5]);
     }
 }

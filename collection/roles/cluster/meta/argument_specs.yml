@@ -172,7 +172,7 @@ argument_specs:
     short_description: Repair host keys and certificates of a Proxmox VE cluster
     description:
       - Only what C(pve_trust) does, as after a node was reinstalled. Needs what M(sddc.pve.pve_cluster_info) found
-        on every node; C(playbooks/trust.yml) gathers it.
+        on every node; C(sddc.pve.trust) gathers it.
     options:
       pve_audit:
         type: str

@@ -8,7 +8,7 @@ argument_specs:
       - Then a member removes it from the cluster, and every member removes its leftovers, of which the first keeps a copy below
         C(/var/lib/sddc-pve/removed), the newest ten. In the end the remaining cluster is validated.
       - Everything is checked before the first node changes. What was interrupted in the middle is continued by the next run.
-      - Runs on the whole group. Take the node out of the inventory afterwards, or C(site.yml) lets it join again.
+      - Runs on the whole group. Take the node out of the inventory afterwards, or C(sddc.pve.site) lets it join again.
     options:
       pve_leave_nodes:
         type: list

@@ -2,7 +2,7 @@
 - name: Check that nodes are named
   ansible.builtin.assert:
     that: pve_leave_nodes | length > 0
-    fail_msg: Name the nodes to remove, as in -e 'pve_remove=node4' (playbooks/remove.yml) or -e 'pve_rejoin=node4' (rejoin.yml)
+    fail_msg: Name the nodes to remove, as in -e 'pve_remove=node4' (sddc.pve.remove) or -e 'pve_rejoin=node4' (sddc.pve.rejoin)
     quiet: true
   run_once: true
   any_errors_fatal: true

@@ -60,8 +60,8 @@ __pve_network_boot_lines: >-
 
 # What to do about a node that is not ready.
 __pve_next_step: >-
-  {{ 'Run provision.yml again to wait for it once more: that wipes nothing. With pve_reinstall_again=true, it is reinstalled'
-  if __pve_provisioned.is_installed else 'Run provision.yml with its name to try again' }}
+  {{ 'Run sddc.pve.provision again to wait for it once more: that wipes nothing. With pve_reinstall_again=true, it is reinstalled'
+  if __pve_provisioned.is_installed else 'Run sddc.pve.provision with its name to try again' }}
 
 # Nodes that are waited for: not those whose machines could not be started.
 __pve_awaited: >-

@@ -172,7 +172,7 @@ fn prepared(scene: &Scene<'_>) -> Result<Vec<Node>> {
 /// The tasks of the first test, by name.
 fn rows() -> Vec<(&'static str, Value)> {
     let info = |more: Value| with(json!({ "sddc.pve.pve_cluster_info": {} }), more);
-    let who = json!({ "sddc.pve.pve_preflight_info": {
+    let who = json!({ "sddc.pve.pve_preflight": {
         "cluster_name": "x", "nodes": [], "only": ["running-as-root"], "report_only": true
     }});
     let who = |more: Value| with(who.clone(), more);

@@ -39,10 +39,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         Ok(run)
     };
     let formed = succeeded("site.yml", "form", &[])?;
-    ensure!(
-        formed.output.contains("playbooks/qdevice.yml"),
-        "the plan of two nodes does not name the playbook"
-    );
+    ensure!(formed.output.contains("sddc.pve.qdevice"), "the plan of two nodes does not name the playbook");
     scene.healthy(pair)?;
 
     let before = scene.untouched(&nodes[..3])?;

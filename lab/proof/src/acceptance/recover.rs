@@ -215,7 +215,7 @@ fn removed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     await_members(scene, nodes[0], 2)?;
     scene.sh(nodes[0], "pvecm delnode pve3")?;
     scene.lab.start(last)?;
-    named(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "rejoin.yml -e pve_rejoin=pve3"])?;
+    named(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"])?;
     scene.play("rejoin.yml", "rejoin").args(["-e", "pve_rejoin=pve3"]).succeed()?;
     scene.healthy(nodes)
 }

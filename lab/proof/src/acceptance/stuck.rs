@@ -62,7 +62,7 @@ pub fn members(scene: &Scene<'_>) -> Result<()> {
 
 /// The words are printed, and a playbook is run as they say.
 fn play_printed(scene: &Scene<'_>, reported: &Run, words: &str) -> Result<()> {
-    named(reported, &[&format!("playbooks/{words}")])?;
+    named(reported, &[&format!("sddc.pve.{}", words.replacen(".yml", "", 1))])?;
     let (playbook, args) = words.split_once(' ').context("no arguments")?;
     // Logs of plays of one name are to differ.
     let label = format!("{}-{}", playbook.trim_end_matches(".yml"), reported.output.len());
@@ -181,7 +181,7 @@ fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     by_console(scene, "both-broken-unreachable", second, nodes)?;
     let reported = diagnose(scene, "both-broken", nodes)?;
     named(&reported, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
-    let command = "safe to apply: playbooks/recover.yml -e pve_recover=apply";
+    let command = "safe to apply: sddc.pve.recover -e pve_recover=apply";
     named(&reported, &[command])?;
     // Whatever a user has Ansible print it in.
     let yaml =

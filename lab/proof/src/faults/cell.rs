@@ -20,7 +20,7 @@ use crate::stop_at_step::{self, Struck};
 /// Seconds that the operation has under the fault.
 const TIMEOUT: u64 = 30;
 /// The playbook that a refusal names where commands for one node are not enough.
-const RECOVER: &str = "playbooks/recover.yml";
+const RECOVER: &str = "sddc.pve.recover";
 /// How far a clock jumps.
 const DAY: i64 = 86_400;
 

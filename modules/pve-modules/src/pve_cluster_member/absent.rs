@@ -215,8 +215,8 @@ fn was_member(facts: &Facts, name: &str) -> Option<Finding> {
     let text = match facts.standing.online.contains(name) {
         true => format!("node {name:?} is online, so it is a member"),
         false => format!(
-            "node {name:?} has been a member (/etc/pve/nodes/{name}/pve-ssl.pem exists): run playbooks/remove.yml -e \
-             pve_remove={name} to remove it, or rejoin.yml -e pve_rejoin={name} to let it leave and join again"
+            "node {name:?} has been a member (/etc/pve/nodes/{name}/pve-ssl.pem exists): run sddc.pve.remove -e \
+             pve_remove={name} to remove it, or sddc.pve.rejoin -e pve_rejoin={name} to let it leave and join again"
         ),
     };
     Some(Finding::error("was-member", text))

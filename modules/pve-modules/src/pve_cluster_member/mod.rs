@@ -100,7 +100,7 @@ fn sentence(decision: &admission::Decision, cluster: &str, verbs: [&str; 2], for
         [] => String::new(),
         absent => {
             absent.join(", ")
-                + " not online: playbooks/site.yml gives them the new corosync.conf when they are back"
+                + " not online: sddc.pve.site gives them the new corosync.conf when they are back"
         }
     };
     let parts = [

@@ -144,7 +144,7 @@ const TABLE: Spec = Spec {
             "absent",
             Kind::List,
             &["Members that are off while others are admitted. They come back with an older corosync.conf, stay out and disturb the \
-               others until C(playbooks/site.yml) or C(playbooks/recover.yml) gives them the new one."],
+               others until C(sddc.pve.site) or C(sddc.pve.recover) gives them the new one."],
         )
         .elements(Kind::Str),
         Ret::new("removed", Kind::List, &["Nodes that this run removed from the cluster."])

@@ -74,7 +74,7 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes."),
-        SeeAlso::Module("sddc.pve.pve_preflight_info", "Checks the nodes themselves."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Checks the nodes themselves."),
         SeeAlso::Module("sddc.pve.pve_cluster_create", "Creates the cluster on the primary."),
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Joins a node."),
     ],
@@ -189,8 +189,8 @@ const RETURNS: &[Ret] = &[
                                      O(link_networks) gave them."])
         .elements(Kind::Dict)
         .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
-    Ret::new("peers", Kind::List, &["The same with those facts that M(sddc.pve.pve_preflight_info) compares across nodes, for \
-                                     its O(sddc.pve.pve_preflight_info#module:nodes)."])
+    Ret::new("peers", Kind::List, &["The same with those facts that M(sddc.pve.pve_preflight) compares across nodes, for \
+                                     its O(sddc.pve.pve_preflight#module:nodes)."])
         .elements(Kind::Dict),
     Ret::new("members", Kind::List, &["Members that are online now, those outside of O(nodes) too."])
         .elements(Kind::Str)

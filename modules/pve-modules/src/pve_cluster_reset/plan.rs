@@ -215,7 +215,7 @@ fn still_member(facts: &NodeFacts, args: &Args) -> Option<String> {
         Scope::Cluster => None,
         _ if online.is_empty() => None,
         Scope::Node => Some(format!(
-            "{} would still count its vote: remove {} from the cluster right after (playbooks/remove.yml, \
+            "{} would still count its vote: remove {} from the cluster right after (sddc.pve.remove, \
              scope=leaving), or take the whole cluster apart with scope=cluster on every node",
             names.join(", "),
             facts.node
@@ -225,7 +225,7 @@ fn still_member(facts: &NodeFacts, args: &Args) -> Option<String> {
             format!(
                 "{} would be left without quorum ({votes} of {expected} votes), and could not remove it from the \
                  cluster: bring the other members up first\n  \
-                 a cluster of two: take it apart with playbooks/reset.yml",
+                 a cluster of two: take it apart with sddc.pve.reset",
                 names.join(", ")
             )
         }),

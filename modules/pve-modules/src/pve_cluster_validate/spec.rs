@@ -63,7 +63,7 @@ const TABLE: Spec = Spec {
             "sddc.pve.pve_cluster_findings_info",
             "Reports what all members found, causes first.",
         ),
-        SeeAlso::Module("sddc.pve.pve_preflight_info", "Checks a node before it joins."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node before it joins."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,

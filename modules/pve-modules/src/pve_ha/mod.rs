@@ -57,7 +57,7 @@ fn look_and_apply(
         args.nodes.iter().filter_map(|node| Some(node.facts()?.version.as_ref()?.major)).collect();
     // The master may be a node of the older release, which knows no rules and would ignore them.
     if releases.len() > 1 && plan.after.rules != there.rules {
-        let text = "nothing was changed: rules wait until all nodes have the same release. Finish playbooks/upgrade.yml first";
+        let text = "nothing was changed: rules wait until all nodes have the same release. Finish sddc.pve.upgrade first";
         return Err(Failure::new(text));
     }
     let checks = steps.attempt(node, "check whether it would work", || look(node, args, &plan))?;

@@ -161,7 +161,7 @@ fn without_quorum_a_node_that_would_reset_itself_is_refused() {
     let fake = member();
     quorate(&fake, false);
     let msg = call(&fake, "present")["msg"].as_str().unwrap().to_owned();
-    assert!(msg.contains("no quorum") && msg.contains("recover.yml"), "{msg}");
+    assert!(msg.contains("no quorum") && msg.contains("sddc.pve.recover"), "{msg}");
     assert!(is_clean(&fake));
 }
 

@@ -72,7 +72,7 @@ fn no_member(name: &str, nodes: &[WantedNode], cluster_name: &str) -> Option<Str
         Some(_) => format!("is not a quorate member of {cluster_name}"),
         None => "can't be reached".to_owned(),
     };
-    Some(format!("{name} {why}, and nothing has changed: playbooks/recover.yml says what is wrong"))
+    Some(format!("{name} {why}, and nothing has changed: sddc.pve.recover says what is wrong"))
 }
 
 /// Of a node, and no address.

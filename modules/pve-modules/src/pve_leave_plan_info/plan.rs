@@ -52,7 +52,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         stays.filter_map(|node| Some((node, cluster_of(node, &args.cluster_name)?))).collect();
     let (_, cluster) = members.first().with_context(|| {
         format!(
-            "no quorate member of {} other than {} can be reached: playbooks/recover.yml says what is wrong",
+            "no quorate member of {} other than {} can be reached: sddc.pve.recover says what is wrong",
             args.cluster_name,
             leavers.join(", ")
         )

@@ -49,7 +49,7 @@ const TABLE: Spec = Spec {
     returns: RETURNS,
     notes: NOTES,
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_preflight_info", "The checks that need no other node's help."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "The checks that need no other node's help."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the links once corosync runs."),
     ],
     requirements: &[ROOT],

@@ -130,7 +130,7 @@ const TABLE: Spec = Spec {
          of Ceph; a bridge with guests; and corosync's interfaces while high availability is active on the node.",
     ],
     seealso: &[SeeAlso::Module(
-        "sddc.pve.pve_preflight_info",
+        "sddc.pve.pve_preflight",
         "Checks that bridges are up, and that bonds suit corosync.",
     )],
     requirements: &[ROOT],

@@ -184,7 +184,7 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_inventory_info", "Makes O(nodes) of an inventory."),
-        SeeAlso::Module("sddc.pve.pve_preflight_info", "Checks a node and changes nothing."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node and changes nothing."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,

@@ -164,7 +164,7 @@ impl Run<'_> {
         Ok(match offline.is_empty() {
             true => outcome,
             false => outcome.warn(format!(
-                "{} not online: with an older corosync.conf it will not come back by itself; playbooks/recover.yml gives it the \
+                "{} not online: with an older corosync.conf it will not come back by itself; sddc.pve.recover gives it the \
                  new one",
                 offline.join(", ")
             )),

@@ -207,7 +207,7 @@ pub(super) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
     // What the other members would find wrong follows from it, and says less.
     let text = format!(
         "{} could not be reached any more while joining {}, which may list the node already: bring it up and run this again to \
-         finish the join. If it is gone for good, playbooks/remove.yml removes it from the cluster",
+         finish the join. If it is gone for good, sddc.pve.remove removes it from the cluster",
         lost.join(", "),
         plan.cluster_name
     );

@@ -85,12 +85,12 @@ fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
     if !is_check {
         ensure!(
             ceph::oldest(node)?.is_none_or(|oldest| oldest >= release.ceph),
-            "Ceph must have release {} first, as playbooks/upgrade.yml does it",
+            "Ceph must have release {} first, as sddc.pve.upgrade does it",
             release.ceph
         );
         ensure!(
             maintenance::out_of_service(node)?.contains(&own),
-            "{own} is in service: its guests must leave first, as playbooks/upgrade.yml does it"
+            "{own} is in service: its guests must leave first, as sddc.pve.upgrade does it"
         );
     }
     Ok(true)

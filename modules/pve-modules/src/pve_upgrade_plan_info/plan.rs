@@ -102,7 +102,7 @@ fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
     }
     let others = nodes.iter().filter(|(name, seen)| seen.is_in_maintenance && **name != order[0]);
     for (name, _) in others.filter(|(_, seen)| seen.stage.is_none()) {
-        lines.push(format!("{name}: it is out of service. Return it with playbooks/maintenance.yml first"));
+        lines.push(format!("{name}: it is out of service. Return it with sddc.pve.maintenance first"));
     }
     if open.iter().any(|found| found.is_fatal()) {
         let ids: BTreeSet<&str> = open.iter().map(|found| found.id.as_str()).collect();
@@ -211,7 +211,7 @@ mod tests {
                 "a, b: [ERROR space] bad",
                 "b: [ERROR guests] bad",
                 "a: you are running this on a, which must reboot. Run it from another machine",
-                "c: it is out of service. Return it with playbooks/maintenance.yml first",
+                "c: it is out of service. Return it with sddc.pve.maintenance first",
                 "Settle each, or accept those that you have weighed: pve_upgrade_accept=microcode,space",
             ]
         );

@@ -193,7 +193,7 @@ fn silent(observed: &[Observed]) -> Vec<Problem> {
         (problem.finding, problem.hint) = match problem.id.as_str() {
             _ if problem.finding == LEFT_OUT => (
                 format!("{names} {is} in the inventory and not in the cluster, and can't be reached{reason}"),
-                "remove former nodes from the inventory; switch on new ones, and run playbooks/site.yml"
+                "remove former nodes from the inventory; switch on new ones, and run sddc.pve.site"
                     .to_owned(),
             ),
             OFF => (

@@ -40,7 +40,7 @@ pub fn wait_until_loaded(node: &Node, deadline: Deadline) -> anyhow::Result<u64>
     let asked = Cell::new(node.monotonic());
     deadline.wait(
         node,
-        "corosync of every member to run with the new corosync.conf (see playbooks/recover.yml)",
+        "corosync of every member to run with the new corosync.conf (see sddc.pve.recover)",
         LOOK,
         || {
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;

@@ -69,8 +69,8 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
     let certificate = format!("/etc/pve/nodes/{name}/pve-ssl.pem");
     ensure!(
         !node.exists(&certificate),
-        "node {name:?} has been a member ({certificate:?} exists): run playbooks/remove.yml -e pve_remove={name} to remove it, or \
-         rejoin.yml -e pve_rejoin={name} to let it leave and join again"
+        "node {name:?} has been a member ({certificate:?} exists): run sddc.pve.remove -e pve_remove={name} to remove it, or \
+         sddc.pve.rejoin -e pve_rejoin={name} to let it leave and join again"
     );
     let guests = observe::guests(node, name)?;
     ensure!(

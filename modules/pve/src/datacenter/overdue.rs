@@ -24,7 +24,7 @@ const START: u64 = 120;
 pub const CHECK: Check = Check::warning(
     "backups-recent",
     "Each guest of an enabled backup job has a backup on the job's storage from the last time that the job was due, or from the time \
-     before while a backup runs on its node. Only with C(backups), as in C(check.yml).",
+     before while a backup runs on its node. Only with C(backups), as in C(sddc.pve.check).",
     (),
 );
 

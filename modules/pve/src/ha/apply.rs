@@ -10,7 +10,7 @@ use crate::{Cmd, Deadline, Node, Output, observe};
 pub fn apply(node: &Node, wanted: &Wanted, deadline: Deadline) -> anyhow::Result<Plan> {
     ensure!(
         observe::is_pmxcfs_quorate(node)?,
-        "the cluster has no quorum: playbooks/recover.yml says what is wrong"
+        "the cluster has no quorum: sddc.pve.recover says what is wrong"
     );
     let done = plan(&Config::read(node)?, wanted);
     let mut refused: Vec<(&Step, Output)> = Vec::new();

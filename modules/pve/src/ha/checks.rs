@@ -113,10 +113,7 @@ fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let text = format!("{} votes: {own} of {} nodes, {device} of a quorum device", own + device, nodes.len());
     match own + device {
         3.. if nodes.len() > 1 => Finding::passed(text),
-        _ => Finding::failed(
-            text,
-            "add a node (playbooks/site.yml) or a quorum device (playbooks/qdevice.yml)",
-        ),
+        _ => Finding::failed(text, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)"),
     }
 }
 

@@ -90,7 +90,7 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
         ensure!(
             !is_armed,
             "this node has no quorum, so high availability can't be disarmed, and resets it within a minute: \
-             playbooks/recover.yml says what is wrong"
+             sddc.pve.recover says what is wrong"
         );
         // As a run left it that was cut off.
         if !is_ours {

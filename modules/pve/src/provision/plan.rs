@@ -71,7 +71,7 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
     let listed = nodes.iter().find_map(|other| Some((other, lists(other.info.as_deref()?)?)));
     if let Some((other, cluster)) = &listed {
         found.push(format!(
-            "it is a member of cluster {cluster:?}, as {} says: remove it first, with remove.yml",
+            "it is a member of cluster {cluster:?}, as {} says: remove it first, with sddc.pve.remove",
             other.name
         ));
     }
@@ -84,7 +84,7 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
         return found;
     };
     if listed.is_none() && matches!(info.state, ClusterState::Member | ClusterState::NoQuorum) {
-        found.push("it is a member of a cluster: remove it first, with remove.yml".to_owned());
+        found.push("it is a member of a cluster: remove it first, with sddc.pve.remove".to_owned());
     }
     if !info.guests.is_empty() {
         let guests: Vec<String> = info.guests.iter().map(|guest| guest.vmid.to_string()).collect();
@@ -103,7 +103,7 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
             let has_osds = ceph.disks.iter().any(|disk| !disk.osds.is_empty() || disk.databases > 0);
             if has_osds || !ceph.daemons.is_empty() {
                 found.push(
-                    "it has Ceph: take it out first, with ceph.yml with pve_ceph_drain or pve_ceph_destroy"
+                    "it has Ceph: take it out first, with sddc.pve.ceph with pve_ceph_drain or pve_ceph_destroy"
                         .to_owned(),
                 );
             }

@@ -28,7 +28,7 @@ pub fn doubt(node: &Node, order: &Order, peer: IpAddr) -> anyhow::Result<Option<
     let own = order.mac.as_deref().map_or_else(String::new, |mac| format!(", not from {mac}"));
     Ok(Some(format!(
         "{peer} was refused, since others can read the medium, and it asked {from}{own}: if it is the machine, set \
-         pve_install_serial to its serial number, run provision.yml again, and start the machine again"
+         pve_install_serial to its serial number, run sddc.pve.provision again, and start the machine again"
     )))
 }
 

@@ -156,7 +156,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
         }
         return Ok(Response::text(
             403,
-            format!("{known} is not to be installed: name it in pve_reinstall and run provision.yml"),
+            format!("{known} is not to be installed: name it in pve_reinstall and run sddc.pve.provision"),
         ));
     };
     if let Some(other) = armed.pop() {
@@ -170,7 +170,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
         order.save(node)?;
         return Ok(Response::text(
             401,
-            "the installer shows no token, or another one: prepare its medium as provision.yml says, or set pve_install_token to \
+            "the installer shows no token, or another one: prepare its medium as sddc.pve.provision says, or set pve_install_token to \
              false for an installer before 9.2",
         ));
     }
@@ -184,7 +184,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
         // The installer would write this address down for good.
         let doubt = format!(
             "DHCP gave its machine {}, and the inventory has {}: reserve that address for it in your DHCP server, or set \
-             pve_install_network, pve_install_gateway and pve_install_dns; then run provision.yml again, and start the \
+             pve_install_network, pve_install_gateway and pve_install_dns; then run sddc.pve.provision again, and start the \
              machine again",
             call.peer, order.address
         );
@@ -327,7 +327,7 @@ pub fn note_distrust(node: &Node, peer: IpAddr) -> anyhow::Result<()> {
     if let Some(mut order) = order::all(node)?.into_iter().find(is_its) {
         order.refuse(
             now,
-            "its medium was prepared for another certificate: prepare it again, by the command that provision.yml prints".to_owned(),
+            "its medium was prepared for another certificate: prepare it again, by the command that sddc.pve.provision prints".to_owned(),
         );
         order.save(node)?;
     }

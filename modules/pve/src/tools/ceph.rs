@@ -251,7 +251,7 @@ pub fn has_osd(services: &[String]) -> bool {
 /// How a node is freed of Ceph.
 pub fn farewell(name: &str) -> String {
     format!(
-        "playbooks/ceph.yml -e pve_ceph_drain={name} moves its data to other nodes first; -e pve_ceph_destroy=ID (\"ceph \
+        "sddc.pve.ceph -e pve_ceph_drain={name} moves its data to other nodes first; -e pve_ceph_destroy=ID (\"ceph \
          fsid\") removes all of Ceph, with its data"
     )
 }

@@ -91,7 +91,7 @@ def test_defaults_of_our_modules_are_passed_on(monkeypatch):
     action = object.__new__(pve_site.ActionModule)
     defaults = {
         "group/sddc.pve.pve": {"timeout": 30},
-        "sddc.pve.pve_preflight_info": {"timeout": 5},
+        "sddc.pve.pve_preflight": {"timeout": 5},
         "ansible.builtin.uri": {"password": "hush"},
     }
     action._task = SimpleNamespace(module_defaults=[defaults])
@@ -100,5 +100,5 @@ def test_defaults_of_our_modules_are_passed_on(monkeypatch):
     action._update_module_args("sddc.pve.pve_site", sent, {})
     assert sent["_ansible_defaults_of_modules"] == {
         "*": {"timeout": 30},
-        "pve_preflight_info": {"timeout": 5},
+        "pve_preflight": {"timeout": 5},
     }

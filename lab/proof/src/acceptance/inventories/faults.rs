@@ -48,7 +48,7 @@ pub const FEW: &[Fault] = &[
     fault(
         "member-of-another-cluster",
         add_stranger,
-        &["pve4", "other", "reset.yml|remove.yml|pve_cluster_reset"],
+        &["pve4", "other", "sddc.pve.reset|sddc.pve.remove|pve_cluster_reset"],
     ),
     fault(
         "link-of-one-host-only",

@@ -179,7 +179,7 @@ fn off_the_list_and_without_quorum_nobody_is_asked_to_take_it_off_again() {
     let result = call(&fake, args());
     assert_eq!(result["refusals"], json!(["no-quorum"]), "{result:?}");
     let text = result["msg"].as_str().unwrap();
-    assert!(text.contains("playbooks/recover.yml") && !text.contains("delnode"), "{text}");
+    assert!(text.contains("sddc.pve.recover") && !text.contains("delnode"), "{text}");
 }
 
 #[test]

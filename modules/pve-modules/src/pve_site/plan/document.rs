@@ -73,7 +73,7 @@ impl Job {
             SettleCreation | Claim | Create | Release => &crate::pve_cluster_create::MODULE,
             SettleJoin | MakeKey | Join | SettleFailedJoin => &crate::pve_cluster_join::MODULE,
             CheckSources | Prepare | ConfirmPorts => &crate::pve_node_prepare::MODULE,
-            Check | CheckRest | CheckAll => &crate::pve_preflight_info::MODULE,
+            Check | CheckRest | CheckAll => &crate::pve_preflight::MODULE,
             Return => &crate::pve_cluster_recover::MODULE,
             Listen | Measure | StopListening | CompareLinks => &crate::pve_link_probe::MODULE,
             Disarm | Arm => &crate::pve_ha_disarm::MODULE,

@@ -63,7 +63,7 @@ fn nodes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match elsewhere(subject.wanted) {
         Some(finding) => Finding::failed(
             finding,
-            "\"ceph -s\" on a node says why; nodes that only use a Ceph on other hosts need no ceph.yml",
+            "\"ceph -s\" on a node says why; nodes that only use a Ceph on other hosts need no sddc.pve.ceph",
         ),
         None => Finding::failed_if_any(&unseen(subject.wanted), "bring them up, and run without --limit"),
     }
@@ -83,7 +83,7 @@ fn networks(&Subject { wanted, plan, .. }: &Subject<'_>) -> anyhow::Result<Findi
 
 fn disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let faults: Vec<String> = subject.refused.iter().map(|(name, why)| format!("{name}: {why}")).collect();
-    let hint = "correct pve_ceph_osds: \"ceph.yml --check\" shows each node's disks that could be used";
+    let hint = "correct pve_ceph_osds: \"sddc.pve.ceph --check\" shows each node's disks that could be used";
     Finding::failed_if_any(&faults, hint)
 }
 

@@ -92,7 +92,7 @@ fn member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::passed("no key of this node is restricted by the cluster's");
     }
     let hint = match shadows.iter().all(|shadow| shadow.is_refusal) {
-        true => "pve_cluster_trust takes out what cloud-init wrote: run the playbook trust.yml",
+        true => "pve_cluster_trust takes out what cloud-init wrote: run sddc.pve.trust",
         false => "remove these lines, or the keys from the node's own file",
     };
     Finding::warned(

@@ -43,7 +43,7 @@ pub(super) fn versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     Finding::failed(
         format!("this node has {}, {}", own.manager, others.join(", ")),
-        "run playbooks/upgrade.yml first: a cluster of two major versions is only supported during an upgrade",
+        "run sddc.pve.upgrade first: a cluster of two major versions is only supported during an upgrade",
     )
 }
 
@@ -164,7 +164,7 @@ pub(super) fn corosync_not_running(context: &Context<'_>) -> anyhow::Result<Find
         true => Finding::failed(
             "corosync runs, though the node is not in a cluster of that name",
             "if \"corosync-cmapctl totem.cluster_name\" names a cluster that it should be in, correct cluster_name; else \
-             playbooks/reset.yml takes it out of that one, or, where corosync alone is left, \"systemctl disable --now \
+             sddc.pve.reset takes it out of that one, or, where corosync alone is left, \"systemctl disable --now \
              corosync\"",
         ),
     }

@@ -118,7 +118,7 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
             "pve-firewall is on, and its own rule for corosync opens 5404 and 5405 only, not UDP {}",
             numbers(&beyond)
         ),
-        "run sddc.pve.node_prepare (site.yml does), or add \"IN ACCEPT -source NETWORK -p udp -dport 5405:5412\" to \
+        "run sddc.pve.site or the role sddc.pve.node_prepare, or add \"IN ACCEPT -source NETWORK -p udp -dport 5405:5412\" to \
          [RULES] of /etc/pve/firewall/cluster.fw",
     )
 }

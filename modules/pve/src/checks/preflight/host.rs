@@ -110,7 +110,7 @@ pub(super) fn subscription(context: &Context<'_>) -> anyhow::Result<Finding> {
         (true, _) => Finding::passed("the node has a subscription"),
         (false, true) => Finding::failed(
             "the enterprise repository is in use without a subscription: apt can't read it",
-            "run site.yml with -e pve_repository=no-subscription, or enter the key in the web interface, under Subscription",
+            "run sddc.pve.site with -e pve_repository=no-subscription, or enter the key in the web interface, under Subscription",
         ),
         (false, false) => Finding::passed("no subscription, and no repository that needs one"),
     }

@@ -199,6 +199,6 @@ pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding
     }
     Finding::failed(
         wrong.join("; "),
-        "once you know why the key changed, run playbooks/trust.yml; on a node in no cluster: ssh-keygen -R NAME -f FILE",
+        "once you know why the key changed, run sddc.pve.trust; on a node in no cluster: ssh-keygen -R NAME -f FILE",
     )
 }

@@ -46,8 +46,8 @@ pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {
         Some(true) => Finding::failed(
             "the cluster has a quorum device, whose votes are for the nodes that it was set up with: pvecm(1) says to remove \
              it before others join",
-            "remove it with playbooks/qdevice.yml -e pve_qdevice_state=absent, let the nodes join, and set it up again with \
-             playbooks/qdevice.yml",
+            "remove it with sddc.pve.qdevice -e pve_qdevice_state=absent, let the nodes join, and set it up again with \
+             sddc.pve.qdevice",
         ),
         Some(false) => Finding::passed("no quorum device"),
         None => Finding::skipped("the node is not in a cluster"),
@@ -65,7 +65,7 @@ pub(super) fn ha_quiet(context: &Context<'_>) -> anyhow::Result<Finding> {
         (Purpose::Join, ..) => Finding::passed("no high availability on this node"),
         (_, true, _) => Finding::warned(
             "high availability is active: while quorum is lost for 60 seconds this node fences itself",
-            "only before a second node joins: run site.yml with -e pve_ha_disarm=true",
+            "only before a second node joins: run sddc.pve.site with -e pve_ha_disarm=true",
         ),
         _ => Finding::passed("high availability is not active"),
     }

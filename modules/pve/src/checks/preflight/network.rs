@@ -166,7 +166,7 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
         true => Finding::warned(
             format!("{unit} accepts everybody, before all other rules"),
             "to accept only the nodes of the cluster and this controller, run \"rm \
-             /etc/systemd/system/sddc-pve-firewall.service\", then sddc.pve.node_prepare (site.yml does)",
+             /etc/systemd/system/sddc-pve-firewall.service\", then sddc.pve.site or the role sddc.pve.node_prepare",
         ),
     }
 }

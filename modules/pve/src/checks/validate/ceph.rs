@@ -97,8 +97,8 @@ fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
 fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
     let down = "\"ceph osd tree\" shows where it is: \"systemctl reset-failed; systemctl start ceph-osd@ID\" there, or, if its disk has died, \
-                playbooks/ceph.yml -e pve_ceph_replace=ID";
-    let out = "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, playbooks/ceph.yml -e \
+                sddc.pve.ceph -e pve_ceph_replace=ID";
+    let out = "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, sddc.pve.ceph -e \
                pve_ceph_drain=osd.ID removes it";
     if let Some(failed) = ceph.warnings(status, "ceph-osds", down) {
         return failed;

@@ -64,7 +64,7 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         (true, false) => {
             return Finding::warned(
                 format!("offline, and known to be: {}", off.join(", ")),
-                "when it is back, playbooks/site.yml gives it the corosync.conf that it missed",
+                "when it is back, sddc.pve.site gives it the corosync.conf that it missed",
             );
         }
         _ => {}
@@ -142,7 +142,7 @@ pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding
             "pmxcfs announces this node at {candidate}, which is not one of its addresses ({})",
             own.join(", ")
         ),
-        "playbooks/recover.yml repairs it; by hand: correct /etc/hosts on this node, then systemctl restart \
+        "sddc.pve.recover repairs it; by hand: correct /etc/hosts on this node, then systemctl restart \
          pve-cluster",
     )
 }

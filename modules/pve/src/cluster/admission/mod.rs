@@ -187,7 +187,7 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
         faults.push("the cluster has no quorum: bring its nodes up first".to_owned());
     }
     if standing.has_qdevice {
-        faults.push("a quorum device is configured: remove it (playbooks/qdevice.yml -e pve_qdevice_state=absent), admit the nodes, set \
+        faults.push("a quorum device is configured: remove it (sddc.pve.qdevice -e pve_qdevice_state=absent), admit the nodes, set \
              it up again"
                 .to_owned());
     }
@@ -198,7 +198,7 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
         |names: &mut dyn Iterator<Item = &String>| names.map(String::as_str).collect::<Vec<_>>().join(", ");
     if !standing.pending.is_empty() {
         faults.push(format!(
-            "{} listed and never online: finish that join (playbooks/site.yml) or remove the node (playbooks/remove.yml) before \
+            "{} listed and never online: finish that join (sddc.pve.site) or remove the node (sddc.pve.remove) before \
              another one is admitted, or it may start with an old corosync.conf and hang",
             names(&mut standing.pending.iter())
         ));
@@ -232,7 +232,7 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
 pub fn ha_fault(is_ha_active: bool, standing: &Standing) -> Option<String> {
     (is_ha_active && standing.nodes.len() == 1).then(|| {
         "high availability is active on this node, which could be fenced when it loses quorum during the join: \
-         disarm it first (pve_ha_disarm, or site.yml with -e pve_ha_disarm=true)"
+         disarm it first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
             .to_owned()
     })
 }

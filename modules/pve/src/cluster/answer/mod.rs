@@ -67,7 +67,7 @@ fn ensure_own(node: &Node, question: &Question) -> anyhow::Result<()> {
     ensure!(
         admission::was_asked_by(node, name, &question.public_key)?,
         "this key did not ask this member to admit {name:?}, so it can't undo the admission: run the join again on \
-         {name}, or remove the node with playbooks/remove.yml"
+         {name}, or remove the node with sddc.pve.remove"
     );
     Ok(())
 }
@@ -266,7 +266,7 @@ fn never_member(node: &Node, decision: &Decision) -> anyhow::Result<()> {
     let has_been = |name: &&String| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
     let Some(name) = decision.pending.iter().find(has_been) else { return Ok(()) };
     anyhow::bail!(
-        "node {name:?} is a member that is off: start it, or ask an administrator to remove it first (playbooks/remove.yml -e \
+        "node {name:?} is a member that is off: start it, or ask an administrator to remove it first (sddc.pve.remove -e \
          pve_remove={name})"
     )
 }

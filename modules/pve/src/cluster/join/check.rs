@@ -127,7 +127,7 @@ pub fn peer_faults(
     ensure!(
         !cluster.is_ha_active,
         "high availability is active on peer {peer}, which could be fenced when it loses quorum during the join: \
-         disarm it there first (pve_ha_disarm, or site.yml with -e pve_ha_disarm=true)"
+         disarm it there first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
     );
     let offline = cluster.nodes.iter().map(|node| &node.name).filter(|name| !cluster.online.contains(name));
     let standing = Standing {

@@ -33,7 +33,7 @@ pub(super) fn way<'a>(
     let differs = |name: &str| own.zip(facts.releases.get(name)).is_some_and(|(own, other)| own != other);
     let refusal = |name: &str| {
         vec![format!(
-            "it would move between two releases of Proxmox VE, to {name} and back: finish playbooks/upgrade.yml first, or \
+            "it would move between two releases of Proxmox VE, to {name} and back: finish sddc.pve.upgrade first, or \
              accept that with pve_maintenance_ignore={RELEASE_FORECAST}"
         )]
     };

@@ -11,7 +11,7 @@ pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Finding> {
     if !facts.standing.is_quorate {
         faults.push(Finding::error(
             "no-quorum",
-            "the cluster has no quorum: playbooks/recover.yml says what is wrong".to_owned(),
+            "the cluster has no quorum: sddc.pve.recover says what is wrong".to_owned(),
         ));
         return faults;
     }
@@ -51,9 +51,7 @@ fn forecast(facts: &Facts) -> String {
     let absent = facts.standing.absent();
     let remedy = match absent.is_empty() {
         false => format!("bring {} up first", absent.join(", ")),
-        true => {
-            "a quorum device gives a cluster of two an additional vote (playbooks/qdevice.yml)".to_owned()
-        }
+        true => "a quorum device gives a cluster of two an additional vote (sddc.pve.qdevice)".to_owned(),
     };
     format!(
         "without {} the others have {} of {expected} votes, and no quorum: {remedy}",

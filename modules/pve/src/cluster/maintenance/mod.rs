@@ -137,7 +137,7 @@ impl Operation for Request {
         let text = match away.is_empty() {
             true => String::new(),
             false => format!(
-                ". Guests that already moved keep running ({}): playbooks/maintenance.yml -e pve_maintenance={own} -e \
+                ". Guests that already moved keep running ({}): sddc.pve.maintenance -e pve_maintenance={own} -e \
              pve_maintenance_state=absent brings them back",
                 away.join(", ")
             ),

@@ -38,7 +38,7 @@ const RELEASES: [(&str, &str, &str); 5] = [
     ("ceph-common", "Ceph", CEPH),
     ("ceph-osd", "Ceph", CEPH),
 ];
-const VE: &str = "playbooks/upgrade.yml leads there";
+const VE: &str = "sddc.pve.upgrade leads there";
 const CEPH: &str =
     "Proxmox' guide for that release of Ceph says how it is done: monitors first, and there is no way back";
 
@@ -79,7 +79,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
         let is_enterprise = apt::sources(node)?.iter().any(|source| source.is_on(apt::ENTERPRISE));
         let remedy = match is_enterprise && !apt::has_subscription(node)? {
             true => {
-                "the enterprise repository needs a subscription: run site.yml with -e \
+                "the enterprise repository needs a subscription: run sddc.pve.site with -e \
                  pve_repository=no-subscription, or enter the key"
             }
             false => "correct the source that it names, or wait until it can be reached",

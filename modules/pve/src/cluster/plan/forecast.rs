@@ -84,17 +84,17 @@ pub(super) fn advice(cluster: &Standing) -> Vec<String> {
         0 | 1 => return notes,
         2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(
             "two nodes and two_node: 1: when they don't see each other both keep quorum, and both write to /etc/pve: add a \
-             third node or a quorum device (playbooks/qdevice.yml)"
+             third node or a quorum device (sddc.pve.qdevice)"
                 .to_owned(),
         ),
         2 if !has_qdevice => notes.push(
             "two nodes: when either fails the other loses quorum and stops: add a third node or a quorum device \
-             (playbooks/qdevice.yml)"
+             (sddc.pve.qdevice)"
                 .to_owned(),
         ),
         count if votes % 2 == 0 && !has_qdevice => notes.push(format!(
             "{count} nodes with {votes} votes: an even number survives no more failures than one less: add a node or \
-             a quorum device (playbooks/qdevice.yml)"
+             a quorum device (sddc.pve.qdevice)"
         )),
         count if votes % 2 == 1 && has_qdevice => notes.push(format!(
             "{count} nodes with {votes} votes and a quorum device: with an odd number of nodes the device makes the \

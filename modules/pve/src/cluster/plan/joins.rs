@@ -214,7 +214,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
     plan.absent = wave.standing.absent();
     if !plan.absent.is_empty() && !plan.joins.is_empty() {
         plan.notes.push(format!(
-            "{} not online: run playbooks/site.yml as soon as they are back. Joins change corosync.conf, and a member \
+            "{} not online: run sddc.pve.site as soon as they are back. Joins change corosync.conf, and a member \
              with the old one stays out and disturbs the others",
             plan.absent.join(", ")
         ));

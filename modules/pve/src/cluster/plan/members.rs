@@ -114,7 +114,7 @@ fn two_clusters(in_it: &[(&WantedNode, &NodeFacts, &ClusterConfig)]) -> Option<S
     (nodes.len() > 1).then(|| {
         format!(
             "{} are in different clusters with the same name (their certificate authorities differ): keep one cluster, and take the \
-             others apart with playbooks/reset.yml",
+             others apart with sddc.pve.reset",
             nodes.join(" and ")
         )
     })
@@ -160,12 +160,12 @@ pub(super) fn decide(
             }
         }
         (Some(facts), None) if facts.listed_as().is_some() => refusal(format!(
-            "it was renamed: the cluster has it as {:?}, with its guests below that name. playbooks/recover.yml says how it gets that name \
+            "it was renamed: the cluster has it as {:?}, with its guests below that name. sddc.pve.recover says how it gets that name \
              back",
             facts.listed_as().map_or("", |listed| &listed.name)
         )),
         (Some(facts), None) if facts.cluster.is_some() => refusal(format!(
-            "this node still has the cluster's configuration, but {:?} no longer lists it: run playbooks/rejoin.yml -e \
+            "this node still has the cluster's configuration, but {:?} no longer lists it: run sddc.pve.rejoin -e \
              pve_rejoin=NODE",
             cluster.primary.name
         )),

@@ -205,7 +205,7 @@ fn unfit(request: &Request, node: &WantedNode, facts: &NodeFacts) -> Option<Stri
     if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name != request.cluster_name) {
         return Some(format!(
             "it is in cluster {:?}: correct cluster_name or the inventory, or take it out of that cluster first \
-             (playbooks/remove.yml, or reset.yml for all of it)",
+             (sddc.pve.remove, or sddc.pve.reset for all of it)",
             cluster.name
         ));
     }

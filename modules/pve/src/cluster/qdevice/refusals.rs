@@ -32,7 +32,7 @@ pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::R
             other != host,
             "other-device",
             format!(
-                "the cluster has a quorum device at {other}: remove it first (qdevice.yml with \
+                "the cluster has a quorum device at {other}: remove it first (sddc.pve.qdevice with \
                  pve_qdevice_state=absent)"
             ),
         ),

@@ -34,12 +34,12 @@ pub(super) fn duplicates(
         diagnosis.newest = Some(repaired.render());
         for member in repaired.nodes() {
             let finding = format!("its corosync.conf lists {} with another node's id", joiners.join(", "));
-            let remedy = "playbooks/recover.yml -e pve_recover=apply";
+            let remedy = "sddc.pve.recover -e pve_recover=apply";
             diagnosis.add(Action::Adopt, DUPLICATE, &member.name, finding, remedy);
         }
     }
     for (name, first) in pairs {
-        let rejoin = format!("playbooks/rejoin.yml -e pve_rejoin={name}");
+        let rejoin = format!("sddc.pve.rejoin -e pve_rejoin={name}");
         let remedy = match (is_quorate, &repaired) {
             // Their corosyncs have kept the list before it.
             (true, _) => format!("{rejoin} (pvecm delnode would stop {first})"),
@@ -170,14 +170,14 @@ pub(super) fn listed_node(
                 Action::Person,
                 format!(
                     "it has corosync's configuration, and a join may be under way: run this again, and then \
-                     playbooks/rejoin.yml -e pve_rejoin={name}"
+                     sddc.pve.rejoin -e pve_rejoin={name}"
                 ),
             ),
             true => (Action::Person, "its corosync is running: stop it, and run this again".to_owned()),
             false => (
                 Action::Withdraw,
                 format!(
-                    "remove it from the cluster, if it never came up; if it was a member: playbooks/rejoin.yml -e \
+                    "remove it from the cluster, if it never came up; if it was a member: sddc.pve.rejoin -e \
                      pve_rejoin={name}"
                 ),
             ),

@@ -66,7 +66,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             "it can't be reached, so nothing is known about it",
             format!(
                 "bring it up; where it is up and only ssh is lost, as after a join that hangs: on its console, put your public \
-                 key into /root/.ssh/authorized_keys2; if it is gone for good: playbooks/remove.yml -e pve_remove={}",
+                 key into /root/.ssh/authorized_keys2; if it is gone for good: sddc.pve.remove -e pve_remove={}",
                 node.name
             ),
         );
@@ -121,7 +121,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
                 "",
                 format!("{} and {} are both quorate and don't see each other", truth.node, other.node),
                 "repair the network between them; where they don't merge, decide which is the cluster, and for the nodes of \
-                 the other: playbooks/rejoin.yml -e pve_rejoin=NAME,…",
+                 the other: sddc.pve.rejoin -e pve_rejoin=NAME,…",
             );
         }
     } else {
@@ -138,7 +138,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             &listed.name,
             "the cluster lists it, it is not online, and it is not in the inventory",
             format!(
-                "bring it up and put it into the inventory, or playbooks/remove.yml -e pve_remove={}",
+                "bring it up and put it into the inventory, or sddc.pve.remove -e pve_remove={}",
                 listed.name
             ),
         );
@@ -166,7 +166,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
                 &facts.node,
                 "the cluster does not list it any more, and it still has the old configuration",
                 format!(
-                    "playbooks/remove.yml -e pve_remove={name} cleans it, or rejoin.yml -e pve_rejoin={name}",
+                    "sddc.pve.remove -e pve_remove={name} cleans it, or sddc.pve.rejoin -e pve_rejoin={name}",
                     name = facts.node
                 ),
             ),
@@ -243,7 +243,7 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
         let (action, remedy) = match has_others_fenced(known, facts) {
             true => (
                 Action::Person,
-                "playbooks/site.yml -e pve_ha_disarm=true: a member loses quorum when it is undone, and resets itself while high \
+                "sddc.pve.site -e pve_ha_disarm=true: a member loses quorum when it is undone, and resets itself while high \
                  availability is armed",
             ),
             false => (Action::Settle, "finish or undo it by its journal, if its process is gone"),
@@ -284,8 +284,8 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
                     && !facts.addresses.iter().any(|own| is_same(&own.address, address))
             };
             let remedy = match conf.nodes.len() {
-                1 => format!("playbooks/reset.yml -e pve_reset_confirm={cluster}, then site.yml"),
-                _ => format!("playbooks/rejoin.yml -e pve_rejoin={name}"),
+                1 => format!("sddc.pve.reset -e pve_reset_confirm={cluster}, then sddc.pve.site"),
+                _ => format!("sddc.pve.rejoin -e pve_rejoin={name}"),
             };
             if let Some(address) = own.and_then(|listed| listed.links.values().find(is_strange)) {
                 diagnosis.add(
@@ -310,8 +310,8 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
                 false => (
                     format!("it is not in a cluster, and something is left of one: {}", trace.path),
                     format!(
-                        "playbooks/remove.yml -e pve_remove={name} removes that, or rejoin.yml -e pve_rejoin={name}; where no \
-                         member is left: playbooks/reset.yml -e pve_reset_confirm={cluster}"
+                        "sddc.pve.remove -e pve_remove={name} removes that, or sddc.pve.rejoin -e pve_rejoin={name}; where no \
+                         member is left: sddc.pve.reset -e pve_reset_confirm={cluster}"
                     ),
                 ),
             };

@@ -298,9 +298,7 @@ fn who_took_a_node_id_is_distinguished_from_who_had_it() {
         let ids: Vec<(&str, &str)> =
             diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
-        assert!(
-            diagnosis.diagnoses[0].hint.starts_with(&format!("playbooks/rejoin.yml -e pve_rejoin={joiner}"))
-        );
+        assert!(diagnosis.diagnoses[0].hint.starts_with(&format!("sddc.pve.rejoin -e pve_rejoin={joiner}")));
         // Its corosync was started again, and failed too.
         let mut down = holding;
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);

@@ -101,7 +101,7 @@ fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     match packages::missing(subject.node, &[format!("pve-manager>={least}")])?.is_empty() {
         true => Finding::passed(finding),
-        false => Finding::failed(finding, "run playbooks/update.yml first"),
+        false => Finding::failed(finding, "run sddc.pve.update first"),
     }
 }
 
@@ -118,10 +118,9 @@ fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let names: Vec<&str> = due.packages.iter().map(|change| change.name.as_str()).collect();
     match names.is_empty() {
         true => Finding::passed(""),
-        false => Finding::failed(
-            format!("updates are pending: {}", some(&names)),
-            "run playbooks/update.yml first",
-        ),
+        false => {
+            Finding::failed(format!("updates are pending: {}", some(&names)), "run sddc.pve.update first")
+        }
     }
 }
 

@@ -146,13 +146,13 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("pin the names of the network cards", |run| Ok(((), cards::pin(run.node)?.join(", "))))?;
     run.step("install the packages", |run| {
         complete(run, settle_sources, |node, changes| faults(node, release, changes))
-            .context("do not reboot this node. Remove the cause, then run playbooks/upgrade.yml again")
+            .context("do not reboot this node. Remove the cause, then run sddc.pve.upgrade again")
     })?;
     run.step("take the maintainers' configuration files", |run| {
         Ok(((), conffiles::adopt(run.node, release)?.join(", ")))
     })?;
     run.step("check that the node can boot", |run| {
-        let text = "do not reboot this node before that is repaired, then run playbooks/upgrade.yml again";
+        let text = "do not reboot this node before that is repaired, then run sddc.pve.upgrade again";
         let detail = ensure_bootable(run.node, release).context(text)?;
         // Updated services restart; who is to be rebooted must be a member again before.
         observe::wait_until_writable(run.node, run.deadline)?;

@@ -34,6 +34,6 @@ pub fn installed(node: &Node) -> anyhow::Result<u32> {
 pub fn ensure_not_under_way(node: &Node) -> anyhow::Result<()> {
     match stage(node)? {
         None | Some(Stage::Rebooted) => Ok(()),
-        Some(_) => bail!("the upgrade of this node is not finished: run playbooks/upgrade.yml first"),
+        Some(_) => bail!("the upgrade of this node is not finished: run sddc.pve.upgrade first"),
     }
 }

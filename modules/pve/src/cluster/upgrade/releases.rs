@@ -110,7 +110,7 @@ const RELEASES: &[Release] = &[Release {
     converts_ha_groups: true,
     afterwards: &[
         "Reload the web interface in each browser, without its cache.",
-        "Give roles that had VM.Monitor the privileges Sys.Audit or VM.GuestAgent.*; playbooks/access.yml does that for its own logins.",
+        "Give roles that had VM.Monitor the privileges Sys.Audit or VM.GuestAgent.*; sddc.pve.access does that for its own logins.",
         "Virtual machines keep their old QEMU machine version until they are stopped and started.",
     ],
 }];

@@ -141,5 +141,5 @@ fn a_member_that_is_locked_out_gets_the_playbook() {
         report.finding,
         "keys that /root/.ssh/authorized_keys2 lets in only run a command: /etc/pve/priv/authorized_keys line 1, read first"
     );
-    assert!(report.hint.ends_with("run the playbook trust.yml"), "{}", report.hint);
+    assert!(report.hint.ends_with("run sddc.pve.trust"), "{}", report.hint);
 }

@@ -88,7 +88,7 @@ fn a_node_joins_while_a_member_is_off_and_the_member_is_named() {
         (plan.absent.as_slice(), plan.forecast[0].quorate_meanwhile),
         (&["pve4".to_owned()][..], true)
     );
-    assert!(plan.notes[0].starts_with("pve4 not online: run playbooks/site.yml as soon"), "{:?}", plan.notes);
+    assert!(plan.notes[0].starts_with("pve4 not online: run sddc.pve.site as soon"), "{:?}", plan.notes);
     // A second one would take quorum until it is up.
     nodes.push(fresh("pve6"));
     assert_eq!(super::plan(&request(nodes)).waves, [["pve5"], ["pve6"]]);

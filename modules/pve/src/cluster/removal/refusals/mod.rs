@@ -93,7 +93,7 @@ fn no_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
             format!(
                 "\"{name}\" is no longer listed, but removing its files needs quorum, and the cluster has {online} of \
                  {expected} votes: bring the other members up\n  \
-                 one that stays out has an old corosync.conf: playbooks/recover.yml -e pve_recover=apply",
+                 one that stays out has an old corosync.conf: sddc.pve.recover -e pve_recover=apply",
                 name = request.name
             ),
         );
@@ -119,7 +119,7 @@ fn forecast(facts: &Facts, request: &Request) -> Option<Finding> {
         "quorum-forecast",
         format!(
             "removing \"{name}\" would cost quorum ({rest} of {expected} votes left, {needed} needed): bring the other \
-             members up\n  a cluster of two: take it apart with playbooks/reset.yml, and go on with one node\n  or switch \
+             members up\n  a cluster of two: take it apart with sddc.pve.reset, and go on with one node\n  or switch \
              \"{name}\" off for good, then \"pvecm expected {rest}\" and \"pvecm delnode {name}\" here",
             name = request.name
         ),
@@ -215,7 +215,7 @@ fn qdevice(facts: &Facts) -> Option<Finding> {
     (facts.listed.is_some() && facts.standing.has_qdevice).then_some(())?;
     fault(
         "qdevice",
-        "a quorum device is configured: remove it (playbooks/qdevice.yml -e pve_qdevice_state=absent), remove the \
+        "a quorum device is configured: remove it (sddc.pve.qdevice -e pve_qdevice_state=absent), remove the \
          node, set it up again"
         .to_owned(),
     )
@@ -227,8 +227,8 @@ fn pending(facts: &Facts) -> Option<Finding> {
     fault(
         "pending-admission",
         format!(
-            "{nodes} listed and never online, and may be starting now: finish that join (playbooks/site.yml) or remove it \
-             (playbooks/remove.yml) first",
+            "{nodes} listed and never online, and may be starting now: finish that join (sddc.pve.site) or remove it \
+             (sddc.pve.remove) first",
             nodes = facts.pending.join(", ")
         ),
     )

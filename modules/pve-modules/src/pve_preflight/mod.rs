@@ -1,4 +1,4 @@
-//! `pve_preflight_info`: all checks of a node, one verdict. Reads; never changes.
+//! `pve_preflight`: all checks of a node, one verdict. Reads; never changes.
 
 mod spec;
 

@@ -1,4 +1,4 @@
-//! The table of `pve_preflight_info`.
+//! The table of `pve_preflight`.
 
 use ansible_module::{Kind, Opt, Ret, SeeAlso, Spec};
 use pve::checks::preflight::{Purpose, Wanted, WantedFile};
@@ -77,9 +77,9 @@ const TABLE: Spec = Spec {
     ],
     requirements: &[ROOT],
     author: AUTHOR,
-    former_name: Some("pve_preflight"),
+    former_name: Some("pve_preflight_info"),
     ..Spec::new(
-        "pve_preflight_info",
+        "pve_preflight",
         "Check a Proxmox VE node before it becomes part of a cluster",
         &[
             "Runs all checks, also after one has failed, and fails once with every finding and its remedy.",
@@ -167,7 +167,7 @@ const NOTES: &[&str] = &[
 ];
 
 const EXAMPLES: &str = r#"- name: Check all nodes before anything is changed
-  sddc.pve.pve_preflight_info:
+  sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes:
       - name: node1
@@ -178,14 +178,14 @@ const EXAMPLES: &str = r#"- name: Check all nodes before anything is changed
         links: [{number: 0, address: 10.10.1.22}]
 
 - name: A node with another bridge, whose time service is somebody else's concern
-  sddc.pve.pve_preflight_info:
+  sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes: "{{ my_nodes }}"
     bridges: [vmbr0, vmbr1]
     ignore: [time-synchronised]
 
 - name: Only check whether packages are missing
-  sddc.pve.pve_preflight_info:
+  sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes: "{{ my_nodes }}"
     only: [packages-installed]
