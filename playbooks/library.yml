@@ -13,11 +13,16 @@
     __pve_given: "{{ pve_modules | default([]) }}"
     __pve_modules: "{{ (__pve_given.split(',') if __pve_given is string else __pve_given) | map('trim') | map('replace', 'sddc.pve.', '') }}"
     __pve_known: "{{ query('ansible.builtin.fileglob', __pve_plugins ~ '/modules/*.py') | map('basename') | map('splitext') | map('first') }}"
+    # The programs answer to former names, too.
+    __pve_former: "{{ (lookup('ansible.builtin.file', __pve_plugins ~ '/../meta/runtime.yml') | from_yaml).plugin_routing.modules | list }}"
+    __pve_unknown: "{{ __pve_modules | reject('in', __pve_known + __pve_former) | list }}"
   tasks:
     - name: Check the names
       ansible.builtin.assert:
-        that: __pve_modules | length > 0 and __pve_modules is subset(__pve_known)
-        fail_msg: "Nothing has changed: pve_modules is {{ __pve_modules }}. Choose from {{ __pve_known | sort | join(', ') }}"
+        that: __pve_modules | length > 0 and __pve_unknown | length == 0
+        fail_msg: >-
+          Nothing has changed: {{ 'there is no module ' ~ __pve_unknown | join(', ') if __pve_unknown else 'name the modules' }}.
+          pve_modules takes {{ __pve_known | sort | join(', ') }}
         quiet: true
 
     - name: Make the directory
@@ -35,7 +40,8 @@
     - name: Put the parts together
       when: not ansible_check_mode
       block:
-        # A processor of another kind runs no instruction of the program, so a shell has to say what it needs.
+        # A processor of another kind runs no instruction of the program, so a shell has to say what it needs. The program acts by the
+        # name that it is called by, which only bash can pass on; without bash it takes the name from Ansible.
         - name: Write the lines that start the program
           ansible.builtin.copy:
             dest: "{{ __pve_parts.path }}/head"
@@ -44,8 +50,10 @@
               #!/bin/sh
               says() { printf '{"failed": true, "msg": "this module %s"}\n' "$1"; exit 1; }
               [ "$(uname -sm)" = "Linux x86_64" ] || says "needs Linux x86_64, and this host is $(uname -sm)"
-              copy=$(mktemp "$0.XXXXXX" 2>/dev/null || mktemp) && tail -n +6 "$0" >"$copy" || says "finds no room to unpack itself"
-              chmod 700 "$copy"; exec 9<"$copy"; rm "$copy"; exec /proc/self/fd/9 "$@"
+              copy=$(mktemp "$0.XXXXXX" 2>/dev/null || mktemp) && tail -n +8 "$0" >"$copy" || says "finds no room to unpack itself"
+              chmod 700 "$copy"; exec 9<"$copy"; rm "$copy"
+              command -v bash >/dev/null && exec bash --norc -pc 'exec -a "$0" /proc/self/fd/9 "$@"' "$0" "$@"
+              exec /proc/self/fd/9 "$@"
           changed_when: false
 
         - name: Link the programs

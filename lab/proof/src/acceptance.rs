@@ -55,6 +55,7 @@ mod secrets;
 mod simulated;
 mod ssh;
 mod stuck;
+mod together;
 mod trail;
 mod trust;
 mod undone;
@@ -404,6 +405,7 @@ pub const OF_CLUSTER: &[&[Scenario]] = &[
     documented::SCENARIOS,
     killed::SCENARIOS,
     concurrent::SCENARIOS,
+    together::SCENARIOS,
     broken::SCENARIOS,
     inventories::SCENARIOS,
     simulated::SCENARIOS,

@@ -116,7 +116,7 @@ fn serve(
     let checked = validate(spec.options, &spec.relations, raw);
     checked.secrets.iter().for_each(|secret| redact::add(secret));
     let shown = shown_arguments(&checked);
-    let Checked { params, problems, .. } = checked;
+    let Checked { params, given, problems, .. } = checked;
     let mut warnings = Vec::new();
 
     let first = problems.into_iter().next();
@@ -134,7 +134,7 @@ fn serve(
     } else {
         warnings.extend(journal::log_invocation(&invocation, spec.options, &params));
         leave_hidden_directory();
-        invocation.params = params;
+        (invocation.params, invocation.given) = (params, given);
         match (module.run)(&invocation) {
             Ok(outcome) => outcome.into_fields(invocation.diff_mode),
             Err(failure) => failure.into_fields(),

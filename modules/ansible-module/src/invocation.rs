@@ -28,6 +28,8 @@ pub struct Invocation {
     pub module_name: String,
     /// The checked and converted arguments: every option is there, `null` where not given.
     pub params: Map<String, Value>,
+    /// Options that were given, as opposed to those that have their default.
+    pub given: Vec<String>,
     /// Say what would change, and change nothing.
     pub check_mode: bool,
     /// The user asked for a diff.
@@ -87,7 +89,13 @@ impl Invocation {
         }
         let collection = self.module_name.rfind('.').map_or("", |dot| &self.module_name[..=dot]);
         let module_name = format!("{collection}{}", spec.name);
-        let call = Invocation { module_name, params: checked.params, check_mode, ..self.clone() };
+        let call = Invocation {
+            module_name,
+            params: checked.params,
+            given: checked.given,
+            check_mode,
+            ..self.clone()
+        };
         let warnings = journal::log_invocation(&call, spec.options, &call.params);
         (module.run)(&call).map(|outcome| warnings.into_iter().fold(outcome, Outcome::warn))
     }
@@ -122,6 +130,7 @@ impl Invocation {
         Ok(Invocation {
             module_name: text("module_name").unwrap_or_default(),
             params: Map::new(),
+            given: Vec::new(),
             check_mode: flag("check_mode", false)?,
             diff_mode: flag("diff", false)?,
             verbosity: internal

@@ -96,6 +96,8 @@ pub struct Opt {
     pub no_log: Option<bool>,
     /// Options of a mapping, or of each element of a list of mappings.
     pub options: &'static [Opt],
+    /// In a list of mappings, the option that a plain word stands for.
+    pub shorthand: Option<&'static str>,
     /// One paragraph an entry, in Ansible's markup.
     pub description: &'static [&'static str],
     /// The collection version that brought it, where not the module's own.
@@ -115,6 +117,7 @@ impl Opt {
             choices: &[],
             no_log: None,
             options: &[],
+            shorthand: None,
             description,
             version_added: None,
         }
@@ -166,6 +169,12 @@ impl Opt {
     #[must_use]
     pub const fn options(self, options: &'static [Opt]) -> Opt {
         Opt { options, ..self }
+    }
+
+    /// An element of this list of mappings may be a word, which is the value of that option. ansible-core has no such thing.
+    #[must_use]
+    pub const fn shorthand(self, option: &'static str) -> Opt {
+        Opt { shorthand: Some(option), ..self }
     }
 
     /// The collection version that brought the option.

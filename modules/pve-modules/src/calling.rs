@@ -11,7 +11,7 @@ pub fn invocation(module: &Module, args: Value) -> Invocation {
     assert!(checked.problems.is_empty(), "{:?}", checked.problems);
     let mut call = Invocation::default();
     call.module_name = format!("sddc.pve.{}", module.spec.name);
-    call.params = checked.params;
+    (call.params, call.given) = (checked.params, checked.given);
     call
 }
 

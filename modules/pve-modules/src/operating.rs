@@ -162,6 +162,9 @@ impl<'a> Session<'a> {
             failure = failure
                 .with("operation", &journal.id)
                 .with("rolled_back", journal.state == State::RolledBack);
+            if journal.left().is_some() {
+                failure = failure.with("cause", failed.cause());
+            }
             failure = journal.warnings.iter().fold(failure, Failure::warn);
         }
         let failure = failure.with("steps", steps).with("elapsed", self.steps.elapsed(self.node));
@@ -188,12 +191,16 @@ impl<'a> Session<'a> {
     }
 }
 
+/// The address of the node's own name.
+pub fn own_address(facts: &NodeFacts) -> String {
+    facts.name_addresses.first().cloned().unwrap_or_default()
+}
+
 /// The links that are asked for; link 0 on the address of the node's own name where none are given.
 pub fn links_or_own(links: Option<Vec<LinkAddress>>, facts: &NodeFacts) -> Vec<LinkAddress> {
     let mut links = links.unwrap_or_default();
     if links.is_empty() {
-        let own = facts.name_addresses.first().cloned().unwrap_or_default();
-        links.push(LinkAddress { number: 0, address: own, priority: None });
+        links.push(LinkAddress { number: 0, address: own_address(facts), priority: None });
     }
     links.sort_by_key(|link| link.number);
     links

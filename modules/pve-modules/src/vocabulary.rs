@@ -48,7 +48,7 @@ pub const fn links(description: &'static [&'static str]) -> Opt {
 }
 
 /// Options of a node of the wanted cluster.
-pub const NODE: &[Opt] = &[
+pub const NODE: [Opt; 8] = [
     Opt::new("name", Kind::Str, &["Node name: the host name up to the first dot."]).required(),
     Opt::new("address", Kind::Str, &["Address at which the other nodes reach its ssh and its API."])
         .required(),

@@ -117,8 +117,12 @@ pub const LAYERS: &[Layer] = &[
     ),
     played(
         Lane::Lab,
-        20,
-        quick("molecule", "site.yml on fresh nodes: check, converge, idempotence, verify", molecule),
+        30,
+        quick(
+            "molecule",
+            "site.yml and the README's play on fresh nodes: check, converge, idempotence, verify",
+            molecule,
+        ),
     ),
     Layer {
         is_long: true,
@@ -250,6 +254,7 @@ fn molecule(project: &Project, is_full: bool) -> Result<()> {
         cmd.args(["test", "--scenario-name", scenario])
     };
     molecule("default").run()?;
+    molecule("modules").run()?;
     let methods = if is_full { METHODS } else { &[] };
     methods.iter().try_for_each(|method| {
         molecule("methods").env("PVE_JOIN_METHOD", method).run().with_context(|| format!("method {method}"))

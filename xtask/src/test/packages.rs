@@ -1,7 +1,8 @@
 //! Wheel and tarball as users have them: without Rust, outside of the checkout, and typed as the README says. What comes
 //! after the installation is the same for both, but for forming a cluster, which is `acceptance`'s to prove.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
 
 use crate::newcomer::{Newcomer, readme_commands};
 use crate::package;
@@ -67,6 +68,7 @@ fn serves(project: &Project, user: &mut Newcomer) -> Result<()> {
     let library = readme_commands(project, "ansible-playbook sddc.pve.library")?.join("; ");
     user.types(&library)?;
     ensure!(user.types(&library)?.contains("changed=0"), "{library} changes something again");
+    by_hand(project, user)?;
     for task in TASKS {
         let printed = user.types(task)?;
         ensure!(printed.contains("\"state\": "), "{task} says {printed}");
@@ -77,6 +79,33 @@ fn serves(project: &Project, user: &mut Newcomer) -> Result<()> {
     let licences = user.types("find . -name THIRD-PARTY-LICENSES.txt -exec grep -h '^serde ' {} +")?;
     ensure!(licences.contains("MIT"), "the package has no licences of crates");
     user.types("rm -r node roles")?;
+    Ok(())
+}
+
+/// `library` takes former names and names the one that is wrong; what it writes answers as the page on modules shows.
+fn by_hand(project: &Project, user: &Newcomer) -> Result<()> {
+    let library = |names: &str| {
+        format!("ansible-playbook sddc.pve.library -e pve_modules={names} -e pve_library=roles/mine/library")
+    };
+    user.types(&library("pve_cluster_info,pve_preflight_info,pve_inventory"))?;
+    let refused = user.types(&format!("! {}", library("pve_preflight,pve_preflite")))?;
+    ensure!(refused.contains("there is no module pve_preflite."), "a wrong name gets {refused}");
+    let page = std::fs::read_to_string(project.path("docs/modules.md")).context("docs/modules.md")?;
+    let (_, part) = page.split_once("## Call a module by hand").context("no direct call on the page")?;
+    let blocks: Vec<&str> = part.split("```").skip(1).step_by(2).collect();
+    let [typed, shown, ..] = blocks[..] else { bail!("the page shows no call and answer") };
+    let shown: Value = serde_json::from_str(shown.trim_start_matches("json")).context("the page's answer")?;
+    for name in ["pve_preflight", "pve_preflight_info"] {
+        let printed =
+            user.types(&format!("cd roles/mine/library{}", typed.replace("pve_preflight", name)))?;
+        let answer: Value =
+            serde_json::from_str(&printed).with_context(|| format!("{name} says {printed}"))?;
+        for field in ["changed", "ok", "is_member", "checks"] {
+            ensure!(answer[field] == shown[field], "{name} says {printed}, the page {shown}");
+        }
+    }
+    let help = user.types("roles/mine/library/pve_inventory --help")?;
+    ensure!(help.contains("pve_inventory") && help.contains("cluster_name"), "--help says {help}");
     Ok(())
 }
 

@@ -177,7 +177,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ansible-playbook sddc.pve.lab -e pve_lab_state=absent", "own-lab"),
     ("ansible-playbook sddc.pve.scenario", "own-role"),
     (
-        "ansible-playbook sddc.pve.library -e pve_modules=pve_cluster_info -e pve_library=roles/mine/library",
+        "ansible-playbook sddc.pve.library -e pve_modules=pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate -e pve_library=roles/mine/library",
         "packages",
     ),
     ("ansible-playbook -i hosts.ini playbooks/site.yml", "every scenario"),

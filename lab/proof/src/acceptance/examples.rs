@@ -32,8 +32,10 @@ const ARGUMENTS: [&str; 12] = [
     "is undefined",
 ];
 /// Examples that the lab's cluster must refuse, and in what words: it is healthy, and every node is a member.
-const REFUSED: [(&str, &str); 2] =
-    [("Remove a node that never came up", "online"), ("Join with root's password", "fingerprint")];
+const REFUSED: [(&str, &str); 2] = [
+    ("Remove a node that never came up", "online"),
+    ("Join all new nodes with root's password, in turn", "fingerprint"),
+];
 
 /// Every module's examples, by the collection.
 pub fn by_collection(scene: &Scene<'_>) -> Result<()> {

@@ -55,6 +55,8 @@ pub struct Problem {
 pub struct Checked {
     /// Converted, with defaults; `null` where not given.
     pub params: Map<String, Value>,
+    /// Options that were given, as opposed to those that have their default.
+    pub given: Vec<String>,
     /// Every error, in ansible-core's order.
     pub problems: Vec<Problem>,
     /// Values of `no_log` options.
@@ -68,6 +70,7 @@ pub struct Checked {
 pub fn validate(options: &[Opt], relations: &Relations, params: Map<String, Value>) -> Checked {
     let mut check = Check { checked: Checked::default(), context: Vec::new(), supported: Vec::new() };
     let mut params = params;
+    check.checked.given = params.keys().cloned().collect();
 
     check.level(options, relations, &mut params);
     check.unsupported_error();
@@ -118,6 +121,7 @@ impl Check {
 
     /// Defaults, required options, types, choices and relations of one level, then the levels below it.
     fn level(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
+        values::write_out(options, params);
         self.note_secrets(options, params);
         self.note_unsupported(options, params);
         self.relation(relations::mutually_exclusive(relations, params), Class::MutuallyExclusive);

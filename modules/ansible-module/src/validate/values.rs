@@ -148,6 +148,22 @@ impl Check {
     }
 }
 
+/// Makes mappings of the words in lists that take them. Text with `=` or `{` is a mapping already, as ansible-core reads it.
+pub fn write_out(options: &[Opt], params: &mut Map<String, Value>) {
+    let is_word = |text: &str| !text.contains(['=', '{']);
+    for option in options {
+        let (Some(name), Some(value)) = (option.shorthand, params.get_mut(option.name)) else { continue };
+        if let Some(words) = value.as_str().filter(|text| is_word(text)) {
+            *value = words.split(',').collect();
+        }
+        for item in value.as_array_mut().into_iter().flatten() {
+            if let Some(word) = item.as_str().filter(|text| is_word(text)) {
+                *item = Value::Object(Map::from_iter([(name.to_owned(), word.trim().into())]));
+            }
+        }
+    }
+}
+
 /// YAML made a boolean of a word such as `on`, and `str` made text of that: undone where only one choice fits.
 fn meant_choice(value: &Value, choices: &[Value]) -> Option<Value> {
     let is_true = match value.as_str()? {

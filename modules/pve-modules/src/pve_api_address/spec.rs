@@ -33,7 +33,7 @@ const TABLE: Spec = Spec {
         .required(),
         Opt::new("nodes", Kind::List, &["All members with their facts, which have their addresses."])
             .elements(Kind::Dict)
-            .options(NODE)
+            .options(&NODE)
             .default("[]"),
         Opt::new(
             "migration_network",

@@ -12,7 +12,7 @@ use pve::operation::Operation;
 use pve::tools::names;
 use serde_json::{Value, json};
 
-use crate::operating::Session;
+use crate::operating::{Session, own_address};
 use crate::ranges;
 use plan::Plan;
 use spec::State;
@@ -36,7 +36,8 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     session.about(&cluster_name, None, vec![name.clone()]);
     let what = format!("node {name:?} can't create cluster {cluster_name:?}");
     let plan = plan::plan(&session.facts, &args).map_err(|faults| session.refusal(&what, &faults))?;
-    match plan {
+    let address = own_address(&session.facts);
+    let outcome: Result<Outcome, Failure> = match plan {
         Plan::Keep { differences } => {
             let changed = session.attached.is_some();
             session.warnings.extend(differences);
@@ -46,7 +47,11 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         Plan::Create { preview, .. } if call.check_mode => {
             let msg = format!("node {name:?} would create cluster {cluster_name:?}");
             let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", preview));
-            Ok(with_cluster(outcome, &json!({ "cluster": cluster_name, "members": [name] })))
+            let fingerprint = &session.facts.fingerprint;
+            Ok(with_cluster(
+                outcome,
+                &json!({ "cluster": cluster_name, "members": [name], "fingerprint": fingerprint }),
+            ))
         }
         Plan::Create { request, .. } => {
             claim::check(node, args.claim.as_deref()).map_err(refused)?;
@@ -56,7 +61,8 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", conf));
             Ok(with_cluster(outcome, &result))
         }
-    }
+    };
+    Ok(outcome?.with("address", address))
 }
 
 /// Keeps the node for one who is about to form a cluster, or gives it free. Lies below /run: no change of the node.

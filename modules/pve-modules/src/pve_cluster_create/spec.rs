@@ -93,6 +93,9 @@ const TABLE: Spec = Spec {
         MEMBERS,
         CONFIG_VERSION,
         FINGERPRINT,
+        Ret::new("address", Kind::Str, &["The address of the node's own name, for O(sddc.pve.pve_cluster_join#module:peer)."])
+            .returned("with O(state=present)")
+            .sample("10.10.1.21"),
         CLAIMED_BY_ANOTHER,
         ATTACHED,
         OPERATION,

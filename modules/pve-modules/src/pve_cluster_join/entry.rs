@@ -1,16 +1,19 @@
 //! The checks of each method before anything is changed: the material opened, or the password proved and the
 //! cluster looked at under the pinned certificate.
 
+use std::collections::BTreeMap;
+
 use ansible_module::Failure;
 use pve::cluster::admission::Newcomer;
 use pve::cluster::join::{self, ApiSecret, How, SshJoin, TokenJoin, check};
-use pve::credential::ask::{self, Door};
+use pve::credential::ask::{self, Door, Refused};
 use pve::credential::question::Question;
 use pve::credential::seal::Material;
 use pve::credential::token::Token;
 use pve::formats::corosync_conf::{CorosyncConf, LinkAddress, by_number};
+use pve::formats::facts::NodeFacts;
 use pve::tools::api::Peer;
-use pve::{SecretString, credential};
+use pve::{Deadline, Node, SecretString, credential};
 
 use super::spec::{Args, Method};
 use crate::operating::Session;
@@ -24,12 +27,13 @@ pub(super) struct Forecast {
     pub(super) nodes_before: usize,
 }
 
-/// Checks the way in; `None` for it in check mode, where material may be absent.
+/// Checks the way in; `None` for it in check mode, where material may be absent. Links that were not given become those that
+/// the cluster needs.
 pub(super) fn check(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     what: &str,
 ) -> Result<(Option<How>, Forecast), Failure> {
     match args.method {
@@ -46,9 +50,10 @@ fn brokered(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     what: &str,
 ) -> Result<(Option<How>, Forecast), Failure> {
+    let own = Own::of(session, &args);
     let Some(material) = args.material.filter(|text| !text.is_empty()) else {
         if is_check {
             return Ok((None, Forecast::default()));
@@ -60,8 +65,9 @@ fn brokered(
     let cluster_name = args.cluster_name;
     let forecast = session.look("open the join material", |node| {
         let opened = Material::open(node, &name, &material)?;
-        check::material_faults(&opened, &cluster_name, links)?;
         let conf = CorosyncConf::parse(&opened.corosync_conf)?;
+        own.adapt(links, &conf.node(&name).unwrap_or_default().links);
+        check::material_faults(&opened, &cluster_name, links)?;
         let nodes_before = conf.nodes().len().saturating_sub(1);
         Ok(Forecast { corosync_conf: Some(opened.corosync_conf), nodes_before })
     })?;
@@ -73,7 +79,7 @@ fn password(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     what: &str,
     secret: ApiSecret,
 ) -> Result<(Option<How>, Forecast), Failure> {
@@ -87,14 +93,14 @@ fn password(
             return without(session, is_check, what, "this method needs password or credential");
         }
     };
-    over_api(session, args, links, secret, password, id)
+    over_api(session, is_check, args, links, secret, Login { password, credential: id })
 }
 
 fn ticket(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     what: &str,
 ) -> Result<(Option<How>, Forecast), Failure> {
     let Some(sealed) = given(&args.credential) else {
@@ -106,29 +112,37 @@ fn ticket(
         );
     };
     let ticket = opened(session, credential::Kind::Ticket, &args.cluster_name, &sealed)?;
-    over_api(session, args, links, ApiSecret::Ticket, ticket.secret, Some(ticket.id))
+    over_api(
+        session,
+        is_check,
+        args,
+        links,
+        ApiSecret::Ticket,
+        Login { password: ticket.secret, credential: Some(ticket.id) },
+    )
+}
+
+/// Root's password or a ticket, and the id of the credential that it came as.
+struct Login {
+    password: SecretString,
+    credential: Option<String>,
 }
 
 /// What both ways over the API of a member have in common.
 fn over_api(
     session: &mut Session<'_>,
+    is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     secret: ApiSecret,
-    password: SecretString,
-    credential: Option<String>,
+    Login { password, credential }: Login,
 ) -> Result<(Option<How>, Forecast), Failure> {
-    // required_if of the table has seen to it that they are given.
+    let own = Own::of(session, &args);
     let (Some(peer), Some(fingerprint)) = (args.peer, args.fingerprint) else {
-        return Err(session.failure(anyhow::anyhow!("peer and fingerprint are needed")));
+        let text = "a join with a password needs peer and fingerprint: pve_cluster_create returns both, as address and fingerprint";
+        return Err(session.failure(anyhow::anyhow!(text)));
     };
     let fingerprint = fingerprint.parse().map_err(|error| session.failure(anyhow::Error::new(error)))?;
-    let newcomer = Newcomer {
-        name: session.facts.node.clone(),
-        links: by_number(links),
-        nodeid: args.nodeid,
-        votes: args.votes,
-    };
     let address = session.look("resolve the peer", |node| pve::cluster::join::peer_address(node, &peer))?;
     let node = session.node;
     let (step, words) = match secret {
@@ -136,12 +150,28 @@ fn over_api(
         ApiSecret::Ticket => ("check the ticket with the peer", "ticket"),
     };
     let api = session.look(step, |_| Peer::login(node, address, fingerprint, &password, words))?;
-    let nodes_before = session.look("read the peer's cluster", |_| {
-        let cluster = api.cluster()?;
-        check::peer_faults(address, cluster.as_ref(), &args.cluster_name, &newcomer)?;
-        Ok(cluster.map_or(0, |cluster| cluster.nodes.len()))
+    let cluster = session.look("read the peer's cluster", |_| api.cluster())?;
+    if is_check && cluster.is_none() {
+        // A task before this one would have created it.
+        session
+            .warnings
+            .push(format!("check mode: peer {address} is not in cluster {:?} yet", args.cluster_name));
+        return Ok((None, Forecast::default()));
+    }
+    let listed = cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    if let Some(member) = listed.first() {
+        own.adapt(links, &member.links);
+    }
+    let (nodeid, votes, nodes_before) = (args.nodeid, args.votes, listed.len());
+    let newcomer = Newcomer { name: session.facts.node.clone(), links: by_number(links), nodeid, votes };
+    let opening = session.look("check whether the cluster takes this node", |_| {
+        check::opening(address, cluster.as_ref(), &args.cluster_name, &newcomer)
     })?;
-    let (nodeid, votes) = (args.nodeid, args.votes);
+    if let (true, check::Opening::Behind(ahead)) = (is_check, opening) {
+        session
+            .warnings
+            .push(format!("a real run would wait for the join of {} to finish", ahead.join(", ")));
+    }
     let how = How::Api { secret, peer: address, fingerprint, credential, password, nodeid, votes };
     Ok((Some(how), Forecast { corosync_conf: None, nodes_before }))
 }
@@ -150,9 +180,10 @@ fn token(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     what: &str,
 ) -> Result<(Option<How>, Forecast), Failure> {
+    let own = Own::of(session, &args);
     let text = match (args.token, given(&args.credential)) {
         (Some(text), _) => text,
         (None, Some(sealed)) => opened(session, credential::Kind::Token, &args.cluster_name, &sealed)?.secret,
@@ -170,8 +201,8 @@ fn token(
     let (nodeid, votes) = (args.nodeid, args.votes);
     let deadline = session.deadline();
     let nodes_before = session.look("ask a member whether it takes the token", |node| {
-        let question = join::question(node, &token, &name, links, is_check)?;
-        Ok(ask::ask(node, &Door::of(&token), &Question { nodeid, votes, ..question }, deadline)?.nodes)
+        let question = Question { nodeid, votes, ..join::question(node, &token, &name, links, is_check)? };
+        own.look(node, &Door::of(&token), question, links, deadline)
     })?;
     let how = How::Token(TokenJoin { token: text, nodeid, votes });
     Ok((Some(how), Forecast { corosync_conf: None, nodes_before }))
@@ -181,9 +212,10 @@ fn ssh(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
-    links: &[LinkAddress],
+    links: &mut Vec<LinkAddress>,
     what: &str,
 ) -> Result<(Option<How>, Forecast), Failure> {
+    let own = Own::of(session, &args);
     // required_if of the table has seen to it that they are given.
     let (peer, host_keys) = (args.peer.unwrap_or_default(), args.host_keys.unwrap_or_default());
     let (peer, host_keys) = session.look("look at peer, host keys and key", |node| {
@@ -208,9 +240,42 @@ fn ssh(
     let how = SshJoin { peer, host_keys, user, key, nodeid: args.nodeid, votes: args.votes };
     let nodes_before = session.look("ask the member whether it lets this node in", |node| {
         let question = how.question(node, &cluster, &name, links, is_check)?;
-        Ok(ask::ask(node, &how.door()?, &question, deadline)?.nodes)
+        own.look(node, &how.door()?, question, links, deadline)
     })?;
     Ok((Some(How::Ssh(how)), Forecast { corosync_conf: None, nodes_before }))
+}
+
+/// What this node's links are chosen from; nothing where they were given.
+struct Own(Option<NodeFacts>);
+
+impl Own {
+    fn of(session: &Session<'_>, args: &Args) -> Self {
+        Self(args.links.as_ref().is_none_or(Vec::is_empty).then(|| session.facts.clone()))
+    }
+
+    /// Link 0 on the node's name stays wherever the cluster takes it. Returns whether the links were replaced.
+    fn adapt(&self, links: &mut Vec<LinkAddress>, of_member: &BTreeMap<u8, String>) -> bool {
+        let facts = self.0.as_ref().filter(|_| !of_member.keys().eq(by_number(links).keys()));
+        facts.and_then(|facts| check::links_like(of_member, facts)).map(|like| *links = like).is_some()
+    }
+
+    /// Asks whether a member would let this node in, and returns how many nodes it lists.
+    fn look(
+        &self,
+        node: &Node,
+        door: &Door,
+        question: Question,
+        links: &mut Vec<LinkAddress>,
+        deadline: Deadline,
+    ) -> anyhow::Result<usize> {
+        let reply = ask::ask(node, door, &question, deadline).or_else(|error| {
+            match error.downcast_ref::<Refused>().is_some_and(|refused| self.adapt(links, &refused.links)) {
+                true => ask::ask(node, door, &Question { links: links.clone(), ..question }, deadline),
+                false => Err(error),
+            }
+        });
+        Ok(reply?.nodes)
+    }
 }
 
 fn opened(

@@ -24,7 +24,10 @@ use spec::{Args, State};
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| crate::needs::on_proxmox(call, run) };
 
 fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
-    let args: Args = ranges::args(call)?;
+    let mut args: Args = ranges::args(call)?;
+    if !call.given.iter().any(|option| option == "method") && args.material.is_none() {
+        args.method = args.implied_method();
+    }
     match args.state {
         State::Requested => request(node, call, args.audit),
         State::Present => join(node, call, args),
@@ -41,6 +44,11 @@ fn request(node: &Node, call: &Invocation, audit: Audit) -> Result<Outcome, Fail
         audit.ensure_writable(node)?;
     }
     let request = if call.check_mode { seal::sample_request(&name) } else { seal::request(node, &name)? };
+    let mut request = json!(request);
+    // A name that does not resolve is the join's to refuse.
+    if let Ok(address) = names::own_address(node) {
+        request["address"] = json!(address);
+    }
     let msg = format!("node {name:?} has a key for join material");
     Ok(Outcome::unchanged(msg).with("join_request", request).with("steps", [0; 0]).with("elapsed", 0))
 }
@@ -76,8 +84,8 @@ fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> 
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
-    session.about(&cluster, call.params.get("method").and_then(Value::as_str), vec![name.clone()]);
-    let links = links_or_own(args.links.clone(), &session.facts);
+    session.about(&cluster, json!(args.method).as_str(), vec![name.clone()]);
+    let mut links = links_or_own(args.links.clone(), &session.facts);
     let wait_for_api = args.wait_for_api;
     let what = format!("node {name:?} can't join cluster {cluster:?}");
     let plan = plan::plan(&session.facts, &cluster, &links, is_complete(node, &name))
@@ -89,7 +97,7 @@ fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> 
     }
     let (how, forecast) = match plan {
         Plan::Finish => (Some(How::Finish), entry::Forecast::default()),
-        _ => entry::check(&mut session, call.check_mode, args, &links, &what)
+        _ => entry::check(&mut session, call.check_mode, args, &mut links, &what)
             .map_err(|failure| with_stopped(node, &name, failure))?,
     };
     let Some(how) = how.filter(|_| !call.check_mode) else {

@@ -3,7 +3,7 @@
 use ansible_module::{Kind, Opt, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use pve::SecretString;
 use pve::formats::corosync_conf::LinkAddress;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::audit::Audit;
 use crate::vocabulary::{
@@ -34,6 +34,17 @@ pub(super) struct Args {
     pub(super) timeout: u64,
 }
 
+impl Args {
+    /// A password or a token says how the node joins.
+    pub(super) fn implied_method(&self) -> Method {
+        match (&self.password, &self.token) {
+            (Some(_), _) => Method::Api,
+            (_, Some(_)) => Method::Token,
+            _ => self.method,
+        }
+    }
+}
+
 /// Wanted state.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -44,7 +55,7 @@ pub(super) enum State {
 }
 
 /// The way in.
-#[derive(Clone, Copy, Deserialize)]
+#[derive(Clone, Copy, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Method {
     Brokered,
@@ -92,12 +103,14 @@ const TABLE: Spec = Spec {
                 "V(ssh) is C(pvecm add --use_ssh) to O(peer), under O(host_keys) and with a key that serves this one \
                  join, in O(credential). With another O(ssh_user) than root, that user's sudo rule admits this node, and \
                  the join goes on as V(brokered).",
+                "When not given, O(password) implies V(api), and O(token) implies V(token).",
             ],
         )
         .default_text("brokered")
         .choices(&["brokered", "ticket", "api", "expect", "token", "ssh"]),
-        links(&["Corosync links of this node, the same numbers as those of the cluster. Link 0 on the address of \
-                 the node's own name when not given."]),
+        links(&["Corosync links of this node, the same numbers as those of the cluster. When not given, link 0 on the \
+                 address of the node's own name; or, if the cluster has other links than that, this node's address in the \
+                 network of each."]),
         Opt::new(
             "material",
             Kind::Str,
@@ -169,7 +182,8 @@ const TABLE: Spec = Spec {
         AUDIT,
         timeout(
             "180",
-            &["Seconds for the whole join. After that, everything is undone, and the end of corosync's log is in the error."],
+            &["Seconds for the whole join. After that it is undone, and the end of corosync's log is in the error.",
+              "Waiting for other joins does not count. Each of those may take a third longer than this, and all of them an hour."],
         ),
     ],
     relations: Relations {
@@ -208,6 +222,12 @@ const TABLE: Spec = Spec {
         OPERATION,
         Ret::new("rolled_back", Kind::Bool, &["This node is as it was before."]).returned("on failure of the join"),
         Ret::new(
+            "cause",
+            Kind::Str,
+            &["Why the join failed: RV(msg) without what it says of the node's entry in the cluster."],
+        )
+        .returned("on failure of the join, if the cluster may still list this node"),
+        Ret::new(
             "stopped",
             Kind::Bool,
             &["corosync of this node is stopped and has no configuration to start with, so a member may remove the node from \
@@ -220,6 +240,12 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
+        "Run it on any number of nodes at once: the joins take turns. Over the API, the node whose turn it is keeps an empty \
+         group C(sddc-pve-join-N) in the cluster meanwhile. With O(method=brokered), the nodes that \
+         M(sddc.pve.pve_cluster_member) admitted in one call join together.",
+        "A join that fails takes the node off the cluster's list again, or says that it is still listed. Two cases need \
+         M(sddc.pve.pve_cluster_member) on a member for that: O(method=brokered), and the second node of a cluster over the \
+         API, which has no quorum until then. With a token or over ssh, the member restores its quorum by itself.",
         "The join is transactional: a snapshot of C(config.db), C(/etc/corosync), C(sshd_config) and C(/root/.ssh) \
          is taken, and restored when anything fails or O(timeout) is over.",
         "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a connection that \
@@ -249,15 +275,28 @@ const TABLE: Spec = Spec {
     )
 };
 
-const JOIN_REQUEST: Ret =
-    Ret::new("join_request", Kind::Dict, &["What a member needs to seal material to this node."])
-        .returned("with O(state=requested)")
-        .contains(&[
-            Ret::new("name", Kind::Str, &["Node name."]),
-            Ret::new("public_key", Kind::Str, &["X25519 public key, base64."]),
-        ]);
+const JOIN_REQUEST: Ret = Ret::new(
+    "join_request",
+    Kind::Dict,
+    &["What a member needs to admit this node: an element of O(sddc.pve.pve_cluster_member#module:nodes)."],
+)
+.returned("with O(state=requested)")
+.contains(&[
+    Ret::new("name", Kind::Str, &["Node name."]),
+    Ret::new("public_key", Kind::Str, &["X25519 public key, base64."]),
+    Ret::new("address", Kind::Str, &["The address of the node's own name."])
+        .returned("if that name resolves"),
+]);
 
-const EXAMPLES: &str = r#"- name: Ask the joining node for a key
+const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, in turn
+  sddc.pve.pve_cluster_join:
+    cluster_name: sddc-cluster
+    method: api
+    peer: 10.10.1.21
+    fingerprint: "{{ hostvars['node1'].node.info.fingerprint }}"
+    password: "{{ pve_join_password }}"
+
+- name: Ask the joining node for a key
   sddc.pve.pve_cluster_join:
     cluster_name: sddc-cluster
     state: requested
@@ -270,17 +309,6 @@ const EXAMPLES: &str = r#"- name: Ask the joining node for a key
       - number: 0
         address: 10.10.1.22
     material: "{{ admission.join_material.node2 }}"
-
-- name: Join with root's password
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    method: api
-    peer: 10.10.1.21
-    fingerprint: "{{ hostvars['node1'].node.info.fingerprint }}"
-    password: "{{ pve_join_password }}"
-    links:
-      - number: 0
-        address: 10.10.1.22
 
 - name: Issue a ticket for the joining node on a member
   sddc.pve.pve_join_credential:

@@ -5,7 +5,9 @@ mod credentials;
 mod handover;
 mod issuing;
 mod logins;
+mod peer;
 mod ssh;
+mod turns;
 mod undone;
 
 use pve::ExposeSecret;
@@ -33,7 +35,7 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 /// Asks the joiner for a key and a member for material, as a play does.
 fn brokered(fake: &Fake) -> Value {
     let asked = call(fake, json!({"cluster_name": "oracle", "state": "requested"}));
-    assert_eq!(asked["changed"], false);
+    assert_eq!((&asked["changed"], &asked["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
     let member = Fake::member("pve1", "10.88.0.11", &conf_with_second());
     let key = asked["join_request"]["public_key"].as_str().unwrap();
     let material = sealed_material(&member.node(), "pve2", key).unwrap();
@@ -45,46 +47,12 @@ fn api() -> Value {
            "password": PASSWORD, "links": [{"number": 0, "address": "10.88.0.12"}]})
 }
 
-/// pve1's API, as the transcripts have it.
 fn with_peer(fake: &Fake, nodes: Value, status: Value) {
     with_peer_and_ha(fake, nodes, status, "idle");
 }
 
-fn with_peer_and_ha(fake: &Fake, nodes: Value, status: Value, lrm: &str) {
-    let ha = json!([{"id": "quorum", "type": "quorum", "node": "pve1", "status": "OK", "quorate": 1},
-                    {"id": "lrm:pve1", "type": "lrm", "node": "pve1",
-                     "status": format!("pve1 ({lrm}, Sun Nov 22 15:15:58 2026)")}]);
-    fake.on_https(move |_, exchange| {
-        let Ask::Request { request, .. } = &exchange.ask else { return None };
-        if exchange.address.to_string() != "10.88.0.11:8006" {
-            return None;
-        }
-        let answer = |code: u16, body: Value| {
-            let certificate = FINGERPRINT.parse().unwrap();
-            let status = Some((code, "x".into()));
-            Some(Ok(Reply { certificate, status, date: None, body: body.to_string() }))
-        };
-        match request.path.as_str() {
-            "/api2/json/access/ticket" => {
-                let form = request.form.as_ref().unwrap().expose_secret();
-                let is_right = [
-                    "username=root%40pam&password=Very-Secret-9%21",
-                    "username=root%40pam&password=PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D",
-                ]
-                .contains(&form);
-                let code = if is_right { 200 } else { 401 };
-                answer(
-                    code,
-                    json!({"data": {"ticket": "PVE:root@pam:TICKET-SECRET", "CSRFPreventionToken": "x"}}),
-                )
-            }
-            "/api2/json/cluster/status" => answer(200, json!({"data": status})),
-            "/api2/json/cluster/config/nodes" => answer(200, json!({"data": nodes})),
-            "/api2/json/cluster/ha/status/current" => answer(200, json!({"data": ha})),
-            "/api2/json/cluster/config/qdevice" => answer(200, json!({"data": {}})),
-            _ => answer(501, json!({"data": null})),
-        }
-    });
+fn with_peer_and_ha(fake: &Fake, nodes: Value, status: Value, lrm: &'static str) {
+    peer::serve(fake, peer::Cluster { nodes, status, lrm, ..peer::Cluster::default() }, |_, _, _| {});
 }
 
 fn one_node() -> (Value, Value) {

@@ -157,11 +157,13 @@ fn look_at_all(
     for asked in &args.nodes {
         let request = removal_request(args, own, asked);
         let mut facts = removal::look(node, &request)?;
-        if facts.is_half {
+        let has_left_itself =
+            args.only_pending && facts.listed.is_none() && withdrawal::has_traces(node, &asked.name)?;
+        if facts.is_half || has_left_itself {
             let request = withdrawal_request(args, own, asked);
             withdrawal::decide(node, &request)?;
             observed.steps.push(Step::Withdraw(request));
-            observed.removed.push(asked.name.clone());
+            observed.removed.extend(facts.is_half.then(|| asked.name.clone()));
             continue;
         }
         if args.only_pending {

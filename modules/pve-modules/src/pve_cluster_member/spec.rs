@@ -90,7 +90,7 @@ const TABLE: Spec = Spec {
         )
         .elements(Kind::Dict)
         .required()
-        .options(NODE),
+        .options(&NODE),
         Opt::new(
             "only_pending",
             Kind::Bool,
@@ -251,7 +251,15 @@ const EXAMPLES: &str = r#"- name: Ask the joining node for a key
     state: requested
   register: request
 
-- name: Admit it on a member
+- name: Admit all new nodes in one call, so that they can join together
+  sddc.pve.pve_cluster_member:
+    cluster_name: sddc-cluster
+    nodes: "{{ ansible_play_hosts | map('extract', hostvars, ['request', 'join_request']) | list }}"
+  delegate_to: node1
+  run_once: true
+  register: admissions
+
+- name: Admit one node, with links of its own
   sddc.pve.pve_cluster_member:
     cluster_name: sddc-cluster
     nodes:

@@ -107,7 +107,7 @@ const OPTIONS: &[Opt] = &[
            reached."],
     )
     .elements(Kind::Dict)
-    .options(NODE)
+    .options(&NODE)
     .required(),
     Opt::new(
         "primary",

@@ -24,7 +24,7 @@ const TABLE: Spec = Spec {
         CLUSTER_NAME,
         Opt::new("nodes", Kind::List, &["All nodes of the cluster, with the facts of those that could be asked."])
             .elements(Kind::Dict)
-            .options(NODE)
+            .options(&NODE)
             .required(),
         Opt::new(
             "apply",

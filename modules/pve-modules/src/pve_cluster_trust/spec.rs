@@ -37,7 +37,7 @@ const TABLE: Spec = Spec {
         )
         .required()
         .elements(Kind::Dict)
-        .options(NODE),
+        .options(&NODE),
         Opt::new(
             "renew_days",
             Kind::Int,

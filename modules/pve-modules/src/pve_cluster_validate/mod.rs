@@ -1,17 +1,21 @@
 //! `pve_cluster_validate`: whether the cluster is as it should be, as this member sees it, and whether all
 //! members see the same. Changes nothing but a lock that it takes and gives back, and a file for the others to read.
 
+mod names;
 mod spec;
 
 use std::time::Duration;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::checks::causes;
-use pve::checks::validate::{self, Expected, Look, Waited};
+use pve::checks::validate::{self, Expected, Look, View, Waited};
+use pve::formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use pve::formats::finding::{Status, fatal_lines, warning_lines};
+use pve::formats::pmxcfs::Members;
 use pve::observe::gather::add_latencies;
-use pve::{Deadline, Node};
-use serde_json::json;
+use pve::{Deadline, Node, observe};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use crate::ranges;
 use crate::steps::Steps;
@@ -30,12 +34,36 @@ pub static MODULE: Module = Module {
 };
 
 pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
-    let args: spec::Args = ranges::args(call)?;
+    are_views(&call.params["views"])?;
+    let mut args: spec::Args = ranges::args(call)?;
     if args.stable_for >= args.timeout {
         return Err(Failure::new(format!(
             "option \"stable_for\" is {}: it must be less than \"timeout\", which is {}",
             args.stable_for, args.timeout
         )));
+    }
+    // What can't be read is a finding of the checks.
+    let conf = observe::shared_conf(node).ok().flatten();
+    let listed = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
+    let members = node.read("/etc/pve/.members").ok().flatten().and_then(|text| Members::parse(&text).ok());
+    for name in args.nodes.iter_mut().flatten().chain(&mut args.absent) {
+        *name = names::listed_as(name, &listed, members.as_ref());
+    }
+    let mut unjoined = Vec::new();
+    if call.check_mode && !args.report_only {
+        if members.is_some() && !node.exists(SHARED_CONF) && !node.exists(LOCAL_CONF) {
+            return Ok(not_validated());
+        }
+        if let Some(nodes) = args.nodes.as_mut().filter(|_| conf.is_some()) {
+            (*nodes, unjoined) =
+                nodes.drain(..).partition(|name| listed.iter().any(|node| node.name == *name));
+        }
+    }
+    args.cluster_name = args.cluster_name.or_else(|| own_cluster(node));
+    if args.cluster_name.is_none() {
+        return Err(Failure::new(
+            "this node is not in a cluster: create one with pve_cluster_create, or let it join",
+        ));
     }
     let (is_report_only, has_backups) = (args.report_only, args.backups);
     let mut steps = Steps::start(node);
@@ -59,7 +87,11 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         steps.warnings = warning_lines(&shown.collect::<Vec<_>>());
     }
     let ok = fatal.is_empty() && !is_unproven;
-    let mut fields = json!({ "view": look.view, "checks": look.checks, "looks": looks, "ok": ok });
+    if !unjoined.is_empty() {
+        steps.warnings.push(format!("check mode: the cluster does not list {} yet", unjoined.join(", ")));
+    }
+    let is_whole = ok && unjoined.is_empty();
+    let mut fields = json!({ "view": look.view, "checks": look.checks, "looks": looks, "ok": is_whole });
     if is_report_only {
         fields["info"] = json!(look.facts);
     }
@@ -86,6 +118,32 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
         (false, false) => Err(Failure::new(failed).with_fields(fields)),
     };
     steps.close(node, ended)
+}
+
+/// The elements are raw, so that one may be null.
+fn are_views(views: &Value) -> Result<(), Failure> {
+    let is_view = |view: &Value| view.is_null() || view.is_object() && View::deserialize(view).is_ok();
+    match views.as_array().into_iter().flatten().position(|view| !is_view(view)) {
+        None => Ok(()),
+        Some(at) => Err(Failure::new(format!(
+            "element {} of option \"views\" is not a view: pass what this module returned as \"view\" on each member, \
+             and names of nodes in \"nodes\"",
+            at + 1
+        ))),
+    }
+}
+
+/// corosync has a copy of its file also where pmxcfs does not run.
+fn own_cluster(node: &Node) -> Option<String> {
+    let name =
+        |path: &str| Some(CorosyncConf::parse(&node.read(path).ok()??).ok()?.cluster_name()?.to_owned());
+    name(SHARED_CONF).or_else(|| name(LOCAL_CONF))
+}
+
+fn not_validated() -> Outcome {
+    let text = "check mode: this node is not in a cluster yet, so nothing was validated";
+    let fields = json!({ "view": null, "checks": [], "looks": 0, "ok": false, "steps": [], "elapsed": 0 });
+    Outcome::unchanged(text).with_fields(fields).warn(text)
 }
 
 fn sentence(look: &Look) -> String {
@@ -191,6 +249,53 @@ mod tests {
         let report = run(json!({"report_only": true}));
         assert_eq!((&report["ok"], &report["info"]["node"]), (&json!(false), &json!("pve1")));
         assert!(report.get("failed").is_none() && report.get("warnings").is_none(), "{report:?}");
+    }
+
+    #[test]
+    fn the_clusters_name_is_read_and_nodes_are_taken_as_an_inventory_has_them() {
+        for args in [json!({}), json!({"nodes": ["pve1.example.org"]}), json!({"nodes": ["10.88.0.11"]})] {
+            let result = fields(run(&member().node(), &invocation(&MODULE, args)));
+            assert_eq!(
+                (&result["ok"], &result["view"]["cluster"]),
+                (&json!(true), &json!("oracle")),
+                "{result:?}"
+            );
+        }
+        let alone = Fake::standalone("pve1", "10.88.0.11");
+        let result = fields(run(&alone.node(), &invocation(&MODULE, json!({}))));
+        assert!(result["msg"].as_str().unwrap().starts_with("this node is not in a cluster"), "{result:?}");
+    }
+
+    #[test]
+    fn in_check_mode_nodes_that_would_have_joined_are_a_warning_and_never_healthy() {
+        let call = |more: &str| {
+            let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
+            args[more] = json!(true);
+            crate::forming::checked(invocation(&MODULE, args), true)
+        };
+        for (fake, warning) in [
+            (member(), "does not list pve2 yet"),
+            (Fake::standalone("pve2", "10.88.0.12"), "not in a cluster yet"),
+        ] {
+            let mut plain = call("backups");
+            plain.params["backups"] = json!(false);
+            let result = fields(run(&fake.node(), &plain));
+            assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)), "{result:?}");
+            assert!(result["warnings"].to_string().contains(warning), "{result:?}");
+            let report = fields(run(&fake.node(), &call("report_only")));
+            assert!(report["msg"].as_str().unwrap().contains("is not healthy"), "{report:?}");
+        }
+    }
+
+    #[test]
+    fn names_in_place_of_views_are_the_users_mistake() {
+        for views in [json!(["pve1"]), json!([null, {"members": 3}])] {
+            let result = fields(run(&member().node(), &invocation(&MODULE, json!({"views": views}))));
+            assert!(
+                result["msg"].as_str().unwrap().contains("of option \"views\" is not a view"),
+                "{result:?}"
+            );
+        }
     }
 
     #[test]

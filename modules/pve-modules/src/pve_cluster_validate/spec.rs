@@ -4,14 +4,14 @@ use ansible_module::{Kind, Opt, Relations, Ret, SeeAlso, Spec};
 use pve::checks::validate::{Expected, View};
 use serde::Deserialize;
 
-use crate::vocabulary::{AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, ROOT, STEPS, timeout};
+use crate::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, ROOT, STEPS, timeout};
 
 /// Checked arguments.
 #[derive(Deserialize)]
 pub(super) struct Args {
-    cluster_name: String,
-    nodes: Option<Vec<String>>,
-    absent: Vec<String>,
+    pub(super) cluster_name: Option<String>,
+    pub(super) nodes: Option<Vec<String>>,
+    pub(super) absent: Vec<String>,
     count: Option<usize>,
     links: Option<Vec<u8>>,
     views: Option<Vec<Option<View>>>,
@@ -26,7 +26,7 @@ pub(super) struct Args {
 impl From<Args> for Expected {
     fn from(args: Args) -> Self {
         Self {
-            cluster_name: args.cluster_name,
+            cluster_name: args.cluster_name.unwrap_or_default(),
             nodes: args.nodes,
             absent: args.absent,
             count: args.count,
@@ -48,6 +48,8 @@ const TABLE: Spec = Spec {
     check_mode_details: &[
         "Changes nothing in either mode, except for a file of its own below C(/etc/pve/priv/sddc-pve-seen) that the other \
          members should read, and a lock that it takes and gives back. In check mode both are left out.",
+        "Since tasks before this one have not created or joined anything in check mode, a node in no cluster, and O(nodes) \
+         that the cluster does not list, are then a warning, with RV(ok=false). Not so with O(report_only).",
     ],
     examples: EXAMPLES,
     returns: RETURNS,
@@ -79,11 +81,12 @@ const TABLE: Spec = Spec {
 };
 
 const OPTIONS: &[Opt] = &[
-    CLUSTER_NAME,
+    Opt::new("cluster_name", Kind::Str, &["Name that the cluster should have. That of this node's cluster when not given."]),
     Opt::new(
         "nodes",
         Kind::List,
-        &["Names of all nodes that the cluster should have, no more and no fewer. When neither this nor O(count) is given, \
+        &["All nodes that the cluster should have, no more and no fewer: their names, with or without a domain, or their \
+           addresses. When neither this nor O(count) is given, \
            the nodes that the cluster lists."],
     )
     .elements(Kind::Str),
@@ -143,7 +146,10 @@ const OPTIONS: &[Opt] = &[
     timeout("60", &["Seconds after which it gives up. It checks twice a second."]),
 ];
 
-const EXAMPLES: &str = r#"- name: Wait until each member sees a healthy cluster
+const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
+  sddc.pve.pve_cluster_validate:
+
+- name: Wait until each member sees a healthy cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: sddc-cluster
     nodes: [node1, node2, node3, node4]

@@ -74,7 +74,7 @@ const TABLE: Spec = Spec {
         ]),
         Opt::new("nodes", Kind::List, &["All nodes with their facts, which have their addresses in the migration network."])
             .elements(Kind::Dict)
-            .options(NODE)
+            .options(&NODE)
             .default("[]"),
         Opt::new("ignore", Kind::List, &["Checks that may fail, by id."])
             .elements(Kind::Str)

@@ -63,7 +63,7 @@ const TABLE: Spec = Spec {
             "All nodes with their facts, which say who could be reached, and how much memory each has left for guests.",
         ])
         .elements(Kind::Dict)
-        .options(NODE)
+        .options(&NODE)
         .default("[]"),
         Opt::new("ignore", Kind::List, &["Checks that may fail, by id."])
             .elements(Kind::Str)

@@ -8,6 +8,7 @@ use ansible_module::{Failure, Invocation, Module, Outcome};
 use pve::credential::issue::{self, Order};
 use pve::credential::password::{self, Restored};
 use pve::credential::{Handover, Kind, registry, seal, seconds, ticket};
+use pve::formats::corosync_conf::LOCAL_CONF;
 use pve::formats::dates::utc;
 use pve::tools::{names, quorumtool};
 use pve::{ExposeSecret, Node, SecretString, observe};
@@ -31,6 +32,17 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let args: Args = ranges::args(call)?;
     check(&args)?;
     let mut steps = Steps::start(node);
+    // A task before this one would have created the cluster.
+    if call.check_mode
+        && args.state == State::Present
+        && !node.exists(LOCAL_CONF)
+        && observe::shared_conf(node)?.is_none()
+    {
+        let warning = format!("check mode: this node is not in cluster {:?} yet", args.cluster_name);
+        let outcome = Outcome::new(true, format!("a {} would be issued", args.kind.word()));
+        steps.warnings.push(warning);
+        return steps.close(node, Ok::<_, Failure>(outcome));
+    }
     let mut is_any_revoked = false;
     let outcome =
         steps.attempt(node, "check whether this is a quorate member", || is_quorate_member(node, &args));

@@ -35,7 +35,7 @@ const TABLE: Spec = Spec {
             &["All nodes of the inventory, with the facts of those that answered."],
         )
         .elements(Kind::Dict)
-        .options(NODE)
+        .options(&NODE)
         .required(),
         Opt::new("leave", Kind::List, &["Names of the nodes that leave."]).elements(Kind::Str).required(),
         Opt::new("unknown", Kind::List, &["Those of them that neither the inventory nor the cluster lists."])

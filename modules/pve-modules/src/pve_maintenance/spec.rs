@@ -52,7 +52,7 @@ const TABLE: Spec = Spec {
         .choices(&["present", "absent"]),
         Opt::new("nodes", Kind::List, &["All nodes with their facts, which say what each has for guests: memory, bridges, hook scripts."])
             .elements(Kind::Dict)
-            .options(NODE)
+            .options(&NODE)
             .default("[]"),
         Opt::new("shutdown", Kind::List, &["IDs of guests that may be shut down where they can't move."])
             .elements(Kind::Int)

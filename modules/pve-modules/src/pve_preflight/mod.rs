@@ -1,5 +1,6 @@
 //! `pve_preflight`: all checks of a node, one verdict. Reads; never changes.
 
+mod nodes;
 mod spec;
 
 use std::time::Duration;
@@ -10,6 +11,7 @@ use pve::checks::preflight::{self, Purpose, Wanted};
 use pve::formats::facts::NodeFacts;
 use pve::formats::finding::{Finding, Status, fatal_lines, warning_lines};
 use pve::observe::gather::gather;
+use serde_json::json;
 
 use crate::ranges;
 use crate::steps::Steps;
@@ -18,13 +20,16 @@ use crate::steps::Steps;
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call) };
 
 fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
-    let args: spec::Args = ranges::args(call)?;
+    let mut args: spec::Args = ranges::args(call)?;
     let mut steps = Steps::start(node);
     let limit = Duration::from_secs(args.timeout);
     let facts = steps.run(node, "gather facts", || gather(node, limit));
     let purpose = purpose(args.purpose, &facts, &args.cluster_name);
     let is_report_only = args.report_only;
-    let wanted = Wanted { own: args.node.clone().unwrap_or_else(|| facts.node.clone()), ..args.into() };
+    let own = args.node.clone().unwrap_or_else(|| facts.node.clone());
+    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own, &facts);
+    let advisory = if nodes.is_plain { advisory(call) } else { Vec::new() };
+    let wanted = Wanted { own, nodes: nodes.described, named: nodes.named, advisory, ..args.into() };
     let checks = steps.run(node, "check", || preflight::run(node, &facts, &wanted, purpose, limit))?;
 
     let fatal = fatal_lines(&checks);
@@ -33,17 +38,29 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     if !is_report_only {
         steps.warnings = warning_lines(&checks);
     }
+    let fields = json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &wanted.cluster_name) });
     let ended = match ok || is_report_only {
-        true => Ok(Outcome::unchanged(msg).with("checks", checks).with("ok", ok)),
-        false => Err(Failure::new(msg).with("checks", checks).with("ok", ok)),
+        true => Ok(Outcome::unchanged(msg).with_fields(fields)),
+        false => Err(Failure::new(msg).with_fields(fields)),
     };
     steps.close(node, ended)
 }
 
 /// A node that is in the wanted cluster already is a member, whatever the task takes it for.
 fn purpose(asked: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
-    let is_in_it = facts.cluster.as_ref().is_some_and(|cluster| cluster.name == cluster_name);
-    if is_in_it { Purpose::Member } else { asked }
+    if is_member(facts, cluster_name) { Purpose::Member } else { asked }
+}
+
+fn is_member(facts: &NodeFacts, cluster_name: &str) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| cluster.name == cluster_name)
+}
+
+/// Checks of what nobody has asked for, and a cluster forms without.
+fn advisory(call: &Invocation) -> Vec<&'static str> {
+    let is_given = |option: &str| call.given.iter().any(|given| given == option);
+    let by_default = [("bridges", "bridge-up"), ("purpose", "no-guests")];
+    let by_default = by_default.into_iter().filter(|(option, _)| !is_given(option)).map(|(_, id)| id);
+    by_default.chain(["time-synchronised"]).collect()
 }
 
 fn sentence(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
@@ -145,6 +162,77 @@ mod tests {
         let result = call(&fake, only);
         assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)));
         assert_eq!(status(&result, "packages-installed"), "failed");
+    }
+
+    fn plain(fake: &Fake, more: Value) -> serde_json::Map<String, Value> {
+        let mut args = json!({"cluster_name": "prod"});
+        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        fields(run(&fake.node(), &invocation(&MODULE, args)))
+    }
+
+    #[test]
+    fn a_fresh_node_passes_without_nodes_and_with_names_or_addresses() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        for address in ["10.88.0.12:22", "10.88.0.12:8006"] {
+            fake.machine().ports.insert(address.parse().unwrap(), pve::fake::Port::Open);
+        }
+        for nodes in [
+            json!(null),
+            json!(["pve1", "pve2", "pve3"]),
+            json!("pve1, pve2"),
+            json!(["PVE1.example.org", "pve2.example.org"]),
+            json!(["10.88.0.11", "10.88.0.12"]),
+            json!([{"name": "pve1"}, "pve2"]),
+        ] {
+            let result = plain(&fake, json!({"nodes": nodes}));
+            assert_eq!(
+                (&result["ok"], result.get("warnings")),
+                (&json!(true), None),
+                "{nodes}: {}",
+                result["msg"]
+            );
+            assert_eq!((status(&result, "links-local"), &result["is_member"]), ("passed", &json!(false)));
+        }
+    }
+
+    #[test]
+    fn names_that_only_an_inventory_has_do_not_keep_a_node_from_joining() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let described =
+            json!([{"name": "pve1", "address": "10.88.0.11"}, {"name": "pve2", "address": "10.88.0.12"}]);
+        for (more, warning) in [
+            (json!({"nodes": described, "ports": []}), "\"pve2\" does not resolve"),
+            (json!({"nodes": ["node1", "node2"]}), "node \"pve1\" is not among node1, node2"),
+            (json!({"nodes": ["pve1", "10.88.0.12"]}), "10.88.0.12:22: refused"),
+        ] {
+            let result = plain(&fake, more);
+            assert_eq!(result["ok"], true, "{}", result["msg"]);
+            assert!(result["warnings"][0].as_str().unwrap().contains(warning), "{:?}", result["warnings"]);
+        }
+    }
+
+    #[test]
+    fn a_plain_call_fails_for_what_the_join_needs_or_was_asked_for() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
+        std::fs::rename(fake.path("/sys/class/net/vmbr0"), fake.path("/sys/class/net/eno1")).unwrap();
+        "eno1".clone_into(&mut fake.machine().addresses[0].interface);
+        fake.machine().synchronised = Some(false);
+        let result = plain(&fake, json!({}));
+        assert_eq!(result["ok"], true, "{}", result["msg"]);
+        for id in ["time-synchronised", "bridge-up", "no-guests"] {
+            assert!(result["warnings"].to_string().contains(id), "{id}: {}", result["warnings"]);
+        }
+        let fails = |more: Value, id: &str| {
+            let msg = plain(&fake, more)["msg"].to_string();
+            assert!(msg.contains(&format!("[ERROR {id}]")), "{msg}");
+        };
+        fails(json!({"purpose": "join"}), "no-guests");
+        fails(json!({"bridges": ["vmbr0"]}), "bridge-up");
+        fails(args(json!({})), "no-guests");
+        fails(json!({"nodes": ["pve1", "pve2.a.example", "pve2.b.example"]}), "inventory-consistent");
+        fake.machine().names.insert("pve1".into(), vec!["127.0.1.1".into()]);
+        fails(json!({}), "own-name-resolves");
     }
 
     #[test]

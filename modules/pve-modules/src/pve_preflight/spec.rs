@@ -11,7 +11,7 @@ use crate::vocabulary::{AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, 
 #[derive(Deserialize)]
 pub(super) struct Args {
     pub(super) cluster_name: String,
-    nodes: Vec<WantedNode>,
+    pub(super) nodes: Option<Vec<WantedNode>>,
     pub(super) node: Option<String>,
     #[serde(deserialize_with = "purpose")]
     pub(super) purpose: Purpose,
@@ -31,7 +31,6 @@ impl From<Args> for Wanted {
     fn from(args: Args) -> Self {
         Self {
             cluster_name: args.cluster_name,
-            nodes: args.nodes,
             own: args.node.unwrap_or_default(),
             bridges: args.bridges,
             ports: args.ports,
@@ -41,6 +40,7 @@ impl From<Args> for Wanted {
             ignore: args.ignore,
             skip: args.skip,
             only: args.only,
+            ..Self::default()
         }
     }
 }
@@ -63,6 +63,7 @@ const TABLE: Spec = Spec {
     returns: &[
         CHECKS,
         Ret::new("ok", Kind::Bool, &["Whether no check of severity V(error) failed, ignored ones apart."]),
+        Ret::new("is_member", Kind::Bool, &["Whether the node is in O(cluster_name) already."]),
         MSG,
         ELAPSED,
         STEPS,
@@ -84,9 +85,18 @@ const TABLE: Spec = Spec {
         &[
             "Runs all checks, also after one has failed, and fails once with every finding and its remedy.",
             "A check that could not be made counts as failed, and says so.",
+            "Unless O(nodes) has addresses, what does not keep a node from joining is only a warning: a clock that is not \
+             synchronised, a missing bridge if O(bridges) is not given, and guests if O(purpose) is not given, since the \
+             node may be the one that creates the cluster. M(sddc.pve.pve_cluster_join) refuses a node with guests in any case.",
             "A node that is in O(cluster_name) already is checked as a member, whatever O(purpose) says.",
         ],
     )
+};
+
+/// As other modules take a node, but its address may be left out.
+const NAMED_NODE: &[Opt] = &{
+    let [name, address, links, nodeid, votes, version, host, info] = NODE;
+    [name, Opt { required: false, ..address }, links, nodeid, votes, version, host, info]
 };
 
 const OPTIONS: &[Opt] = &[
@@ -94,12 +104,15 @@ const OPTIONS: &[Opt] = &[
     Opt::new(
         "nodes",
         Kind::List,
-        &["All nodes of the wanted cluster as the inventory describes them, this one too, also those that are \
-           not reached by this play."],
+        &[
+            "All nodes of the wanted cluster, this one too, also those that are not reached by this play. An element may be \
+             just a name or an address, so an inventory's group will do. When not given, this node is checked by itself.",
+            "With addresses, the nodes must also reach each other, and their links are compared.",
+        ],
     )
     .elements(Kind::Dict)
-    .options(NODE)
-    .required(),
+    .options(NAMED_NODE)
+    .shorthand("name"),
     Opt::new("node", Kind::Str, &["This node's name in O(nodes). The host name up to the first dot when not given."]),
     Opt::new(
         "purpose",
@@ -166,7 +179,16 @@ const NOTES: &[&str] = &[
      compare this node with others, by the facts in O(nodes[].info): those that are not known are left out.",
 ];
 
-const EXAMPLES: &str = r#"- name: Check all nodes before anything is changed
+const EXAMPLES: &str = r#"- name: Check each node by itself
+  sddc.pve.pve_preflight:
+    cluster_name: sddc-cluster
+
+- name: Check the nodes of an inventory's group
+  sddc.pve.pve_preflight:
+    cluster_name: sddc-cluster
+    nodes: "{{ groups.proxmox_nodes }}"
+
+- name: Check that the nodes reach each other, and that their links fit
   sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes:

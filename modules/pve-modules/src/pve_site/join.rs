@@ -128,7 +128,11 @@ pub(super) fn join(step: &mut Step<'_>) -> Result<Fields, Failure> {
     };
     let failure = match joined {
         Ok(result) => return Ok(shared(result.unwrap_or_default(), &Joined::default())),
-        Err(failure) => Failure { msg: admission.failure.clone().unwrap_or(failure.msg), ..failure },
+        Err(failure) => {
+            // The member takes the node off its list next.
+            let cause = failure.data.get("cause").and_then(Value::as_str).map(str::to_owned);
+            Failure { msg: admission.failure.clone().or(cause).unwrap_or(failure.msg), ..failure }
+        }
     };
     // One whose process was killed may have left corosync running.
     let left = match step.apply(part, Job::SettleFailedJoin, json!({})) {

@@ -137,7 +137,12 @@ impl Run {
         let mut call = invocation(&MODULE, step::fields(args).into());
         call.check_mode = self.is_check;
         let mut caller = |module: &'static Module, args: Fields, is_check: bool| {
-            let name = module.spec.former_name.unwrap_or(module.spec.name).trim_start_matches("pve_");
+            let name = module
+                .spec
+                .former_name
+                .filter(|former| !former.ends_with("_info"))
+                .unwrap_or(module.spec.name)
+                .trim_start_matches("pve_");
             let args = Value::from(args);
             let mut call = invocation(module, args.clone());
             call.check_mode = is_check;

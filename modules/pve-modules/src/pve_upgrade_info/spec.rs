@@ -28,7 +28,7 @@ const TABLE: Spec = Spec {
         Opt::new("accept", Kind::List, &["Findings that you accept, by id."]).elements(Kind::Str).default("[]"),
         Opt::new("nodes", Kind::List, &["All nodes with their facts, as for M(sddc.pve.pve_maintenance)."])
             .elements(Kind::Dict)
-            .options(NODE)
+            .options(&NODE)
             .default("[]"),
         Opt::new("shutdown", Kind::List, &["IDs of guests that may be shut down where they can't move."])
             .elements(Kind::Int)

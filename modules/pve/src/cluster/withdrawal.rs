@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::cluster::admission::{LOCK, Standing};
 use crate::cluster::{admission, delist, reload};
 use crate::formats::corosync_conf::ConfNode;
+use crate::formats::pmxcfs::certificate;
 use crate::operation::audit::Entry;
 use crate::operation::cluster_lock::ClusterLock;
 use crate::operation::{Journal, Operation, Run, State};
@@ -66,7 +67,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
         !standing.online.contains(name),
         "node {name:?} is online: removing it now would stop its corosync and leave it to come back"
     );
-    let certificate = format!("/etc/pve/nodes/{name}/pve-ssl.pem");
+    let certificate = certificate(name);
     ensure!(
         !node.exists(&certificate),
         "node {name:?} has been a member ({certificate:?} exists): run sddc.pve.remove -e pve_remove={name} to remove it, or \
@@ -130,6 +131,26 @@ fn admitted_here_as_second(node: &Node, name: &str) -> anyhow::Result<bool> {
     Ok(latest.is_some_and(|latest| is_it(&latest)))
 }
 
+/// Whether something is left of a node that never came up, as where it took itself off the list over the API.
+pub fn has_traces(node: &Node, name: &str) -> anyhow::Result<bool> {
+    let is_there =
+        node.exists(&format!("/etc/pve/nodes/{name}")) || admission::turn::is_taken_by(node, name)?;
+    Ok(is_there && !node.exists(&certificate(name)) && observe::guests(node, name)?.is_empty())
+}
+
+fn clear_traces(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
+    run.step("remove its files", |run| {
+        let dir = format!("/etc/pve/nodes/{name}");
+        run.node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))?;
+        admission::turn::end(run.node, name, run.deadline)?;
+        Ok(((), dir))
+    })?;
+    run.step("restore what was taken out for it", |run| {
+        let lines = admission::outgrown::put_back(run)?;
+        Ok(((), lines.unwrap_or_else(|| "nothing".to_owned())))
+    })
+}
+
 /// Gives the one node that runs its quorum back.
 fn expect_one(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let output = run.node.run(&Cmd::new("pvecm", ["expected", "1"], Duration::from_secs(30)))?;
@@ -153,7 +174,7 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let name = self.name.clone();
         let verdict = decide(run.node, &self)?;
-        if verdict == Verdict::NotListed {
+        if verdict == Verdict::NotListed && !has_traces(run.node, &name)? {
             return Ok(json!({ "removed": [] }));
         }
         if verdict == Verdict::Alone {
@@ -163,6 +184,9 @@ impl Operation for Request {
         let lock = ClusterLock::take_for(run, LOCK, deadline)?;
         // It may have come up, or have gone, while the lock was waited for.
         if decide(run.node, &self)? == Verdict::NotListed {
+            if has_traces(run.node, &name)? {
+                clear_traces(run, &name)?;
+            }
             return Ok(json!({ "removed": [] }));
         }
         run.step(&format!("remove {name} from the cluster"), |run| {
@@ -185,15 +209,7 @@ impl Operation for Request {
         if verdict == Verdict::Alone && !Standing::of(run.node, &conf)?.is_quorate {
             run.step("expect one vote once more", |run| expect_one(run, &self))?;
         }
-        run.step("remove its files", |run| {
-            let dir = format!("/etc/pve/nodes/{name}");
-            run.node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))?;
-            Ok(((), dir))
-        })?;
-        run.step("restore what was taken out for it", |run| {
-            let lines = admission::outgrown::put_back(run)?;
-            Ok(((), lines.unwrap_or_else(|| "nothing".to_owned())))
-        })?;
+        clear_traces(run, &name)?;
         drop(lock);
         Ok(json!({ "removed": [name] }))
     }

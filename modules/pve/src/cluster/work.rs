@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::cluster::join::token::{self, Withdrawal};
+use crate::cluster::join::Withdrawal;
 use crate::cluster::maintenance::update;
 use crate::cluster::{admission, create, join, maintenance, removal, reset, upgrade, withdrawal};
 use crate::operation::audit::Entry;
@@ -52,17 +52,21 @@ macro_rules! operations {
                 match kind { $(<$request>::KIND => <$request>::GOES_ON_AFTER_A_CRASH,)* _ => false }
             }
 
+            fn may_wait(&self) -> bool {
+                match self { $(Self::$kind(_) => <$request>::MAY_WAIT,)* }
+            }
+
             fn make_way(node: &Node) -> anyhow::Result<()> {
                 link_probe::unit::make_way(node)
             }
 
             // Only a join changes another node.
             fn to_withdraw(&self) -> Option<Withdrawal> {
-                if let Self::Join(request) = self { request.withdraw() } else { None }
+                if let Self::Join(request) = self { Withdrawal::of(request) } else { None }
             }
 
             fn withdraw(run: &mut Run<'_>, what: &Withdrawal) -> Option<String> {
-                token::withdraw(run, what)
+                what.run(run)
             }
 
             fn may_settle(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {

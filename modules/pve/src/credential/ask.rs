@@ -1,6 +1,7 @@
 //! Asks members, one after the other, over the node's own ssh: under pinned host keys, with a key that lies in a file
 //! below /run for as long as it is asked, or with one that is there already.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -22,6 +23,11 @@ const SSH_FAILED: i32 = 255;
 const NOT_THERE: i32 = 127;
 /// How far clocks of two nodes may differ before the members are not even asked.
 const CLOCK_LEEWAY: u64 = 300;
+/// sshd drops connections at random while ten others have not logged in yet (sshd_config(5), `MaxStartups`), as when many
+/// nodes ask at once.
+const DROPPED: &str = "kex_exchange_identification";
+const DROPS: u32 = 8;
+const LOOK: Duration = Duration::from_secs(2);
 
 /// A way to ask members.
 pub struct Door {
@@ -74,30 +80,65 @@ pub fn faults(node: &Node, token: &Token, cluster_name: &str, name: &str) -> Vec
     faults
 }
 
+/// No member lets this node in.
+#[derive(Debug, thiserror::Error)]
+#[error("no member lets this node in: {reasons}")]
+pub struct Refused {
+    reasons: String,
+    /// The links of a member that has said so itself.
+    pub links: BTreeMap<u8, String>,
+}
+
 /// Asks until a member answers; the error has each member's reason.
 pub fn ask(node: &Node, door: &Door, question: &Question, deadline: Deadline) -> anyhow::Result<Reply> {
-    let text = serde_json::to_string(question).context("a question can't be written")?;
-    let mut files = Files::write(node, "token", door)?;
-    deadline.wait(node, "a member to answer", Duration::from_secs(2), || {
-        let mut reasons = Vec::new();
-        let mut is_worth_waiting = false;
-        for member in &door.members {
-            match ask_one(node, &mut files, door, member, &text, deadline) {
+    let mut asking = Asking::begin(node, door, question)?;
+    deadline.wait(node, "a member to answer", LOOK, || asking.round(deadline))
+}
+
+/// One question, for as long as it is asked.
+pub struct Asking<'a> {
+    node: &'a Node,
+    door: &'a Door,
+    files: Files<'a>,
+    text: String,
+    /// Rounds in a row in which a connection was dropped and nobody answered.
+    drops: u32,
+    /// What the members were last busy with.
+    busy: String,
+}
+
+impl<'a> Asking<'a> {
+    /// Writes what ssh needs.
+    pub fn begin(node: &'a Node, door: &'a Door, question: &Question) -> anyhow::Result<Self> {
+        let text = serde_json::to_string(question).context("a question can't be written")?;
+        let busy = "the members' sshd drops connections".to_owned();
+        Ok(Self { node, door, files: Files::write(node, "token", door)?, text, drops: 0, busy })
+    }
+
+    /// Asks each member once, until one agrees. Pending says what the first busy one is busy with.
+    pub fn round(&mut self, deadline: Deadline) -> anyhow::Result<Progress<Reply>> {
+        let (mut reasons, mut links, mut busy) = (Vec::new(), BTreeMap::new(), None);
+        for member in &self.door.members {
+            // What keeps this one from it, such as a full disk, may be its own trouble: the next is asked.
+            let reason = match ask_one(self.node, &mut self.files, self.door, member, &self.text, deadline) {
                 Ok(reply) if reply.ok => return Ok(Progress::Done(reply)),
                 Ok(reply) => {
-                    // What keeps this one from it, such as a full disk, may be its own trouble: the next is asked.
-                    is_worth_waiting |= reply.is_busy;
-                    reasons.push(format!("{}: {}", member.address, reply.error.unwrap_or_default()));
+                    links.extend(links.is_empty().then_some(reply.links).into_iter().flatten());
+                    busy = busy.or(reply.error.clone().filter(|_| reply.is_busy));
+                    reply.error.unwrap_or_default()
                 }
-                Err(reason) => reasons.push(format!("{}: {reason:#}", member.address)),
-            }
+                Err(reason) => format!("{reason:#}"),
+            };
+            reasons.push(format!("{}: {reason}", member.address));
         }
         let reasons = reasons.join("; ");
-        if is_worth_waiting {
-            return Ok(Progress::Pending(reasons));
+        match busy {
+            Some(busy) => (self.busy, self.drops) = (busy, 0),
+            None if reasons.contains(DROPPED) && self.drops < DROPS => self.drops += 1,
+            None => return Err(Refused { reasons, links }.into()),
         }
-        bail!("no member lets this node in: {reasons}")
-    })
+        Ok(Progress::Pending(self.busy.clone()))
+    }
 }
 
 fn ask_one(

@@ -1,5 +1,7 @@
 //! What a joiner asks of a member, and what it is answered. Both ends know it, so it is neither's.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::formats::corosync_conf::LinkAddress;
@@ -27,6 +29,8 @@ pub struct Question {
     pub votes: Option<u32>,
     /// For a withdrawal: its corosync is stopped and its configuration gone.
     pub is_stopped: bool,
+    /// For a look with a key for `pvecm add`: the node is listed, too. A member of 1.0.0 only looks, and lists it when pvecm asks.
+    pub lists_for_pvecm: bool,
 }
 
 /// What can be asked.
@@ -56,6 +60,8 @@ pub struct Reply {
     pub material: Option<String>,
     /// Nodes that the cluster has.
     pub nodes: usize,
+    /// The member's own links, where it refuses a look.
+    pub links: BTreeMap<u8, String>,
     /// What else is to be known.
     pub warnings: Vec<String>,
 }

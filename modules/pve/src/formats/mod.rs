@@ -15,6 +15,7 @@ pub mod host_key;
 pub mod hosts_file;
 pub mod interfaces;
 pub mod inventory;
+pub mod join_turn;
 pub mod known_hosts;
 pub mod mappings;
 pub mod network;

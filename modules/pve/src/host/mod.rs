@@ -13,6 +13,8 @@ pub mod web;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 pub use datagrams::Socket;
@@ -95,6 +97,8 @@ pub struct Cmd {
     pub timeout: Duration,
     /// How long it may take to end by itself, once it is told to at the time-out.
     pub grace: Duration,
+    /// Once this is raised, its time is up.
+    pub cancel: Option<Arc<AtomicBool>>,
 }
 
 impl Cmd {
@@ -106,6 +110,7 @@ impl Cmd {
             stdin: None,
             timeout,
             grace: Duration::ZERO,
+            cancel: None,
         }
     }
 
@@ -114,6 +119,17 @@ impl Cmd {
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
         self
+    }
+
+    /// Ends it as at its time-out when another thread raises the flag.
+    #[must_use]
+    pub fn cancelled_by(mut self, flag: &Arc<AtomicBool>) -> Self {
+        self.cancel = Some(flag.clone());
+        self
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.cancel.as_ref().is_some_and(|flag| flag.load(Ordering::SeqCst))
     }
 
     /// Feeds standard input.

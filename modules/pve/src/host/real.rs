@@ -25,6 +25,8 @@ use crate::host::https::{Exchange, HttpsError, Reply};
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// More than any tool here prints; a runaway one must not fill memory.
 const OUTPUT_LIMIT: u64 = 16 << 20;
+/// How often a silent program's flag is looked at.
+const CANCEL_LOOK: Duration = Duration::from_millis(200);
 
 /// The machine this process runs on.
 pub struct RealHost {
@@ -69,8 +71,8 @@ impl Host for RealHost {
         let stderr = drain(child.stderr.take());
 
         // Both streams end when the program does; a daemon it left behind may hold them open, hence the limit.
-        let (out, out_over) = receive(&stdout, deadline);
-        let (err, err_over) = receive(&stderr, deadline);
+        let (out, out_over) = receive(&stdout, cmd, deadline);
+        let (err, err_over) = receive(&stderr, cmd, deadline);
         // One that closes its streams may run on.
         let status = match out_over || err_over {
             true => None,
@@ -228,12 +230,13 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
     receiver
 }
 
-/// Everything received until the stream ended or the deadline passed; returns which.
-fn receive(stream: &mpsc::Receiver<Vec<u8>>, deadline: Instant) -> (String, bool) {
+/// Everything received until the stream ended or the program's time was up; returns which.
+fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: Instant) -> (String, bool) {
     let mut bytes = Vec::new();
     loop {
-        match stream.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+        match stream.recv_timeout(deadline.saturating_duration_since(Instant::now()).min(CANCEL_LOOK)) {
             Ok(chunk) => bytes.extend(chunk),
+            Err(mpsc::RecvTimeoutError::Timeout) if Instant::now() < deadline && !cmd.is_cancelled() => {}
             Err(error) => {
                 let over = error == mpsc::RecvTimeoutError::Timeout;
                 return (String::from_utf8_lossy(&bytes).into_owned(), over);
@@ -321,6 +324,14 @@ mod tests {
             matches!(&error, RunError::TimedOut { tail, .. } if tail == "begun")
         });
         assert!(started.elapsed() < Duration::from_secs(120));
+    }
+
+    #[test]
+    fn a_raised_flag_ends_a_silent_program_long_before_its_time_out() {
+        let flag = Arc::new(AtomicBool::new(true));
+        let cmd = Cmd::new("sleep", ["600"], Duration::from_secs(900)).cancelled_by(&flag);
+        assert!(matches!(RealHost::default().run(&cmd), Err(RunError::TimedOut { .. })));
+        assert_eq!(RealHost::default().converse(&cmd, &mut |_, _| crate::Turn::Wait).unwrap().code, None);
     }
 
     #[test]

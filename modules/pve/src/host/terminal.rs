@@ -57,7 +57,7 @@ pub(super) fn converse(cmd: &Cmd, partner: &mut Partner<'_>) -> Result<Output, R
             }
             Turn::HangUp => break true,
         }
-        if begun.elapsed() > cmd.timeout {
+        if begun.elapsed() > cmd.timeout || cmd.is_cancelled() {
             break true;
         }
     };

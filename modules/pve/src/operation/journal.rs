@@ -17,6 +17,8 @@ pub const DIR: &str = "/var/lib/sddc-pve/operations";
 pub(super) const UNDO: &str = "undo";
 /// Its value after the first try.
 pub(super) const HALF: &str = "failed";
+/// The mark of what one leaves on other nodes when it is undone on this one, in words.
+pub(super) const LEFT: &str = "left";
 /// The mark of one of which all is done but to say how it ended.
 const CONCLUDED: &str = "concluded";
 /// How many ended operations are remembered.
@@ -153,6 +155,11 @@ impl Journal {
     /// Whether it could not be undone when it failed, and this was not tried again yet.
     pub(super) fn is_half_undone(&self) -> bool {
         self.marks.get(UNDO).is_some_and(|tried| tried == HALF)
+    }
+
+    /// What is left of it on other nodes, and what helps.
+    pub fn left(&self) -> Option<&str> {
+        self.marks.get(LEFT).map(String::as_str)
     }
 
     /// What an operation is called in messages.

@@ -59,16 +59,29 @@ pub struct Failed {
     pub journal: Journal,
 }
 
+impl Failed {
+    /// What went wrong, and what became of this node.
+    pub fn cause(&self) -> String {
+        let error = self.journal.error.as_deref().unwrap_or("it ended without saying why");
+        let step =
+            self.journal.steps.iter().find(|step| step.status == "failed" && error.contains(&step.detail));
+        let step = step.or_else(|| self.journal.steps.iter().rev().find(|step| step.status == "failed"));
+        let what = step.map_or(&self.journal.kind, |step| &step.name);
+        let end = match (self.journal.state, self.journal.left()) {
+            (State::RolledBack, None) => "; everything was undone, and this node is as it was before",
+            (State::RolledBack, Some(_)) => "; this node is as it was before",
+            _ => "",
+        };
+        format!("{what}: {error}{end}")
+    }
+}
+
 impl fmt::Display for Failed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let error = self.journal.error.as_deref().unwrap_or("it ended without saying why");
-        let step = self.journal.steps.iter().rev().find(|step| step.status == "failed");
-        let what = step.map_or_else(|| self.journal.kind.clone(), |step| step.name.clone());
-        write!(f, "{what}: {error}")?;
-        if self.journal.state == State::RolledBack {
-            write!(f, "; everything was undone, and this node is as it was before")?;
+        match self.journal.left().filter(|_| self.journal.state == State::RolledBack) {
+            Some(left) => write!(f, "{}, but {left}", self.cause()),
+            None => f.write_str(&self.cause()),
         }
-        Ok(())
     }
 }
 
@@ -149,7 +162,9 @@ pub fn settle_earlier<T: Task>(
         }
         Err(error) => match error.downcast_ref::<Failed>().map(|end| &end.journal) {
             Some(end) if end.state == State::RolledBack => {
-                let warnings = [&["it was undone first".to_owned()][..], &end.warnings].concat().join("; ");
+                let done =
+                    if end.left().is_some() { "this node was restored first" } else { "it was undone first" };
+                let warnings = [&[done.to_owned()][..], &end.warnings].concat().join("; ");
                 Ok(Standing::Recovered(format!("{title} was interrupted: {warnings}")))
             }
             // What it had done by then is seen in the cluster's configuration, and taken into account.
@@ -199,10 +214,26 @@ pub fn unended(node: &Node) -> anyhow::Result<Option<Journal>> {
 }
 
 fn wait_for_end(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Report> {
-    let mut looks_without_unit = 0;
-    let ended = Deadline::after(node, timeout).wait(node, &format!("operation {id} to end"), LOOK, || {
+    let (mut ended, mut left) = (Journal::of_begun(node, id)?, timeout);
+    while ended.state == State::Running {
+        ended = wait_for_news(node, &ended, left)?;
+        left = Duration::from_secs(ended.deadline.saturating_sub(journal::unix_seconds(node))) + UNDO_TIME;
+    }
+    match ended.state {
+        State::Succeeded => {
+            let Journal { id, steps, result, warnings, .. } = ended;
+            Ok(Report { id, steps, result, warnings, attached: false })
+        }
+        _ => Err(Failed { journal: ended }.into()),
+    }
+}
+
+/// Until an operation has ended, or has put its deadline off.
+fn wait_for_news(node: &Node, known: &Journal, timeout: Duration) -> anyhow::Result<Journal> {
+    let (id, mut looks_without_unit) = (&known.id, 0);
+    Deadline::after(node, timeout).wait(node, &format!("operation {id} to end"), LOOK, || {
         let journal = Journal::of_begun(node, id)?;
-        if journal.state != State::Running {
+        if journal.state != State::Running || journal.deadline != known.deadline {
             return Ok(Progress::Done(journal));
         }
         // A unit that is gone while its journal still says running was killed. It may also have ended just
@@ -222,14 +253,7 @@ fn wait_for_end(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Repo
         }
         let last = journal.steps.last().map_or("it has not begun", |step| step.name.as_str());
         Ok(Progress::Pending(format!("step {last:?}")))
-    })?;
-    match ended.state {
-        State::Succeeded => {
-            let Journal { id, steps, result, warnings, .. } = ended;
-            Ok(Report { id, steps, result, warnings, attached: false })
-        }
-        _ => Err(Failed { journal: ended }.into()),
-    }
+    })
 }
 
 #[cfg(test)]

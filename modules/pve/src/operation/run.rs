@@ -6,13 +6,16 @@ use anyhow::ensure;
 use serde_json::Value;
 
 use super::Task;
-use super::journal::{self, Journal, State, Step, UNDO};
+use super::journal::{self, Journal, LEFT, State, Step, UNDO};
 use crate::host::deadline::Expired;
 use crate::operation::audit::{self, Entry, Origin};
 use crate::operation::cluster_lock;
-use crate::{Cmd, Deadline, Node, RunError};
+use crate::{Cmd, Deadline, Node, Progress, RunError};
 
 const TERMINATING: &str = "it was stopped (SIGTERM)";
+/// How long an operation may wait for others in all.
+pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(3600);
+const TURN_LOOK: Duration = Duration::from_secs(1);
 
 /// An operation that runs now.
 pub struct Run<'a> {
@@ -71,6 +74,56 @@ impl<'a> Run<'a> {
         status.clone_into(&mut step.status);
         step.detail = detail;
         self.note()
+    }
+
+    /// Waits for operations of other nodes, which `look` names. That time does not count: each of them may take as long as this one
+    /// has left, and a third more to be undone. Only for a kind that has [`super::Operation::MAY_WAIT`].
+    pub fn wait_for_turn<T>(
+        &mut self,
+        mut look: impl FnMut(&mut Self) -> anyhow::Result<Progress<T>>,
+    ) -> anyhow::Result<T> {
+        let node = self.node;
+        let (own, longest) = (self.deadline.left(node), Deadline::after(node, LONGEST_WAIT));
+        let (mut ahead, mut has_waited) = (String::new(), false);
+        let waited = longest.wait(node, "this node's turn", TURN_LOOK, || {
+            let progress = look(self)?;
+            match &progress {
+                Progress::Pending(now) if *now != ahead => {
+                    (ahead, has_waited) = (now.clone(), true);
+                    self.prolong(own + own / 3)?;
+                }
+                Progress::Pending(_) => ensure!(
+                    !self.deadline.is_over(node),
+                    "gave up waiting for this node's turn: {ahead}. Run this again when that is over"
+                ),
+                Progress::Done(_) => {}
+            }
+            Ok(progress)
+        })?;
+        if has_waited {
+            self.prolong(own)?;
+        }
+        Ok(waited)
+    }
+
+    /// Whoever waits for the operation follows the journal.
+    fn prolong(&mut self, left: Duration) -> anyhow::Result<()> {
+        self.deadline = Deadline::after(self.node, left);
+        self.journal.deadline = journal::unix_seconds(self.node) + left.as_secs();
+        self.note()
+    }
+
+    /// Says what would be left on other nodes if this one were restored now. It is written down with the next step or mark.
+    pub fn leave(&mut self, text: Option<&str>) {
+        match text {
+            Some(text) => self.journal.marks.insert(LEFT.to_owned(), text.to_owned()),
+            None => self.journal.marks.remove(LEFT),
+        };
+    }
+
+    /// Whether anything would be left.
+    pub fn has_left_something(&self) -> bool {
+        self.journal.left().is_some()
     }
 
     /// Id of the operation.
@@ -192,6 +245,9 @@ impl<'a> Run<'a> {
     }
 
     fn conclude(&mut self, state: State, result: Value, error: Option<String>) {
+        if state == State::Succeeded {
+            self.leave(None);
+        }
         if state != State::Failed {
             self.journal.marks.remove(UNDO);
         }

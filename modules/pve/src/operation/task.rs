@@ -16,6 +16,9 @@ pub trait Operation {
     /// Whether one that was interrupted continues, and is not undone.
     const GOES_ON_AFTER_A_CRASH: bool = false;
 
+    /// Whether it may wait for operations of other nodes beside its own time: [`Run::wait_for_turn`].
+    const MAY_WAIT: bool = false;
+
     /// What it is about: the same words whenever the same is asked for.
     fn target(&self) -> String;
 
@@ -71,6 +74,11 @@ pub trait Task: DeserializeOwned + Serialize {
 
     /// [`Operation::GOES_ON_AFTER_A_CRASH`] of the kind.
     fn goes_on_after_a_crash(kind: &str) -> bool;
+
+    /// [`Operation::MAY_WAIT`] of the kind.
+    fn may_wait(&self) -> bool {
+        false
+    }
 
     /// [`Operation::finish`] of the kind.
     fn finish(kind: &str, run: &mut Run<'_>) -> anyhow::Result<Option<Value>>;

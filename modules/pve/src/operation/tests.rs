@@ -100,7 +100,8 @@ fn the_unit_runs_a_lasting_copy_and_its_secrets_stay_off_the_command_line() {
     let program = "/usr/local/lib/sddc-pve/0.1.0/pve";
     assert!(line.starts_with("systemd-run --unit=sddc-pve-operation.service"), "{line}");
     assert!(
-        line.contains("--property=RuntimeMaxSec=270") && line.contains(&format!("-- {program} __operation ")),
+        line.contains("--property=RuntimeMaxSec=3870")
+            && line.contains(&format!("-- {program} __operation ")),
         "{line}"
     );
     assert!(!line.contains(PASSWORD));
@@ -117,11 +118,18 @@ fn the_unit_takes_its_orders_once_and_closes_its_journal() {
     let node = fake.node();
     let _ = perform(&node, join(), Duration::from_secs(60));
     let id = lines.lock().unwrap()[0].rsplit(' ').next().unwrap().to_owned();
+    let sent = Arc::new(Mutex::new(String::new()));
+    let noted = sent.clone();
+    fake.on_https(move |_, exchange| {
+        let crate::host::https::Ask::Request { request, .. } = &exchange.ask else { return None };
+        crate::ExposeSecret::expose_secret(request.form.as_ref()?).clone_into(&mut noted.lock().unwrap());
+        None
+    });
     run_unit::<Work>(&node, &id).unwrap();
     // There is no cluster to join on this fake, which is no matter here: it ended, and undid what it had done.
     let journal = Journal::load(&node, &id).unwrap().unwrap();
     assert_eq!(journal.state, State::RolledBack, "{journal:?}");
-    assert_eq!(fake.machine().passwords, [format!("{PASSWORD}\n")]);
+    assert_eq!(*sent.lock().unwrap(), "username=root%40pam&password=Very-Secret-9%21");
     assert!(!node.exists(&format!("/run/sddc-pve/{id}.assignment")));
     assert!(run_unit::<Work>(&node, &id).unwrap_err().to_string().contains("waits in"));
 }

@@ -44,11 +44,13 @@ pub(super) fn start<T: Task>(
         return execute(node, journal.clone(), work, origin, timeout);
     };
     let program = install(node)?;
+    let waiting =
+        if work.as_ref().is_some_and(T::may_wait) { super::run::LONGEST_WAIT } else { Duration::ZERO };
     let assignment = Assignment { work, origin: origin.clone(), timeout: timeout.as_secs() };
     let text = Zeroizing::new(serde_json::to_vec(&assignment).context("an operation can't be saved")?);
     node.create_private_dir(RUNTIME_DIR)?;
     node.write(&assignment_path(&journal.id), &text, FileMode::Private)?;
-    let limit = (timeout + UNDO_TIME + Duration::from_secs(30)).as_secs();
+    let limit = (waiting + timeout + UNDO_TIME + Duration::from_secs(30)).as_secs();
     let args = [
         format!("--unit={NAME}"),
         format!("--description=sddc.pve: {}", journal.title()),

@@ -1,23 +1,26 @@
-//! What a joining node asks of a member's API before it changes anything: is the password right, what is the
-//! cluster, who is in it. Knows the paths and the shape of the answers, not how they are transported.
+//! What a joining node asks of a member's API: is the password right, what is the cluster, who is in it, whose turn is
+//! it to join. Knows the paths and the shape of the answers, not how they are transported.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::Node;
 use crate::formats::corosync_conf::ConfNode;
+use crate::formats::join_turn::JoinTurn;
 use crate::host::https::{Ask, Exchange, Fingerprint, HttpsError, Reply, Request, percent_encode};
 use crate::tools::lrm;
+use crate::{Deadline, Node, Progress};
 
 /// Port of pveproxy.
 pub const PORT: u16 = 8006;
 /// A refused login answers after 3 s, a busy pveproxy later still.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// For an answer of a member that has answered before.
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A member's API under its pinned certificate.
 pub struct Peer<'a> {
@@ -25,6 +28,9 @@ pub struct Peer<'a> {
     address: SocketAddr,
     pin: Fingerprint,
     ticket: SecretString,
+    csrf: SecretString,
+    /// The member's clock at the login, and this node's monotonic one.
+    logged_in: (Duration, Duration),
 }
 
 /// The cluster as the API shows it.
@@ -42,10 +48,23 @@ pub struct PeerCluster {
     pub online: Vec<String>,
     /// Whether one of them has never been a member: its join has not ended.
     pub has_pending: bool,
+    /// One that has no certificate, where the member names it.
+    pub uncertified: Option<String>,
     /// Whether the member asks a quorum device.
     pub has_qdevice: bool,
     /// Whether losing quorum for a minute would fence one of them.
     pub is_ha_active: bool,
+    /// Turns of nodes that join, or did.
+    pub turns: Vec<JoinTurn>,
+    /// The member's clock, in seconds since 1970.
+    pub now: u64,
+}
+
+impl PeerCluster {
+    /// Whether a node of this name is in its corosync.conf.
+    pub fn lists(&self, name: &str) -> bool {
+        self.nodes.iter().any(|node| node.name == name)
+    }
 }
 
 impl<'a> Peer<'a> {
@@ -88,7 +107,26 @@ impl<'a> Peer<'a> {
                 "root@pam at {address} got no full ticket (a second factor is asked for): use method ticket or brokered"
             );
         }
-        Ok(Self { node, address, pin, ticket: percent_encode(ticket).into() })
+        // It becomes part of a header.
+        let csrf = text(&data, "CSRFPreventionToken")
+            .filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic()));
+        // `PVE:root@pam:TIME::SIGNATURE`, with the time in hexadecimal (PVE/Ticket.pm, `assemble_rsa_ticket`).
+        let issued = ticket.split(':').nth(2).and_then(|time| u64::from_str_radix(time, 16).ok());
+        let own_time = || node.now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let logged_in = (issued.map_or_else(own_time, Duration::from_secs), node.monotonic());
+        let (ticket, csrf) = (percent_encode(ticket).into(), csrf.unwrap_or_default().into());
+        Ok(Self { node, address, pin, ticket, csrf, logged_in })
+    }
+
+    /// Its address.
+    pub fn address(&self) -> IpAddr {
+        self.address.ip()
+    }
+
+    /// Its clock, in seconds since 1970.
+    pub fn now(&self) -> u64 {
+        let (its, own) = self.logged_in;
+        its.saturating_add(self.node.monotonic().saturating_sub(own)).as_secs()
     }
 
     /// The cluster the member is in; `None` when it is in none.
@@ -105,7 +143,7 @@ impl<'a> Peer<'a> {
         let nodes: Vec<Value> = serde_json::from_str(&self.get("/cluster/config/nodes")?.to_string())
             .context("the node list is not a list")?;
         // It reports certificates, and nothing while one is missing (PVE/API2/ClusterConfig.pm, join_info).
-        let has_pending = online.len() < nodes.len() && self.get("/cluster/config/join").is_err();
+        let refusal = (online.len() < nodes.len()).then(|| self.get("/cluster/config/join").err()).flatten();
         let device = self.get("/cluster/config/qdevice")?;
         // Only a cluster of one loses quorum by an admission.
         let is_ha_active = nodes.len() == 1 && self.is_ha_active()?;
@@ -115,27 +153,79 @@ impl<'a> Peer<'a> {
             config_version: number(cluster, "version").unwrap_or(0),
             nodes: nodes.iter().map(conf_node).collect(),
             online,
-            has_pending,
+            has_pending: refusal.is_some(),
+            uncertified: refusal.and_then(|refusal| uncertified(&refusal.to_string())),
             has_qdevice: device.as_object().is_some_and(|device| !device.is_empty()),
             is_ha_active,
+            // Read last: a join that has changed any of the above has its turn still.
+            turns: self.turns()?,
+            now: self.now(),
         }))
+    }
+
+    /// The turns of nodes that join, or did.
+    pub fn turns(&self) -> anyhow::Result<Vec<JoinTurn>> {
+        let groups = self.get("/access/groups")?;
+        let turn = |group: &Value| JoinTurn::parse(group["groupid"].as_str()?, group["comment"].as_str()?);
+        Ok(groups.as_array().into_iter().flatten().filter_map(turn).collect())
+    }
+
+    /// Creates the group of a turn; fails where it exists.
+    pub fn add_turn(&self, turn: &JoinTurn) -> anyhow::Result<()> {
+        let form = format!("groupid={}&comment={}", turn.group(), percent_encode(&turn.comment()));
+        self.change("POST", "/access/groups", Some(form))
+    }
+
+    /// Deletes the group of a turn.
+    pub fn remove_turn(&self, turn: &JoinTurn) -> anyhow::Result<()> {
+        self.change("DELETE", &format!("/access/groups/{}", turn.group()), None)
+    }
+
+    /// Takes a node off the cluster's list, as `pvecm delnode` does.
+    pub fn remove_node(&self, name: &str) -> anyhow::Result<()> {
+        self.change("DELETE", &format!("/cluster/config/nodes/{}", percent_encode(name)), None)
     }
 
     fn is_ha_active(&self) -> anyhow::Result<bool> {
         Ok(is_armed(self.get("/cluster/ha/status/current")?.as_array().map_or(&[], Vec::as_slice)))
     }
 
+    /// A member whose cluster is changing may drop a connection: what only reads is asked again.
     fn get(&self, path: &str) -> anyhow::Result<Value> {
+        let soon = Deadline::after(self.node, PATIENCE);
+        let reply = soon.wait(self.node, "the peer to answer", Duration::from_secs(1), || {
+            match self.send("GET", path, None) {
+                Ok(reply) => Ok(Progress::Done(reply)),
+                Err(error @ HttpsError::OtherCertificate { .. }) => Err(explain(error, self.address)),
+                Err(error) => Ok(Progress::Pending(explain(error, self.address).to_string())),
+            }
+        });
+        // No time-out of the join, whose error would quote corosync's log.
+        data_of(&reply.map_err(|error| anyhow::anyhow!("{error:#}"))?, path, self.address)
+    }
+
+    fn change(&self, method: &'static str, path: &str, form: Option<String>) -> anyhow::Result<()> {
+        let reply = self.send(method, path, form).map_err(|error| explain(error, self.address))?;
+        data_of(&reply, path, self.address).map(drop)
+    }
+
+    fn send(&self, method: &'static str, path: &str, form: Option<String>) -> Result<Reply, HttpsError> {
         let request = Request {
-            method: "GET",
+            method,
             path: format!("/api2/json{path}"),
             ticket: Some(self.ticket.clone()),
-            form: None,
+            csrf: (method != "GET").then(|| self.csrf.clone()),
+            form: form.map(SecretString::from),
         };
         let ask = Ask::Request { pin: self.pin, request };
-        let reply = self.node.https(&Exchange { address: self.address, ask, timeout: TIMEOUT });
-        data_of(&reply.map_err(|error| explain(error, self.address))?, path, self.address)
+        self.node.https(&Exchange { address: self.address, ask, timeout: TIMEOUT })
     }
+}
+
+/// The node in `'/etc/pve/nodes/NODE/pve-ssl.pem' does not exist!`.
+fn uncertified(refusal: &str) -> Option<String> {
+    let (_, rest) = refusal.split_once("/etc/pve/nodes/")?;
+    Some(rest.split_once("/pve-ssl.pem")?.0.to_owned())
 }
 
 /// The certificate that an API serves at this moment.

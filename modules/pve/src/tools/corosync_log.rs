@@ -1,4 +1,4 @@
-//! What corosync logged of its members and links: how long they have been as they are, without anybody having watched.
+//! What corosync logged: how long its members and links have been as they are, without anybody having watched, and why it exited.
 
 use std::sync::LazyLock;
 use std::time::{Duration, UNIX_EPOCH};
@@ -55,6 +55,33 @@ fn last_change(log: &str, members: &[u32]) -> Option<Duration> {
     Duration::try_from_secs_f64(last[1].parse().ok()?).ok()
 }
 
+/// Why corosync has exited, by the log of its last run.
+pub fn why_exited(node: &Node, timeout: Duration) -> String {
+    let args = ["-u", "corosync", "-n", "200", "-o", "cat", "--no-pager", "-q"];
+    let log = node.run(&Cmd::new("journalctl", args, timeout)).map(|output| output.stdout);
+    cause(&log.unwrap_or_default())
+        .unwrap_or_else(|| "its log does not say why: see \"journalctl -u corosync\"".to_owned())
+}
+
+/// The lines that tell why it exited stand before those of an orderly end, or before systemd's.
+fn cause(log: &str) -> Option<String> {
+    static CAUSE: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?i)error|exiting|could not|can't|cannot|unable|invalid|killed|shut ?down|failed to (?:bind|exec)|failed at step|process exited")
+            .expect("the pattern is one")
+    });
+    let lines: Vec<&str> = log.lines().map(str::trim).collect();
+    let began = lines.iter().rposition(|line| line.starts_with("Starting corosync")).unwrap_or(0);
+    let is_cause = |line: &&str| CAUSE.is_match(line) && !line.contains("exiting normally");
+    let causes: Vec<&str> = lines[began..].iter().copied().filter(is_cause).collect();
+    // exec/cmap.c, `cmap_sync_activate`.
+    if let Some(line) = causes.iter().find(|line| line.contains("is different than my config version")) {
+        return Some(format!(
+            "the cluster's corosync.conf changed after this node got it, as when another node is added meanwhile ({line})"
+        ));
+    }
+    (!causes.is_empty()).then(|| causes[causes.len().saturating_sub(3)..].join(" | "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,6 +125,20 @@ mod tests {
             [stays(5000, true), stays(6000, false), stays(6000, true), stays(7000, false)],
             [true, true, false, false]
         );
+    }
+
+    #[test]
+    fn the_cause_of_an_exit_is_of_the_last_run_and_not_its_farewell() {
+        let earlier =
+            "Starting corosync.service - Corosync Cluster Engine...\n  [MAIN  ] parse error in config: old\n";
+        let killed = "Starting corosync.service - Corosync Cluster Engine...\n  [KNET  ] host: host: 1 has no active links\n  \
+                      [CFG   ] Killed by node 1: Killed by administrator\n  [MAIN  ] Corosync Cluster Engine exiting normally\n";
+        assert_eq!(
+            cause(&format!("{earlier}{killed}")).unwrap(),
+            "[CFG   ] Killed by node 1: Killed by administrator"
+        );
+        assert_eq!(cause(earlier).unwrap(), "[MAIN  ] parse error in config: old");
+        assert_eq!(cause(""), None);
     }
 
     #[test]

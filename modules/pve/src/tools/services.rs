@@ -49,14 +49,22 @@ pub fn query(node: &Node, units: &[&str], timeout: Duration) -> anyhow::Result<B
 pub fn parse(text: &str) -> Vec<Service> {
     let blocks = text.trim().split("\n\n").filter(|block| !block.trim().is_empty());
     blocks
-        .map(|block| {
-            let value = |key: &str| {
-                let line = block.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-                line.unwrap_or_default().to_owned()
-            };
-            Service { active: value("ActiveState"), enabled: value("UnitFileState") }
-        })
+        .map(|block| Service { active: value(block, "ActiveState"), enabled: value(block, "UnitFileState") })
         .collect()
+}
+
+/// When the process of a unit that does not run now was last started, in microseconds since the boot, or 0 if never. Nothing
+/// while it runs, starts or stops.
+pub fn ended_run(node: &Node, unit: &str, timeout: Duration) -> anyhow::Result<Option<u64>> {
+    let args = ["show", "--property=ActiveState,ExecMainStartTimestampMonotonic", unit];
+    let shown = node.run_ok(&Cmd::new("systemctl", args, timeout))?.stdout;
+    let started = || value(&shown, "ExecMainStartTimestampMonotonic").parse().unwrap_or(0);
+    Ok(matches!(value(&shown, "ActiveState").as_str(), "inactive" | "failed").then(started))
+}
+
+fn value(block: &str, key: &str) -> String {
+    let line = block.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    line.unwrap_or_default().to_owned()
 }
 
 impl Service {

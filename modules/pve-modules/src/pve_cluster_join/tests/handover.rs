@@ -124,7 +124,8 @@ fn a_temporary_password_joins_at_a_terminal_and_is_gone_afterwards() {
     joiner.on_https(|_, exchange| {
         let Ask::Request { request, .. } = &exchange.ask else { return None };
         let is_login = request.path == "/api2/json/access/ticket";
-        let body = json!({"data": {"ticket": "PVE:root@pam:X", "CSRFPreventionToken": "x"}}).to_string();
+        let body =
+            json!({"data": {"ticket": "PVE:root@pam:X", "CSRFPreventionToken": "6A61F1E0:csrf"}}).to_string();
         let certificate = FINGERPRINT.parse().unwrap();
         is_login.then(|| Ok(Reply { certificate, status: Some((200, "x".into())), date: None, body }))
     });

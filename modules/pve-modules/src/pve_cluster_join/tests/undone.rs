@@ -186,7 +186,7 @@ fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
             assert!(call(&fake, other.clone())["msg"].to_string().contains("SIGTERM"));
             assert!(pve::operation::unended(&fake.node()).unwrap().is_some());
             fake.machine().is_terminating = false;
-            assert!(call(&fake, other)["warnings"].to_string().contains("it was undone first"));
+            assert!(call(&fake, other)["warnings"].to_string().contains("this node was restored first"));
         } else {
             assert_eq!(result["rolled_back"], true, "{result:?}");
         }

@@ -1,5 +1,8 @@
 //! Checks of the node against the wanted cluster and against what it was part of before.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use super::{Context, Purpose};
 use crate::formats::facts::{ClusterNode, NodeFacts};
 use crate::formats::finding::Finding;
@@ -19,7 +22,12 @@ pub(super) fn cluster_name_valid(context: &Context<'_>) -> anyhow::Result<Findin
 }
 
 pub(super) fn inventory_consistent(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let findings = inventory::findings(&context.wanted.nodes);
+    let mut findings = inventory::findings(&context.wanted.nodes);
+    let mut seen = BTreeSet::new();
+    let names = context.wanted.named.iter().filter(|name| name.parse::<IpAddr>().is_err());
+    for name in names.map(|name| inventory::node_name(name).to_ascii_lowercase()) {
+        findings.extend((!seen.insert(name.clone())).then(|| format!("two nodes have the name {name:?}")));
+    }
     if findings.is_empty() {
         return Finding::passed(format!("{} nodes", context.wanted.nodes.len()));
     }

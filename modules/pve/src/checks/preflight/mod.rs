@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::Node;
 use crate::formats::check::{self, Check, Selection};
 use crate::formats::facts::NodeFacts;
-use crate::formats::finding::Finding;
+use crate::formats::finding::{Finding, Severity};
 use crate::formats::inventory::WantedNode;
 use table::CHECKS;
 
@@ -47,8 +47,10 @@ pub struct WantedFile {
 pub struct Wanted {
     /// The cluster.
     pub cluster_name: String,
-    /// All its nodes.
+    /// Its nodes whose addresses are known.
     pub nodes: Vec<WantedNode>,
+    /// Those of which only a name or an address is known.
+    pub named: Vec<String>,
     /// This node's name in `nodes`.
     pub own: String,
     /// Bridges that are to be up.
@@ -63,6 +65,8 @@ pub struct Wanted {
     pub method: Option<String>,
     /// Checks that are not to fail the whole.
     pub ignore: Vec<String>,
+    /// Checks that only warn.
+    pub advisory: Vec<&'static str>,
     /// Checks that are not to be made.
     pub skip: Vec<String>,
     /// The only checks to run; all when absent.
@@ -104,7 +108,11 @@ pub fn run(
 ) -> anyhow::Result<Vec<Finding>> {
     let selection = Selection { only: wanted.only.as_deref(), skip: &wanted.skip, ignore: &wanted.ignore };
     selection.ensure_known(CHECKS)?;
-    Ok(selection.run_in_parallel(CHECKS, &Context { node, facts, wanted, purpose, timeout }))
+    let mut findings = selection.run_in_parallel(CHECKS, &Context { node, facts, wanted, purpose, timeout });
+    for finding in findings.iter_mut().filter(|finding| wanted.advisory.contains(&finding.id.as_str())) {
+        finding.severity = Severity::Warning;
+    }
+    Ok(findings)
 }
 
 /// What is checked.

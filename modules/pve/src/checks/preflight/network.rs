@@ -26,7 +26,14 @@ pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding
             "change either: a node's name cannot be changed once it is in a cluster",
         );
     }
+    let named = &context.wanted.named;
     match context.own() {
+        Some(_) if !named.is_empty() && context.peers().next().is_none() && !named.contains(node) => {
+            Finding::warned(
+                format!("node {node:?} is not among {}", named.join(", ")),
+                "a cluster knows its nodes by their host names: give those to pve_cluster_validate",
+            )
+        }
         Some(_) => Finding::passed(format!("{node:?}")),
         None => Finding::failed(format!("node {node:?} is not among the wanted nodes"), "add it to them"),
     }
@@ -60,7 +67,7 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     if nodes.is_empty() {
         return Finding::skipped("no nodes are named");
     }
-    let answers: Vec<anyhow::Result<Option<String>>> = thread::scope(|scope| {
+    let answers: Vec<anyhow::Result<Option<Misresolution>>> = thread::scope(|scope| {
         let threads: Vec<_> = nodes
             .iter()
             .map(|node| scope.spawn(|| misresolution(context, &node.name, &node.address)))
@@ -68,23 +75,33 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
         let defect = || anyhow::anyhow!("resolving panicked: please report it");
         threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Err(defect()))).collect()
     });
-    let mut wrong = Vec::new();
+    let (mut wrong, mut is_unreachable) = (Vec::new(), false);
     for answer in answers {
-        wrong.extend(answer?);
+        let Some(Misresolution { text, is_of_address }) = answer? else { continue };
+        is_unreachable |= is_of_address;
+        wrong.push(text);
     }
-    if wrong.is_empty() {
-        return Finding::passed(format!("{} names resolve", nodes.len()));
+    let hint = "put all nodes into /etc/hosts, as sddc.pve.node_prepare does";
+    match (wrong.is_empty(), is_unreachable) {
+        (true, _) => Finding::passed(format!("{} names resolve", nodes.len())),
+        (false, true) => Finding::failed(wrong.join("; "), hint),
+        (false, false) => Finding::warned(wrong.join("; "), hint),
     }
-    Finding::failed(wrong.join("; "), "put all nodes into /etc/hosts, as sddc.pve.node_prepare does")
 }
 
-fn misresolution(context: &Context<'_>, name: &str, address: &str) -> anyhow::Result<Option<String>> {
+struct Misresolution {
+    text: String,
+    /// Not only its name leads nowhere.
+    is_of_address: bool,
+}
+
+fn misresolution(context: &Context<'_>, name: &str, address: &str) -> anyhow::Result<Option<Misresolution>> {
     let found = names::resolve(context.node, name, context.timeout)?;
     let wanted = match address.parse::<IpAddr>() {
         Ok(_) => vec![address.to_owned()],
         Err(_) => names::resolve(context.node, address, context.timeout)?,
     };
-    Ok(if wanted.is_empty() {
+    let text = if wanted.is_empty() {
         Some(format!("the address {address:?} of {name:?} does not resolve"))
     } else if found.is_empty() {
         Some(format!("{name:?} does not resolve"))
@@ -92,7 +109,8 @@ fn misresolution(context: &Context<'_>, name: &str, address: &str) -> anyhow::Re
         None
     } else {
         Some(format!("{name:?} resolves to {} instead of {}", found.join(", "), wanted.join(", ")))
-    })
+    };
+    Ok(text.map(|text| Misresolution { text, is_of_address: wanted.is_empty() }))
 }
 
 pub(super) fn bridge_up(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -187,6 +205,11 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         targets
             .extend(context.wanted.ports.iter().map(|port| (peer.name.as_str(), SocketAddr::new(ip, *port))));
     }
+    // A name alone may lead elsewhere than the join will, or nowhere, and is not looked up.
+    let is_certain = !targets.is_empty();
+    for (name, ip) in context.wanted.named.iter().filter_map(|name| Some((name, name.parse().ok()?))) {
+        targets.extend(context.wanted.ports.iter().map(|port| (name.as_str(), SocketAddr::new(ip, *port))));
+    }
     if targets.is_empty() {
         return Finding::skipped("no other node or no port to reach");
     }
@@ -214,7 +237,11 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         Purpose::Member => "is the node up, its service running, and the port open in firewalls between?",
         _ => "start the service there (ssh, pveproxy) or open the port in the firewalls between",
     };
-    Finding::failed(failures.join("; "), hint)
+    if is_certain {
+        Finding::failed(failures.join("; "), hint)
+    } else {
+        Finding::warned(failures.join("; "), hint)
+    }
 }
 
 fn reason(error: &std::io::Error, limit: Duration) -> String {

@@ -118,7 +118,8 @@ pub(super) const CHECKS: &[Check<Look>] = &[
     ),
     Check::error(
         "names-resolve",
-        "On this node every node's name resolves to the address the inventory says.",
+        "The address of every node resolves on this node; a name that does not resolve to it is a warning, since Proxmox \
+         VE joins and migrates by address.",
         network::names_resolve,
     ),
     Check::warning(

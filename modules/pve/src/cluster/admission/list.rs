@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
-use super::{LOCK, Newcomer, Request, Standing, decide, newcomer_faults, outgrown};
+use super::{LOCK, Newcomer, Request, Standing, decide, newcomer_faults, outgrown, turn};
 use crate::cluster::reload;
 use crate::credential::is_same_secret;
 use crate::credential::seal::{AuthKey, Material};
@@ -97,6 +97,13 @@ fn put(run: &Run<'_>, newcomers: &[Newcomer]) -> anyhow::Result<()> {
     let known = conf.findings();
     let before = conf.nodes();
     for newcomer in newcomers {
+        let mut ahead = turn::over_the_api(node, &newcomer.name)?;
+        ahead.retain(|name| newcomers.iter().all(|other| other.name != *name));
+        ensure!(
+            ahead.is_empty(),
+            "{} is joining over the API: run this again when that is over",
+            ahead.join(", ")
+        );
         // PVE's tools may have listed somebody while the lock was waited for.
         let faults = newcomer_faults(&conf.nodes(), &before, newcomer);
         ensure!(faults.is_empty(), "{}", faults.join("; "));

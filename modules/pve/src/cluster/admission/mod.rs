@@ -5,6 +5,7 @@
 mod list;
 pub(crate) mod outgrown;
 mod standing;
+pub mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -199,7 +200,8 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
     if !standing.pending.is_empty() {
         faults.push(format!(
             "{} listed and never online: finish that join (sddc.pve.site) or remove the node (sddc.pve.remove) before \
-             another one is admitted, or it may start with an old corosync.conf and hang",
+             another one is admitted, or it may start with an old corosync.conf and hang. To add several nodes, admit them in \
+             one call, or use tokens",
             names(&mut standing.pending.iter())
         ));
     }

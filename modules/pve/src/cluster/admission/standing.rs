@@ -73,6 +73,17 @@ impl Standing {
         Ok(standing)
     }
 
+    /// As it is once those of these nodes that are listed have come up.
+    pub fn once_joined(&self, names: &[String]) -> Self {
+        let mut joined = self.clone();
+        for name in names.iter().filter(|name| self.nodes.iter().any(|listed| listed.name == **name)) {
+            joined.pending.remove(name);
+            joined.online.insert(name.clone());
+        }
+        joined.is_quorate |= !names.is_empty() && joined.starts();
+        joined
+    }
+
     /// Those that are online.
     pub fn up(&self) -> Vec<&ConfNode> {
         self.nodes.iter().filter(|node| self.online.contains(&node.name)).collect()

@@ -16,17 +16,19 @@ use crate::credential::registry::{self, Registered, Standing};
 use crate::credential::seconds;
 use crate::formats::corosync_conf::by_number;
 use crate::formats::inventory::is_node_name;
+use crate::host::paths::RUNTIME_DIR;
 use crate::observe::gather::gather;
 use crate::operation::audit::{self, Entry, Origin};
 use crate::operation::{self, Operation, Report};
 use crate::tools::names;
-use crate::{Node, observe};
+use crate::{Deadline, Node, observe};
 
 /// The program's word for answering who is let in by sudo, which is all that it may run.
 pub const ADMIT: &str = "admit";
 /// More than any question needs.
 pub const LIMIT: u64 = 64 << 10;
 const ADMISSION_TIME: Duration = Duration::from_secs(120);
+const ADMITTING: &str = "/run/sddc-pve/admitting.lock";
 /// A label of the domain name system (RFC 1035).
 const LONGEST_NAME: usize = 63;
 /// corosync's links (`corosync.conf(5)`).
@@ -97,7 +99,7 @@ fn plausible(question: &Question) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Another operation has the member.
+/// Another operation has the member, or another node is joining.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Busy(String);
@@ -107,10 +109,19 @@ fn reply(node: &Node, id: &str, question: &Question) -> anyhow::Result<Reply> {
     check(node, &token, question)?;
     if let Standing::Spent(_) | Standing::HalfSpent = registry::standing(node, id)? {
         registry::ensure_spent_by(node, id, &question.node, spender(&token, question))?;
-    } else {
-        ensure!(question.action != Action::Withdraw, "token {id} was never used: there is nothing to undo");
+    } else if question.action == Action::Withdraw {
+        // Its node has given up waiting for its turn.
+        let is_listed = observe::shared_conf(node)?.is_some_and(|conf| conf.node(&question.node).is_some());
+        ensure!(!is_listed, "token {id} was never used: there is nothing to undo");
+        return Ok(Reply { ok: true, ..Reply::default() });
     }
     match question.action {
+        Action::Look if question.lists_for_pvecm && token.for_pvecm => {
+            let key = token.public_key.as_str();
+            let Admitted { nodes, warnings } =
+                admit(node, &token.cluster_name, newcomer(question), key, Some((&token, key)))?;
+            Ok(Reply { ok: true, nodes, warnings, ..Reply::default() })
+        }
         Action::Look => look(node, question),
         Action::Join => {
             ensure!(!token.for_pvecm, "key {id} serves pvecm add only: ask with a token for material");
@@ -134,10 +145,20 @@ fn spender<'a>(token: &'a Registered, question: &'a Question) -> &'a str {
     if token.for_pvecm { &token.public_key } else { &question.public_key }
 }
 
+/// A node that will have to wait for its turn is let in.
 fn look(node: &Node, question: &Question) -> anyhow::Result<Reply> {
-    let (decision, nodes) = decide(node, &newcomer(question))?;
-    ensure!(decision.online.is_empty(), "node {:?} is a member already", question.node);
-    Ok(Reply { ok: true, nodes, ..Reply::default() })
+    let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
+    let looked = decide(node, &newcomer(question)).and_then(|(decision, _)| {
+        ensure!(decision.online.is_empty(), "node {:?} is a member already", question.node);
+        Ok(())
+    });
+    Ok(match looked {
+        Err(error) if !error.is::<Busy>() => {
+            let links = conf.node(&names::own_name(node)?).map(|own| own.links).unwrap_or_default();
+            Reply { error: Some(format!("{error:#}")), links, ..Reply::default() }
+        }
+        _ => Reply { ok: true, nodes: conf.nodes().len(), ..Reply::default() },
+    })
 }
 
 /// Whether the token is good for this node at this time.
@@ -179,8 +200,11 @@ fn newcomer(question: &Question) -> Newcomer {
 fn decide(node: &Node, newcomer: &Newcomer) -> anyhow::Result<(Decision, usize)> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
     let standing = admission::Standing::of(node, &conf)?;
-    let decision = admission::decide(&standing, std::slice::from_ref(newcomer))
+    let ahead = admission::turn::ahead_of(node, &standing, &newcomer.name)?;
+    // What no waiting would help is refused at once.
+    let decision = admission::decide(&standing.once_joined(&ahead), std::slice::from_ref(newcomer))
         .map_err(|faults| anyhow::anyhow!(faults.join("; ")))?;
+    ensure!(ahead.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", ahead.join(", "))));
     if !decision.admit.is_empty()
         && let Some(fault) = admission::ha_fault(gather(node, Duration::from_secs(10)).ha.active, &standing)
     {
@@ -200,6 +224,24 @@ fn join(node: &Node, token: Option<&Registered>, question: &Question) -> anyhow:
 
 /// Admits a node, once a token is spent for it where it comes with one.
 pub(super) fn admit(
+    node: &Node,
+    cluster_name: &str,
+    newcomer: Newcomer,
+    asked_by: &str,
+    spender: Option<(&Registered, &str)>,
+) -> anyhow::Result<Admitted> {
+    // Of nodes that ask at once, all but the first then find that one listed.
+    node.create_private_dir(RUNTIME_DIR)?;
+    let _alone = node
+        .lock(ADMITTING, Deadline::after(node, ADMISSION_TIME))
+        .map_err(|error| Busy(format!("{error:#}")))?;
+    admit_alone(node, cluster_name, newcomer.clone(), asked_by, spender).map_err(|error| {
+        // Another member may have listed somebody meanwhile.
+        decide(node, &newcomer).err().filter(|now| now.is::<Busy>()).unwrap_or(error)
+    })
+}
+
+fn admit_alone(
     node: &Node,
     cluster_name: &str,
     newcomer: Newcomer,

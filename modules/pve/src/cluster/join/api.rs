@@ -3,6 +3,8 @@
 //! all it started, and only the state afterwards counts.
 
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -10,13 +12,15 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::expect::Dialogue;
 use super::finish::{self, Api};
-use super::{ApiSecret, DATABASE, Request};
+use super::{ApiSecret, DATABASE, Request, turn, watch, withdraw};
+use crate::cluster::admission::Newcomer;
 use crate::cluster::create::link_value;
-use crate::formats::corosync_conf::AUTHKEY;
+use crate::formats::corosync_conf::{AUTHKEY, by_number};
 use crate::host::https::Fingerprint;
 use crate::operation::Run;
 use crate::operation::snapshot::Snapshot;
-use crate::{Cmd, Node, Output, Progress, observe};
+use crate::tools::api::Peer;
+use crate::{Cmd, Node, Output, Progress};
 
 /// Beside the password.
 pub(super) struct Options {
@@ -27,6 +31,17 @@ pub(super) struct Options {
     pub votes: Option<u32>,
 }
 
+/// Runs `pvecm add` until it ends, or until the flag is raised.
+type Pvecm<'a> = dyn FnMut(&Run<'_>, &Arc<AtomicBool>) -> anyhow::Result<Output> + 'a;
+
+impl Options {
+    /// Logs in at the member.
+    pub fn login<'a>(&self, node: &'a Node, password: &SecretString) -> anyhow::Result<Peer<'a>> {
+        let what = if self.secret == ApiSecret::Ticket { "ticket" } else { "password" };
+        Peer::login(node, self.peer, self.fingerprint, password, what)
+    }
+}
+
 pub(super) fn run(
     run: &mut Run<'_>,
     request: &Request,
@@ -34,15 +49,27 @@ pub(super) fn run(
     password: &SecretString,
     api: Api,
 ) -> anyhow::Result<()> {
-    add(run, request, api, &mut |run| call_join(run, request, options, password))
+    let (name, links) = (request.node.clone(), by_number(&request.links));
+    let peer = options.login(run.node, password)?;
+    turn::take(run, request, &peer, &Newcomer { name, links, nodeid: options.nodeid, votes: options.votes })?;
+    run.leave(Some(withdraw::MAY_BE_LISTED));
+    add(run, request, api, &mut |run, has_exited| call_join(run, request, options, password, has_exited))?;
+    run.step("end this node's turn", |_| {
+        // As a member it can do that itself, only more slowly.
+        Ok((
+            (),
+            turn::end(&peer, &request.node)
+                .map_or_else(|error| format!("not yet: {error:#}"), |()| String::new()),
+        ))
+    })
 }
 
-/// `pvecm add`, by whatever way `tell` makes it, watched from the copy of the database to the member.
+/// `pvecm add`, by whatever way `call_join` makes it, watched from the copy of the database to the member.
 pub(super) fn add(
     run: &mut Run<'_>,
     request: &Request,
     api: Api,
-    call_join: &mut dyn FnMut(&Run<'_>) -> anyhow::Result<Output>,
+    call_join: &mut Pvecm<'_>,
 ) -> anyhow::Result<()> {
     run.step("copy the database", |run| {
         let id = run.id().to_owned();
@@ -52,11 +79,11 @@ pub(super) fn add(
     })?;
     run.step("pvecm add", |run| {
         run.mark("pvecm", "add")?;
-        let output = match call_join(run) {
+        let output = match watch::beside(run.node, |has_exited| call_join(run, has_exited)) {
             Ok(output) => output,
             Err(error) => {
                 stop_what_runs(run.node);
-                return Err(error).with_context(|| task_log(run));
+                return Err(with_task_log(run, error));
             }
         };
         let message = output.tail().replace('\n', " | ");
@@ -70,8 +97,8 @@ pub(super) fn add(
     // What is left is watched: pvecm add has waited for quorum, or has given up because corosync failed.
     run.step("wait for quorum", |run| {
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
-        let view = observe::wait_until_quorate(run.node, &request.cluster_name, &[], deadline)
-            .with_context(|| format!("pvecm add ended without membership{}", task_log(run)))?;
+        let view = finish::wait_until_quorate(run.node, &request.cluster_name, deadline)
+            .map_err(|error| with_task_log(run, error))?;
         run.mark(finish::MEMBER, &request.cluster_name)?;
         Ok(((), format!("config version {}", view.config_version)))
     })?;
@@ -88,13 +115,14 @@ fn call_join(
     request: &Request,
     options: &Options,
     password: &SecretString,
+    has_exited: &Arc<AtomicBool>,
 ) -> anyhow::Result<Output> {
     let pin = match options.secret {
         ApiSecret::Dialogue => Vec::new(),
         _ => vec!["--fingerprint".to_owned(), options.fingerprint.to_string()],
     };
     let args = command(request, options.peer, &pin, options.nodeid, options.votes);
-    let cmd = Cmd::new("pvecm", args, run.deadline.left(run.node));
+    let cmd = Cmd::new("pvecm", args, run.deadline.left(run.node)).cancelled_by(has_exited);
     if options.secret != ApiSecret::Dialogue {
         let line = SecretString::from(format!("{}\n", password.expose_secret()));
         return Ok(run.node.run(&cmd.stdin(line))?);
@@ -162,6 +190,14 @@ pub(super) fn stop_what_runs(node: &Node) {
     if args.len() > 1 {
         // One that has ended meanwhile is what was wanted.
         let _ = node.run(&Cmd::new("kill", args, Duration::from_secs(5)));
+    }
+}
+
+/// Where corosync has exited, that is the cause, and the task has nothing to add.
+fn with_task_log(run: &Run<'_>, error: anyhow::Error) -> anyhow::Error {
+    match task_log(run) {
+        log if log.is_empty() || error.is::<watch::Exited>() => error,
+        log => error.context(format!("this node did not become a member{log}")),
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use super::finish::{self, Api};
-use super::{DATABASE, Request, backup, check};
+use super::{DATABASE, Request, backup, check, watch};
 use crate::credential::seal::Material;
 use crate::formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
 use crate::operation::Run;
@@ -45,8 +45,11 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) 
     // corosync first, where the units' order is the other way round: a pmxcfs that finds none tries again only
     // seconds later (pmxcfs: loop.c).
     run.step("start corosync", |run| {
-        services::systemctl(run.node, &["start", "corosync"], run.deadline.left(run.node))?;
-        let votes = observe::wait_until_votes_suffice(run.node, run.deadline)?;
+        let node = run.node;
+        services::systemctl(node, &["start", "corosync"], run.deadline.left(node))
+            .map_err(|error| watch::exited(node).context(format!("{error:#}")))?;
+        let votes =
+            watch::while_running(node, run.deadline, |soon| observe::wait_until_votes_suffice(node, soon))?;
         Ok(((), format!("{} of {} votes", votes.total_votes, votes.expected_votes)))
     })?;
     run.step("start pve-cluster", |run| {

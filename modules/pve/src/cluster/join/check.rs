@@ -1,6 +1,7 @@
 //! Whether this node may join, on plain facts and on the material: everything that PVE would notice too late or
 //! not at all. Nothing here changes anything.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use anyhow::{Context, bail, ensure};
@@ -8,8 +9,8 @@ use anyhow::{Context, bail, ensure};
 use crate::cluster::admission::{self, Newcomer, Standing};
 use crate::credential::seal::Material;
 use crate::formats::corosync_conf::{self, CorosyncConf, LinkAddress};
-use crate::formats::facts::{FORMER_NAME, NodeFacts};
-use crate::formats::network;
+use crate::formats::facts::{Address, FORMER_NAME, NodeFacts};
+use crate::formats::network::{self, Network};
 use crate::tools::api::PeerCluster;
 
 /// Every reason why this node can't join a cluster or be made into one; empty when it may.
@@ -109,13 +110,24 @@ pub fn material_faults(material: &Material, cluster_name: &str, links: &[LinkAdd
     Ok(())
 }
 
-/// What prevents joining the cluster that a peer's API shows.
-pub fn peer_faults(
+/// How a node can get into a cluster that would take it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Opening {
+    /// At once.
+    Free,
+    /// After these nodes, which are joining or did not finish.
+    Behind(Vec<String>),
+    /// Once the entry is removed that an earlier join of this node has left.
+    ListedBefore,
+}
+
+/// How a node can get into the cluster that a peer's API shows; the error is what prevents it.
+pub fn opening(
     peer: IpAddr,
     cluster: Option<&PeerCluster>,
     cluster_name: &str,
     newcomer: &Newcomer,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Opening> {
     let Some(cluster) = cluster else {
         bail!("peer {peer} is not in a cluster: create {cluster_name:?} there first, or name a member of it");
     };
@@ -131,22 +143,74 @@ pub fn peer_faults(
     );
     let offline = cluster.nodes.iter().map(|node| &node.name).filter(|name| !cluster.online.contains(name));
     let standing = Standing {
-        pending: offline.filter(|_| cluster.has_pending).cloned().collect(),
+        pending: match &cluster.uncertified {
+            Some(name) => [name.clone()].into(),
+            None => offline.filter(|_| cluster.has_pending).cloned().collect(),
+        },
         nodes: cluster.nodes.clone(),
         online: cluster.online.iter().cloned().collect(),
         is_quorate: cluster.is_quorate,
         has_qdevice: cluster.has_qdevice,
         ..Standing::default()
     };
-    let decision = admission::decide(&standing, std::slice::from_ref(newcomer))
-        .map_err(|faults| anyhow::anyhow!(faults.join("; ")))?;
+    let name = &newcomer.name;
+    let decide = |standing: &Standing| {
+        admission::decide(standing, std::slice::from_ref(newcomer))
+            .map_err(|faults| anyhow::anyhow!(faults.join("; ")))
+    };
+    if cluster.lists(name) {
+        ensure!(
+            decide(&standing)?.online.is_empty(),
+            "node {name:?} is a member already, and this node is not that one"
+        );
+        ensure_removable(peer, cluster, name)
+            .with_context(|| format!("node {name:?} is listed in {cluster_name:?} already"))?;
+    }
+    let holders = cluster.turns.iter().filter(|turn| turn.holds_up(name, cluster.now)).map(|turn| &turn.node);
+    let mut ahead: Vec<String> = holders.cloned().collect();
+    if ahead.is_empty() {
+        ahead.extend(standing.pending.iter().filter(|pending| *pending != name).cloned());
+    }
+    decide(&standing.once_joined(&ahead))?;
+    Ok(match (ahead.is_empty(), cluster.lists(name)) {
+        (false, _) => Opening::Behind(ahead),
+        (true, true) => Opening::ListedBefore,
+        (true, false) => Opening::Free,
+    })
+}
+
+/// Whether the API may take a listed node off the list: as `withdrawal` decides it on a member, by what the API shows.
+pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) -> anyhow::Result<()> {
+    let is_never_up = cluster.uncertified.as_deref() == Some(name);
+    let is_only_one_off =
+        cluster.nodes.iter().all(|node| node.name == name || cluster.online.contains(&node.name));
     ensure!(
-        decision.admit.len() == 1,
-        "node {:?} is listed in {cluster_name:?} already, and this node does not know it: if it is a half member, \
-         remove it from the cluster with pve_cluster_member state=absent",
-        newcomer.name
+        cluster.is_quorate || !is_never_up || cluster.nodes.len() > 2,
+        "the cluster has no quorum without this node, so its API can't remove it: on {peer} run \"pvecm expected 1\" and \
+         \"pvecm delnode {name}\", then run this again"
+    );
+    // PVE has corosync kill the node's id.
+    let ids = || cluster.nodes.iter().map(|node| (node.name == name, node.nodeid));
+    let shares_id = ids().any(|(is_own, id)| is_own && ids().any(|other| other == (false, id)));
+    ensure!(
+        cluster.is_quorate && is_never_up && is_only_one_off && !shares_id,
+        "only a member can check whether it may be removed: use sddc.pve.remove -e pve_remove={name}, or pve_cluster_member \
+         state=absent on {peer}"
     );
     Ok(())
+}
+
+/// This node's links for a cluster in which a member has these: for each one, the only address of this node in the same network.
+pub fn links_like(member: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
+    let link = |(number, theirs): (&u8, &String)| {
+        let is_near = |own: &&Address| {
+            Network::of(&own.address, own.prefix).is_some_and(|network| network.contains(theirs))
+        };
+        let near: Vec<&Address> = facts.addresses.iter().filter(is_near).collect();
+        let [own] = near[..] else { return None };
+        Some(LinkAddress { number: *number, address: own.address.clone(), priority: None })
+    };
+    member.iter().map(link).collect::<Option<Vec<_>>>().filter(|links| !links.is_empty())
 }
 
 fn is_loopback(address: &str) -> bool {

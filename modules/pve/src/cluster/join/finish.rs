@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
-use super::logins;
+use super::{logins, watch};
 use crate::formats::corosync_conf::SHARED_CONF;
 use crate::operation::Run;
 use crate::tools::{names, services};
-use crate::{Cmd, Node, Progress, observe};
+use crate::{Cmd, Deadline, Node, Progress, observe};
 
 /// How often PVE's certificate run is repeated: it loses races on /etc/pve/priv/authorized_keys with the other
 /// nodes, and then leaves a member without certificate.
@@ -49,12 +49,21 @@ pub fn is_complete(node: &Node, name: &str) -> bool {
 /// Waits until this node is a quorate member and has the cluster's files.
 pub(super) fn wait_for_membership(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<()> {
     run.step("wait for quorum", |run| {
-        let view = observe::wait_until_quorate(run.node, cluster_name, &[], run.deadline)?;
+        let view = wait_until_quorate(run.node, cluster_name, run.deadline)?;
         let others = wait_for_files(run, name)?;
         run.mark(MEMBER, cluster_name)?;
         Ok(((), format!("config version {}, files of {}", view.config_version, others.join(", "))))
     })?;
     logins::let_in(run)
+}
+
+/// Waits until corosync, which has been started, and pmxcfs have quorum.
+pub(super) fn wait_until_quorate(
+    node: &Node,
+    cluster_name: &str,
+    deadline: Deadline,
+) -> anyhow::Result<observe::View> {
+    watch::while_running(node, deadline, |soon| observe::wait_until_quorate(node, cluster_name, &[], soon))
 }
 
 fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {

@@ -12,7 +12,10 @@ mod finish;
 mod logins;
 mod rollback;
 mod ssh;
-pub(crate) mod token;
+mod token;
+mod turn;
+mod watch;
+mod withdraw;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -22,6 +25,7 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::cluster::admission;
 use crate::credential::seal;
 use crate::formats::corosync_conf::{LOCAL_CONF, LinkAddress};
 use crate::host::https::Fingerprint;
@@ -35,6 +39,7 @@ use finish::Api;
 pub use finish::is_complete;
 pub use ssh::{SshJoin, user_faults};
 pub use token::{TokenJoin, question};
+pub use withdraw::Withdrawal;
 
 /// pmxcfs' database, with what SQLite keeps beside it.
 const DATABASE: [&str; 3] = [
@@ -119,18 +124,17 @@ pub enum ApiSecret {
     Dialogue,
 }
 
-impl Request {
-    /// What is to be had undone elsewhere when this join was undone here.
-    pub(crate) fn withdraw(&self) -> Option<token::Withdrawal> {
-        let how = match &self.how {
-            How::Token(how) => token::Asked::Token(how.clone()),
-            How::Ssh(how) => token::Asked::Ssh(how.clone()),
-            _ => return None,
+impl How {
+    /// What a join over the API has beside its password or ticket, and that.
+    fn api(&self) -> Option<(api::Options, &SecretString)> {
+        let Self::Api { secret, peer, fingerprint, ref password, nodeid, votes, .. } = *self else {
+            return None;
         };
-        let (cluster_name, node) = (self.cluster_name.clone(), self.node.clone());
-        Some(token::Withdrawal { cluster_name, node, links: self.links.clone(), how })
+        Some((api::Options { secret, peer, fingerprint, nodeid, votes }, password))
     }
+}
 
+impl Request {
     /// Name of the credential, for the records.
     pub fn credential(&self) -> Option<String> {
         match &self.how {
@@ -162,6 +166,7 @@ pub fn target(node: &str, cluster_name: &str) -> String {
 
 impl Operation for Request {
     const KIND: &'static str = "join";
+    const MAY_WAIT: bool = true;
 
     /// What the operation is about: the same for every method, since it is the same join.
     fn target(&self) -> String {
@@ -174,6 +179,9 @@ impl Operation for Request {
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        if matches!(self.how, How::Brokered { .. }) {
+            run.leave(Some(withdraw::IS_LISTED));
+        }
         run.mark("nodes_before", &self.nodes_before.to_string())?;
         run.mark("cluster_name", &self.cluster_name)?;
         let api = if self.wait_for_api { Api::Awaited } else { Api::Begun };
@@ -197,14 +205,8 @@ impl Operation for Request {
             How::Brokered { material } => brokered::run(run, &self, material, api)?,
             How::Token(how) => token::run(run, &self, how, api)?,
             How::Ssh(how) => ssh::run(run, &self, how, api)?,
-            How::Api { secret, peer, fingerprint, password, nodeid, votes, .. } => {
-                let options = api::Options {
-                    secret: *secret,
-                    peer: *peer,
-                    fingerprint: *fingerprint,
-                    nodeid: *nodeid,
-                    votes: *votes,
-                };
+            how @ How::Api { .. } => {
+                let (options, password) = how.api().context("the join is not over the API")?;
                 api::run(run, &self, &options, password, api)?;
             }
             How::Finish => {
@@ -229,6 +231,9 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     // PVE writes the shared keys again for each node that joins, and may have brought back what was taken out.
     logins::let_in(run)?;
     logins::report_commands(run)?;
+    if let Err(error) = admission::turn::end(run.node, name, run.deadline) {
+        run.warn(format!("other nodes may wait until this node's turn is obsolete: {error:#}"));
+    }
     let result = run.step("look from this side", |run| {
         let view = observe::wait_until_quorate(run.node, cluster_name, &[], run.deadline)?;
         ensure!(
@@ -253,6 +258,16 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     ssh::forget_files(run.node)?;
     snapshot::discard(run.node, run.id())?;
     Ok(result)
+}
+
+/// A node that has waited for its turn may have got guests since it was checked.
+fn ensure_no_guests(node: &Node, name: &str) -> anyhow::Result<()> {
+    let guests = observe::guests(node, name)?;
+    ensure!(
+        guests.is_empty(),
+        "this node has guests by now ({guests:?}): move them away, or back them up and remove them"
+    );
+    Ok(())
 }
 
 /// The address of a peer that is given as an address or a name.

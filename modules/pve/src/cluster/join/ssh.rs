@@ -10,9 +10,9 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 
 use super::finish::Api;
-use super::{Request, api, brokered, expose};
+use super::{Request, api, brokered, expose, token};
 use crate::cluster::answer;
-use crate::credential::ask::{self, Door, Files, Key};
+use crate::credential::ask::{Door, Files, Key};
 use crate::credential::question::{Action, Question};
 use crate::credential::token::pin::Pin;
 use crate::credential::token::{Member, Token};
@@ -108,15 +108,22 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api)
 
 fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> anyhow::Result<()> {
     let door = how.door()?;
-    run.mark(super::token::ASKED, &how.credential().unwrap_or_default())?;
-    api::add(run, request, api, &mut |run| {
+    // pvecm can't wait for a turn: it finds this node listed, which its key allows.
+    run.step("ask a member over ssh", |run| {
+        let asked = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let question = Question { lists_for_pvecm: true, ..asked };
+        let reply = token::admission(run, &door, &question, &how.credential().unwrap_or_default())?;
+        Ok(((), format!("admitted beside {} nodes", reply.nodes)))
+    })?;
+    api::add(run, request, api, &mut |run, has_exited| {
         // Both go when pvecm has ended; the snapshot and the next run see to it where this process is killed.
         let mut files = Files::write(run.node, "ssh", &door)?;
         door.members.iter().try_for_each(|member| files.know(member))?;
         let section = Section::write(run.node, how.peer, &files.options())?;
         let extra = ["--use_ssh".to_owned(), "1".to_owned()];
         let args = api::command(request, how.peer, &extra, how.nodeid, how.votes);
-        let output = run.node.run(&Cmd::new("pvecm", args, run.deadline.left(run.node)));
+        let output =
+            run.node.run(&Cmd::new("pvecm", args, run.deadline.left(run.node)).cancelled_by(has_exited));
         section.remove()?;
         Ok(output?)
     })?;
@@ -130,13 +137,10 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> 
 
 fn by_sudo(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> anyhow::Result<()> {
     let material = run.step("ask a member over ssh", |run| {
-        // With a key of its own, which no join uses up.
-        run.mark(super::token::ASKED, "")?;
         let asked = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
         let question = Question { action: Action::Join, ..asked };
-        let reply = ask::ask(run.node, &how.door()?, &question, run.deadline)?;
-        run.mark("nodes_before", &reply.nodes.to_string())?;
-        reply.warnings.into_iter().for_each(|warning| run.warn(warning));
+        // With a key of its own, which no join uses up.
+        let reply = token::admission(run, &how.door()?, &question, "")?;
         let material = reply.material.context("the member gave no join material")?;
         Ok((material, format!("admitted beside {} nodes", reply.nodes)))
     })?;

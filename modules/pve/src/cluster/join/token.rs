@@ -1,20 +1,17 @@
 //! The way in with a token alone: a member that the token names is asked over ssh, admits this node and seals the
-//! join material to the key that this node made; from there on it is a brokered join. Where it fails the member is
-//! asked to take its admission back.
-
-use std::time::Duration;
+//! join material to the key that this node made; from there on it is a brokered join.
 
 use anyhow::Context;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 
 use super::finish::Api;
-use super::{Request, SshJoin, brokered, expose, stopped_proof};
+use super::{Request, brokered, ensure_no_guests, expose, withdraw};
 use crate::Node;
-use crate::credential::ask::Door;
-use crate::credential::question::{Action, Question};
+use crate::credential::ask::{Asking, Door};
+use crate::credential::question::{Action, Question, Reply};
 use crate::credential::token::Token;
-use crate::credential::{ask, issue, seal};
+use crate::credential::{issue, seal};
 use crate::formats::corosync_conf::LinkAddress;
 use crate::operation::Run;
 
@@ -63,15 +60,31 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: Ap
         ..question(run.node, &token, &request.node, &request.links, false)?
     };
     let material = run.step("ask a member with the token", |run| {
-        run.mark(ASKED, &token.id)?;
-        let reply = ask::ask(run.node, &Door::of(&token), &question, run.deadline)?;
-        run.mark("nodes_before", &reply.nodes.to_string())?;
-        reply.warnings.into_iter().for_each(|warning| run.warn(warning));
+        let reply = admission(run, &Door::of(&token), &question, &token.id)?;
         let material = reply.material.context("the member gave no join material")?;
         Ok((material, format!("token {}: admitted beside {} nodes", token.id, reply.nodes)))
     })?;
     brokered::run(run, request, &material, api)?;
     forget(run)
+}
+
+/// Asks members to admit this node until it is its turn. `id` is that of the token or key of one join.
+pub(super) fn admission(
+    run: &mut Run<'_>,
+    door: &Door,
+    question: &Question,
+    id: &str,
+) -> anyhow::Result<Reply> {
+    run.leave(Some(withdraw::MAY_BE_LISTED));
+    run.mark(ASKED, id)?;
+    let mut asking = Asking::begin(run.node, door, question)?;
+    let mut reply = run.wait_for_turn(|run| {
+        ensure_no_guests(run.node, &question.node)?;
+        asking.round(run.deadline)
+    })?;
+    run.mark("nodes_before", &reply.nodes.to_string())?;
+    reply.warnings.drain(..).for_each(|warning| run.warn(warning));
+    Ok(reply)
 }
 
 /// Takes the token that this join spent off the cluster, if it was one by token.
@@ -83,54 +96,4 @@ pub(super) fn forget(run: &mut Run<'_>) -> anyhow::Result<()> {
         let detail = forgotten.map_or_else(|error| format!("not yet: {error:#}"), |ids| ids.join(", "));
         Ok(((), detail))
     })
-}
-
-/// After everything was undone here: has the admission undone, and returns what came of it.
-pub(crate) fn withdraw(run: &mut Run<'_>, request: &Withdrawal) -> Option<String> {
-    run.marked(ASKED)?;
-    let withdrawn = run.step("undo the admission", |run| {
-        let node = run.node;
-        let (door, asked) = match &request.how {
-            Asked::Token(how) => {
-                let token = Token::parse(&how.token)?;
-                (Door::of(&token), question(node, &token, &request.node, &request.links, false)?)
-            }
-            Asked::Ssh(how) => {
-                let asked =
-                    how.question(node, &request.cluster_name, &request.node, &request.links, false)?;
-                (how.door()?, asked)
-            }
-        };
-        let proof = stopped_proof(node, &request.node)?;
-        let question = Question {
-            action: Action::Withdraw,
-            is_stopped: proof.is_corosync_stopped && proof.is_configuration_gone,
-            ..asked
-        };
-        let deadline = run.deadline.within(node, Duration::from_secs(60));
-        let reply = ask::ask(node, &door, &question, deadline)?;
-        reply.warnings.into_iter().for_each(|warning| run.warn(warning));
-        Ok(((), String::new()))
-    });
-    Some(match withdrawn {
-        Ok(()) => "the cluster does not list this node".to_owned(),
-        Err(error) => format!(
-            "the cluster may still list this node ({error:#}): run this again, or remove it from the cluster on a \
-             member with pve_cluster_member state=absent"
-        ),
-    })
-}
-
-/// What undoing needs to know.
-pub struct Withdrawal {
-    pub(crate) cluster_name: String,
-    pub(crate) node: String,
-    pub(crate) links: Vec<LinkAddress>,
-    pub(crate) how: Asked,
-}
-
-/// How a member was asked.
-pub(crate) enum Asked {
-    Token(TokenJoin),
-    Ssh(SshJoin),
 }

@@ -113,12 +113,14 @@ pub enum Ask {
 /// A request.
 #[derive(Debug, Default)]
 pub struct Request {
-    /// `GET` or `POST`.
+    /// `GET`, `POST` or `DELETE`.
     pub method: &'static str,
     /// Path below the host.
     pub path: String,
     /// Value of the cookie `PVEAuthCookie`, percent-encoded.
     pub ticket: Option<SecretString>,
+    /// Value of the header `CSRFPreventionToken`, which a request that changes something needs beside the ticket.
+    pub csrf: Option<SecretString>,
     /// Body, `application/x-www-form-urlencoded`.
     pub form: Option<SecretString>,
 }
@@ -184,13 +186,16 @@ impl Request {
         let body = self.form.as_ref().map_or("", |form| form.expose_secret());
         let ticket = self.ticket.as_ref().map_or("", |ticket| ticket.expose_secret());
         // Room for everything at once: a buffer that grows leaves copies of the secret behind.
-        let mut bytes = zeroize::Zeroizing::new(Vec::with_capacity(body.len() + ticket.len() + 512));
+        let mut bytes = zeroize::Zeroizing::new(Vec::with_capacity(body.len() + ticket.len() + 1024));
         let mut line =
             |parts: &[&str]| parts.iter().for_each(|part| bytes.extend_from_slice(part.as_bytes()));
         line(&[self.method, " ", &self.path, " HTTP/1.1\r\nHost: ", &host.to_string(), "\r\n"]);
         line(&["Connection: close\r\nAccept: application/json\r\n"]);
         if self.ticket.is_some() {
             line(&["Cookie: PVEAuthCookie=", ticket, "\r\n"]);
+        }
+        if let Some(csrf) = &self.csrf {
+            line(&["CSRFPreventionToken: ", csrf.expose_secret(), "\r\n"]);
         }
         if self.form.is_some() {
             let length = body.len().to_string();

@@ -115,20 +115,23 @@ fn what_does_not_exist_or_is_too_long_is_named() {
 }
 
 #[test]
-fn names_must_resolve_to_what_the_inventory_says() {
-    fails(
-        |fake, _| {
-            let names = &mut fake.machine().names;
-            names.insert("pve2".into(), vec!["10.88.0.99".into()]);
-            names.remove("pve3");
-        },
-        "names-resolve",
-        "\"pve2\" resolves to 10.88.0.99 instead of 10.88.0.12; \"pve3\" does not resolve",
+fn own_name_and_addresses_must_resolve_and_other_names_should() {
+    let (fake, wanted) = healthy();
+    fake.machine().names.insert("pve2".into(), vec!["10.88.0.99".into()]);
+    fake.machine().names.remove("pve3");
+    let reports = check(&fake, &wanted);
+    assert_eq!((fatal(&reports).len(), reports["names-resolve"].status), (0, Status::Failed));
+    assert_eq!(
+        reports["names-resolve"].finding,
+        "\"pve2\" resolves to 10.88.0.99 instead of 10.88.0.12; \"pve3\" does not resolve"
     );
+    let (fake, mut wanted) = healthy();
+    wanted.nodes[1].address = "pve2.example.org".into();
+    assert!(fatal(&check(&fake, &wanted)).contains(&"names-resolve"));
     let (fake, wanted) = healthy();
     fake.machine().names.insert("pve1".into(), vec!["127.0.1.1".into()]);
     let reports = check(&fake, &wanted);
-    assert_eq!(fatal(&reports), ["names-resolve", "own-name-resolves"]);
+    assert_eq!(fatal(&reports), ["own-name-resolves"]);
     assert_eq!(reports["own-name-resolves"].finding, "\"pve1\" resolves to the loopback address 127.0.1.1");
     fake.machine().names.insert("pve1".into(), vec!["10.88.0.77".into()]);
     let finding = &check(&fake, &wanted)["own-name-resolves"].finding;

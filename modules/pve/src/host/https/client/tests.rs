@@ -142,7 +142,7 @@ fn pin(Identity(certificate, _): Identity) -> Fingerprint {
 
 fn post(address: SocketAddr, pin: Fingerprint) -> Result<Reply, HttpsError> {
     let form = Some("password=secret".into());
-    let request = Request { method: "POST", path: "/x".to_owned(), form, ticket: None };
+    let request = Request { method: "POST", path: "/x".to_owned(), form, ..Request::default() };
     exchange(&Exchange { address, ask: Ask::Request { pin, request }, timeout: Duration::from_secs(60) })
 }
 

@@ -1,0 +1,183 @@
+//! Plays of one's own in which all nodes join at once, as Ansible runs every task, and machines that do so without a play.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::Scenario;
+use super::credentials::issue;
+use super::play::{Play, Run};
+use super::scene::{PASSWORD, Scene, same};
+use crate::lab::Node;
+use crate::quorum_watch::{OFTEN, proven, start};
+use crate::second_opinion;
+
+/// What joins that meet must do.
+pub const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "together",
+        what: "the README's play forms a cluster of nine from a role's library/, and keeps quorum",
+        is_long: true,
+        run: nine_from_a_library,
+    },
+    Scenario {
+        name: "together-methods",
+        what: "joins that meet take turns by every method, and by several at once",
+        is_long: true,
+        run: every_method,
+    },
+    Scenario {
+        name: "together-tokens",
+        what: "the documented play without a password, and machines that use their tokens at the same moment",
+        is_long: true,
+        run: tokens,
+    },
+    Scenario {
+        name: "together-exited",
+        what: "a join whose corosync exits names the cause and leaves the list, and the same play then joins the node",
+        is_long: true,
+        run: exited,
+    },
+];
+
+const WITH_PASSWORD: &str = "molecule/modules/converge.yml";
+const WITH_TOKENS: &str = "lab/proof/together/tokens.yml";
+const BY_METHOD: &str = "lab/proof/together/methods.yml";
+const MODULES: &str = "pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate";
+
+fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<'a> {
+    let log = scene.dir().join(format!("{label}.log"));
+    Play::new(scene.project, playbook.as_ref(), log)
+        .args(["-e".to_owned(), format!("root_password={PASSWORD}")])
+}
+
+/// One cluster over one link, in which nothing is left of a turn or a credential.
+fn formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    second_opinion::await_healthy(&scene.lab, nodes, 1, Duration::from_secs(120))?;
+    let left =
+        "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
+    same("turns and tokens", &String::new(), &scene.sh(nodes[0], left)?)
+}
+
+fn unchanged(run: &Run) -> Result<()> {
+    same("changes of the second run", &Vec::<String>::new(), &run.changed)
+}
+
+fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
+    let nodes = scene.fresh(9)?;
+    let role = scene.dir().join("roles/mine");
+    let library =
+        [format!("pve_modules={MODULES}"), format!("pve_library={}", role.join("library").display())];
+    play(scene, "sddc.pve.library", "library").args(["-e", &library[0], "-e", &library[1]]).succeed()?;
+    let text = fs::read_to_string(scene.project.path(WITH_PASSWORD))?.replace("sddc.pve.", "");
+    let (head, tasks) = text.split_once("  tasks:\n").context("the play has no tasks")?;
+    fs::create_dir_all(role.join("tasks"))?;
+    fs::write(role.join("tasks/main.yml"), tasks)?;
+    let playbook = scene.dir().join("site.yml");
+    fs::write(&playbook, format!("{head}  roles: [mine]\n"))?;
+    let run = |label| {
+        let play = play(scene, &playbook, label).env("ANSIBLE_COLLECTIONS_PATH", "/nonexistent");
+        play.args(["--forks", "9"]).succeed()
+    };
+    start(&scene.lab, &nodes[..1], OFTEN)?;
+    run("first")?;
+    formed(scene, &nodes)?;
+    proven(&scene.lab, &nodes[..1])?;
+    unchanged(&run("again")?)
+}
+
+fn every_method(scene: &Scene<'_>) -> Result<()> {
+    let mixed = json!({ "method": "api", "methods": { "pve2": "token", "pve4": "ssh", "pve5": "ticket" } });
+    let alone =
+        ["brokered", "ticket", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
+    for (label, count, variables) in alone.into_iter().chain([("mixed", 5, mixed)]) {
+        let nodes = scene.fresh(count)?;
+        play(scene, BY_METHOD, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
+        formed(scene, &nodes).with_context(|| label)?;
+    }
+    Ok(())
+}
+
+fn tokens(scene: &Scene<'_>) -> Result<()> {
+    let members = scene.fresh(3)?;
+    let before = scene.untouched(&members)?;
+    play(scene, WITH_TOKENS, "check").args(["--check"]).succeed()?;
+    scene.still_but(&before, &["/root/.ansible"])?;
+    play(scene, WITH_TOKENS, "first").succeed()?;
+    formed(scene, &members)?;
+    unchanged(&play(scene, WITH_TOKENS, "again").succeed()?)?;
+
+    // Four more votes at once would take the quorum of three. Each token names another member first.
+    scene.lab.up(7)?;
+    let nodes = Node::first(7);
+    let mut programs = Vec::new();
+    for (node, member) in nodes[3..].iter().zip(members.iter().cycle()) {
+        let token = issue(scene, *member, &node.name(), json!({ "cluster_name": "prod" }))?;
+        scene.sh(*node, &format!("umask 077; echo '{token}' >/root/join-token"))?;
+        scene.task(&format!("facts-{node}"), *node, "pve_cluster_info", &json!({}), &[])?;
+        programs.push((*node, scene.sh(*node, "find /root/.ansible -type f -name pve | head -1")?));
+    }
+    start(&scene.lab, &members, OFTEN)?;
+    std::thread::scope(|threads| {
+        let join = |(node, program): &(Node, String)| {
+            let line = format!("{} pve_cluster_join --token-file /root/join-token", program.trim());
+            scene.sh(*node, &line).map(drop)
+        };
+        let joins: Vec<_> = programs.iter().map(|program| threads.spawn(move || join(program))).collect();
+        joins
+            .into_iter()
+            .try_for_each(|join| join.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })?;
+    formed(scene, &nodes)?;
+    proven(&scene.lab, &members).map(drop)
+}
+
+/// pve3 gets a corosync.conf that is older than the cluster's, as beside somebody's `pvecm add`.
+fn exited(scene: &Scene<'_>) -> Result<()> {
+    const DROP_IN: &str = "/etc/systemd/system/corosync.service.d";
+    for method in ["api", "expect", "token", "ssh"] {
+        let nodes = scene.fresh(3)?;
+        let run = |label: &str, limit: &str| {
+            let args = ["-e".to_owned(), format!("method={method}"), format!("--limit={limit}")];
+            play(scene, BY_METHOD, &format!("{method}-{label}"))
+                .args(args)
+                .args(["--skip-tags=validate"])
+                .run()
+        };
+        ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
+        let outdate = "[Service]\\nExecStartPre=sed -i s/config_version:.*/config_version:1/ /etc/corosync/corosync.conf\\n";
+        scene.sh(
+            nodes[2],
+            &format!("mkdir -p {DROP_IN}; printf '{outdate}' >{DROP_IN}/old.conf; systemctl daemon-reload"),
+        )?;
+        let failed = run("exits", "pve1,pve3")?.messages();
+        for words in ["corosync has exited", "different than my config version", "everything was undone"] {
+            ensure!(failed.contains(words), "{method} does not say {words:?}: {failed}");
+        }
+        let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
+        ensure!(!conf.contains("pve3"), "{method}: the cluster lists pve3: {conf}");
+        scene.sh(nodes[2], &format!("rm {DROP_IN}/old.conf; systemctl daemon-reload"))?;
+        ensure!(run("joins", "pve1,pve3")?.is_success, "{method}: pve3 did not join afterwards");
+        formed(scene, &nodes)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pages_have_the_plays_that_are_run() {
+        let read = |path: &str| {
+            fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
+        };
+        for (page, play) in [("README.md", WITH_PASSWORD), ("docs/modules.md", WITH_TOKENS)] {
+            let block = format!("```yaml\n{}```\n", read(play).trim_start_matches("---\n"));
+            assert!(read(page).contains(&block), "{page} does not have {play}");
+        }
+    }
+}
