@@ -126,7 +126,7 @@ pub fn api_joins(scene: &Scene<'_>) -> Result<()> {
         &with(&lonely, json!({ "links": links(joiner) })),
         &[],
     )?;
-    refused(&run, &[&third, "no cluster"], LIMIT)?;
+    refused(&run, &[&third, "not in a cluster"], LIMIT)?;
     scene.still(&before)?;
 
     scene.lab.kill(other)?;

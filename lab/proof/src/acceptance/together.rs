@@ -47,6 +47,14 @@ const WITH_PASSWORD: &str = "molecule/modules/converge.yml";
 const WITH_TOKENS: &str = "lab/proof/together/tokens.yml";
 const BY_METHOD: &str = "lab/proof/together/methods.yml";
 const MODULES: &str = "pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate";
+const OLD_CONF: &str = "/etc/systemd/system/corosync.service.d/old.conf";
+/// corosync compares versions when it leaves its first membership (exec/cmap.c, `cmap_sync_activate`), so it is alone at first.
+const OUTDATE: &str = r#"[Service]
+ExecStartPre=sed -i s/config_version:.*/config_version:1/ /etc/corosync/corosync.conf
+ExecStartPre=iptables -w -I INPUT -p udp --dport 5405 -j DROP
+ExecStartPost=sh -c 'until corosync-quorumtool -s | grep -q "^Nodes: *1"; do sleep 0.1; done'
+ExecStartPost=iptables -w -D INPUT -p udp --dport 5405 -j DROP
+"#;
 
 fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<'a> {
     let log = scene.dir().join(format!("{label}.log"));
@@ -137,7 +145,6 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
 
 /// pve3 gets a corosync.conf that is older than the cluster's, as beside somebody's `pvecm add`.
 fn exited(scene: &Scene<'_>) -> Result<()> {
-    const DROP_IN: &str = "/etc/systemd/system/corosync.service.d";
     for method in ["api", "expect", "token", "ssh"] {
         let nodes = scene.fresh(3)?;
         let run = |label: &str, limit: &str| {
@@ -148,18 +155,16 @@ fn exited(scene: &Scene<'_>) -> Result<()> {
                 .run()
         };
         ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
-        let outdate = "[Service]\\nExecStartPre=sed -i s/config_version:.*/config_version:1/ /etc/corosync/corosync.conf\\n";
-        scene.sh(
-            nodes[2],
-            &format!("mkdir -p {DROP_IN}; printf '{outdate}' >{DROP_IN}/old.conf; systemctl daemon-reload"),
-        )?;
+        scene.sh(nodes[2], &format!("mkdir -p $(dirname {OLD_CONF})"))?;
+        scene.lab.write(nodes[2], OLD_CONF, OUTDATE)?;
+        scene.sh(nodes[2], "systemctl daemon-reload")?;
         let failed = run("exits", "pve1,pve3")?.messages();
         for words in ["corosync has exited", "different than my config version", "everything was undone"] {
             ensure!(failed.contains(words), "{method} does not say {words:?}: {failed}");
         }
         let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve3"), "{method}: the cluster lists pve3: {conf}");
-        scene.sh(nodes[2], &format!("rm {DROP_IN}/old.conf; systemctl daemon-reload"))?;
+        scene.sh(nodes[2], &format!("rm {OLD_CONF}; systemctl daemon-reload"))?;
         ensure!(run("joins", "pve1,pve3")?.is_success, "{method}: pve3 did not join afterwards");
         formed(scene, &nodes)?;
     }

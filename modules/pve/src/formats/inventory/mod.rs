@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::formats::corosync_conf::{ConfNode, LinkAddress};
 use crate::formats::facts::NodeFacts;
@@ -20,7 +20,8 @@ use crate::formats::network::{Network, is_same};
 pub struct WantedNode {
     /// Node name.
     pub name: String,
-    /// Address at which the other nodes reach its ssh and API.
+    /// Address at which the other nodes reach its ssh and API; empty where it is not known.
+    #[serde(deserialize_with = "text_or_null")]
     pub address: String,
     /// Its links; link 0 on `address` where none is given.
     pub links: Option<Vec<WantedLink>>,
@@ -52,6 +53,10 @@ pub struct WantedLink {
     /// `knet_link_priority`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
+}
+
+fn text_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 impl WantedNode {
