@@ -10,6 +10,10 @@
   vars:
     __pve_here: "{{ lookup('ansible.builtin.env', 'PWD') }}"
   tasks:
+    - name: Check the names of the variables
+      sddc.pve.pve_site:
+        step: begin
+
     - name: Start or remove the nodes, which takes some minutes without their image
       sddc.pve.pve_lab:
         state: "{{ pve_lab_state | default(omit) }}"

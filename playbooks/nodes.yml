@@ -7,13 +7,8 @@
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Stop if the inventory has no nodes
-      ansible.builtin.fail:
-        msg: >-
-          {{ 'the inventory names several groups of nodes (' ~ __pve_groups | join(', ') ~ '): choose one with -e pve_group=NAME'
-          if __pve_groups | length > 1 else
-          'no node to work on: the inventory, or what --limit leaves of it, has no host in the group ' ~ __pve_group ~
-          ' (it has the groups ' ~ (groups.keys() | difference(['all', 'ungrouped']) | join(', ') | default('none', true)) ~
-          '): name the group of your nodes with -e pve_group=NAME, or as the variable pve_group in the inventory' }}
-      when: __pve_groups | length > 1 or groups[__pve_group] | default([]) | intersect(ansible_play_hosts_all) | length == 0
+    - name: Check the inventory and the names of its variables
+      sddc.pve.pve_site:
+        step: begin
+        node_groups: "{{ __pve_groups or [__pve_group] }}"
       run_once: true

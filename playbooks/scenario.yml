@@ -12,6 +12,10 @@
     __pve_folder: "{{ [lookup('ansible.builtin.env', 'PWD'), 'molecule', __pve_name] | ansible.builtin.path_join }}"
     __pve_is_there: "{{ (__pve_folder ~ '/molecule.yml') is exists }}"
   tasks:
+    - name: Check the names of the variables
+      sddc.pve.pve_site:
+        step: begin
+
     - name: Write the files
       ansible.builtin.copy:
         src: "{{ playbook_dir }}/../extensions/molecule/role/"

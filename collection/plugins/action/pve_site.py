@@ -8,36 +8,37 @@ Knows nothing of what the steps do, and decides nothing.
 
 from __future__ import annotations
 
-import functools
 import secrets
-from pathlib import Path
 from typing import Any
 
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible.module_utils.common.yaml import yaml_load
+from ansible_collections.sddc.pve.plugins.plugin_utils import _inventory
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
+from ansible_collections.sddc.pve.plugins.plugin_utils._screen import with_each_diff_once
 
-ROLES = Path(__file__).parents[2] / "roles"
 # As -vvv.
 SHOWS_ARGUMENTS = 3
 # The same for all hosts and tasks of a run: core loads the plugin before it forks a worker for each.
 RUN = {"run_id": secrets.token_hex(10), "key": secrets.token_urlsafe(32)}
+# So these are read once, too.
+_inventory.our_variables()
+IGNORED = "pve_spelling_ignore"
+# The groups of hosts beside the nodes that our roles run on, as they are called by default.
+OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
 
 
-@functools.cache
-def options_of(role: str) -> dict[str, Any]:
-    """Return the variables that a role declares."""
-    specs = yaml_load((ROLES / role / "meta/argument_specs.yml").read_text(encoding="utf-8"))
-    return dict(specs["argument_specs"]["main"]["options"])
+def results(name: str, task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, Any]:
+    """Return what each host that is still in the play shares in a registered result, and its message.
 
-
-def results(name: str, task_vars: dict[str, Any]) -> dict[str, Any]:
-    """Return what each host that is still in the play shares in a registered result, and its message."""
-    found = {}
-    for host in task_vars["ansible_play_hosts"]:
+    With `of_all` also of those that have left it, which are marked.
+    """
+    found, left = {}, set(task_vars["ansible_play_hosts"])
+    for host in task_vars["ansible_play_hosts_all" if of_all else "ansible_play_hosts"]:
         result = task_vars["hostvars"][host].get(name, {})
         found[host] = {key: result[key] for key in ("share", "msg") if key in result}
+        if host not in left:
+            found[host]["has_left"] = True
     return found
 
 
@@ -47,11 +48,13 @@ class ActionModule(BinaryAction):
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the step, and again over a new connection for as long as it asks for one."""
         args = self._task.args
+        if args.get("step") == "begin":
+            return self._begin(args.get("node_groups"), task_vars)
         args.update(RUN, host=task_vars["inventory_hostname"])
         if roles := args.get("roles"):
             args["variables"] = self._variables(roles, task_vars)
         if name := args.get("after"):
-            args["results"] = results(name, task_vars)
+            args["results"] = results(name, task_vars, of_all=args.get("step") == "summarise")
         if args.get("reconnect"):
             self._connection.reset()
         first = latest = super()._run_module(task_vars)
@@ -62,11 +65,31 @@ class ActionModule(BinaryAction):
                 latest = super()._run_module(task_vars)
             except AnsibleConnectionFailure as error:
                 latest = {"failed": True, "msg": f"{failure}\n  {error}"}
-        return latest if latest.get("failed") else first
+        return latest if latest.get("failed") else with_each_diff_once(first, self._task, args["host"])
+
+    def _begin(self, named: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
+        """Warn of misspelt variables, and fail where groups of nodes are named and leave no node."""
+        groups = task_vars["groups"]
+        hosts = [host for group in (*named, *OTHER_GROUPS) for host in groups.get(group, [])] if named else []
+        lack = _inventory.lack_of_nodes(named, task_vars) if named else None
+        # The variables of the play are the same for all hosts.
+        own = task_vars["hostvars"][task_vars["inventory_hostname"]]
+        of_play = {name: task_vars[name] for name in task_vars.keys() - own.keys()}
+        misses_of = {}
+        for host in dict.fromkeys(hosts or [task_vars["inventory_hostname"]]):
+            variables = task_vars["hostvars"][host]
+            names = {*variables, *of_play}
+            ignored = variables.get(IGNORED) or self._templar.template(of_play.get(IGNORED))
+            misses_of[host] = _inventory.near_misses(names, names, ignored)
+        result = {"failed": True, "msg": lack} if lack else {"changed": False}
+        return {**result, "warnings": _inventory.warnings(misses_of)}
 
     def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
         """Pass on the user's `module_defaults`, which are meant for the modules that a step calls."""
         super()._update_module_args(module_name, module_args, task_vars, **options)
+        # Not among the arguments of the task, so its result need not be hidden.
+        if module_args.get("with_password"):
+            module_args["password"] = self._templar.template(task_vars["pve_join_password"])
         found: dict[str, dict[str, Any]] = {}
         for defaults in self._task.module_defaults or []:
             for name in defaults:
@@ -84,7 +107,7 @@ class ActionModule(BinaryAction):
         """
         found, invalid = {}, []
         for role in roles:
-            options, given = options_of(role), {}
+            options, given = _inventory.options_of(role), {}
             for name in options.keys() & task_vars.keys():
                 try:
                     # In a mapping, so that a variable may be `omit`.
@@ -98,4 +121,18 @@ class ActionModule(BinaryAction):
                 name: values.get(name) is not None if option.get("no_log") else values.get(name)
                 for name, option in options.items()
             }
-        return {"invalid": sorted(invalid)} if invalid else found
+        if invalid:
+            return {"invalid": sorted(invalid)}
+        return {**found, "misspelt": self._misspelt(found.get("inventory", {}), task_vars)}
+
+    @staticmethod
+    def _misspelt(values: dict[str, Any], task_vars: dict[str, Any]) -> dict[str, str]:
+        """Return the near misses of variables that the user has not set, given those of the inventory."""
+        given = set(task_vars)
+        # Of the variables that settle something for good, only this one has a default.
+        default = _inventory.options_of("inventory")["cluster_name"]["default"]
+        own = task_vars["hostvars"][task_vars["inventory_hostname"]]
+        if values.get("cluster_name") == default and "cluster_name" not in own:
+            given.discard("cluster_name")
+        misses = _inventory.near_misses(task_vars, given, values.get(IGNORED))
+        return {name: meant for name, meant in misses.items() if meant not in given}

@@ -23,6 +23,7 @@ from ansible.errors import AnsibleActionFail, AnsibleActionSkip, AnsibleConnecti
 from ansible.module_utils.common.json import Direction, get_module_encoder
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
+from ansible_collections.sddc.pve.plugins.plugin_utils._screen import show, without_bulk
 
 if TYPE_CHECKING:
     from ansible.plugins.connection import ConnectionBase
@@ -158,29 +159,16 @@ def defaults_of_groups(module_defaults: list[dict[str, Any]] | None) -> list[str
     return sorted({option for name, options in groups if name.startswith("group/") for option in options})
 
 
-class Shown(AnsibleActionFail):  # type: ignore[misc]
-    """A failure whose reasons are on the screen: core need not add the source of its task."""
-
-    omit_exception_key = True
-
-
-def show(result: dict[str, Any], task: Any) -> dict[str, Any]:
-    """Print the lines that a module has for a person, and fail with the short message alone.
-
-    In a result they would stand on one line, in JSON. Callbacks that print for programs get them there.
-    """
-    lines = result.get("shown")
-    if not lines:
-        return result
-    if not constants.DEFAULT_STDOUT_CALLBACK.endswith("default"):
-        if result.get("failed"):
-            result["msg"] = result.pop("shown")
-        return result
-    display.display(lines)
-    if result.get("failed") and not task.failed_when:
-        del result["shown"]
-        raise Shown(result["msg"], result=result)
-    return result
+def with_remedy(error: AnsibleConnectionFailure, host: str) -> AnsibleConnectionFailure:
+    """Return the failure of a connection, with what to do where ssh does not know the host's key."""
+    text = str(error)
+    # A key that has changed is no reason to accept another one, and ssh has its own advice.
+    if "Host key verification failed" not in text or "HAS CHANGED" in text:
+        return error
+    return AnsibleConnectionFailure(
+        f"{text.strip()} ssh does not know the host key of {host} yet: log in to it once with ssh, "
+        "compare and accept its key, and run this again."
+    )
 
 
 class BinaryLoader:
@@ -222,11 +210,14 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
         try:
             result.update(self._run_module(task_vars))
         except AnsibleConnectionFailure as error:
+            failure = with_remedy(error, self._task.delegate_to or task_vars.get("inventory_hostname", ""))
             # Playbooks that tell of such hosts at their end.
-            if not task_vars.get("__pve_skips_unreachable"):
+            if task_vars.get("__pve_skips_unreachable"):
+                raise AnsibleActionSkip(str(failure)) from None
+            if failure is error:
                 raise
-            raise AnsibleActionSkip(str(error)) from None
-        return show(result, self._task)
+            raise failure from None
+        return without_bulk(show(result, self._task), self._task)
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Return what the module returned, from the kept copy where core need not run it its own way."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a person reads when a task fails: the real ansible-playbook, over this machine as its hosts."""
+"""What a person reads of a task: the real ansible-playbook, over this machine as its hosts."""
 
 import json
 import math
@@ -24,12 +24,37 @@ SHOWN = f"FAILED! => \n  pve2 can't be removed:\n    - {REASONS[0]}\n    - {REAS
 REFUSE = {"sddc.pve.pve_echo": REFUSAL}
 # Stands for a module: its result is its arguments.
 ECHO = """
-from ansible.plugins.action import ActionBase
+from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
-class ActionModule(ActionBase):
-    def run(self, tmp=None, task_vars=None):
+class ActionModule(BinaryAction):
+    def _run_module(self, task_vars):
         return dict(self._task.args)
 """
+# Somebody's callbacks: for people, for programs, of a format that nobody knows, and beside the screen.
+CALLBACK = """
+import json
+from ansible.plugins.callback import CallbackBase
+
+class CallbackModule(CallbackBase):
+    CALLBACK_VERSION, CALLBACK_TYPE, CALLBACK_NAME = 2.0, {kind!r}, {name!r}
+    CALLBACK_NEEDS_ENABLED = True
+
+    def v2_runner_on_ok(self, result, ignore_errors=False):
+        print(json.dumps({{key: result.result.get(key) for key in ("shown", "msg")}}))
+
+    v2_runner_on_failed = v2_runner_on_ok
+"""
+PRETTY = """
+DOCUMENTATION = "{name: pretty, type: stdout, extends_documentation_fragment: [default_callback]}"
+from ansible.plugins.callback.default import CallbackModule as Default
+
+class CallbackModule(Default):
+    CALLBACK_NAME = "pretty"
+"""
+LINES = "The cluster is well.\n  Members: {{ '{' }}{ pve1 }}"
+PRINTED = "The cluster is well.\n  Members: {{ pve1 }}\n"
+SHOW = {"sddc.pve.pve_echo": {"msg": "well", "shown": LINES, "warnings": ["mind the gap"]}}
+BULKY = {"sddc.pve.pve_echo": {"failed": True, "msg": "not ready", "checks": "{{ ['bul' ~ 'ky'] * 99 }}"}}
 
 
 @pytest.fixture
@@ -42,12 +67,20 @@ def screen(tmp_path):
     )
     shutil.copytree(beside, collection / "playbooks/callback_plugins")
     shutil.copytree(COLLECTION / "plugins/callback", collection / "plugins/callback")
+    shutil.copytree(
+        COLLECTION / "plugins/plugin_utils",
+        collection / "plugins/plugin_utils",
+        ignore=shutil.ignore_patterns("_bin"),
+    )
+    (collection / "plugins/callback/pretty.py").write_text(PRETTY)
+    for name, kind in {"json": "stdout", "strange": "stdout", "archive": "aggregate"}.items():
+        (collection / f"plugins/callback/{name}.py").write_text(CALLBACK.format(name=name, kind=kind))
     (collection / "plugins/action").mkdir()
     (collection / "plugins/action/pve_echo.py").write_text(ECHO)
     (collection / "roles/refuse/tasks").mkdir(parents=True)
     (collection / "roles/refuse/tasks/main.yml").write_text(json.dumps([{**REFUSE, "failed_when": True}]))
 
-    def run(tasks, *arguments, hosts="pve1,", playbook="sddc.pve.test", **settings):
+    def run(tasks, *arguments, hosts="pve1,", playbook="sddc.pve.test", stream=None, **settings):
         plays = json.dumps([{"hosts": "all", "gather_facts": False, "tasks": tasks}])
         for path in (collection / "playbooks/test.yml", tmp_path / "own.yml"):
             path.write_text(plays)
@@ -66,16 +99,22 @@ def screen(tmp_path):
             playbook,
             *arguments,
         ]
+        if playbook == "runner":
+            command = [sys.executable, "-m", "ansible_runner", "run", ".", "-p", str(tmp_path / "own.yml")]
+            command += ["--cmdline", f"-i {hosts} -c local"]
+            environment["PATH"] = f"{Path(sys.executable).parent}:{environment['PATH']}"
         done = subprocess.run(
             command,
             env=environment,
             cwd=tmp_path,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
+            stderr=subprocess.PIPE if stream else subprocess.STDOUT,
             text=True,
             check=False,
         )
+        if stream:
+            return getattr(done, stream)
         assert "PLAY RECAP" in done.stdout, done.stdout
         return done.stdout
 
@@ -148,3 +187,58 @@ def test_a_failure_whose_message_is_not_all_keeps_its_fields_and_no_log_is_kept(
 def test_whoever_asks_for_the_fields_sees_them(screen, arguments, settings):
     line = next(line for line in screen([REFUSE], *arguments, **settings).splitlines() if "FAILED!" in line)
     assert json.loads(line.partition("=> ")[2])["refusals"] == REASONS
+
+
+@pytest.mark.parametrize("callback", ["ansible.builtin.default", "minimal", "oneline", "sddc.pve.pretty"])
+def test_lines_for_a_person_show_as_they_are_under_every_callback_for_people(screen, callback):
+    failure = {"sddc.pve.pve_echo": {"failed": True, "msg": "see above", "shown": "{{ 'the' }} reason"}}
+    output = screen([SHOW, failure], stream="stdout", stdout_callback=callback)
+    assert PRINTED in output
+    assert ("\nthe reason\n" in output, output.count("the reason")) == (True, 1)
+
+
+def test_under_ansible_runner_they_are_in_the_output_and_the_events_of_the_job(screen, tmp_path):
+    pytest.importorskip("ansible_runner")
+    screen([SHOW], playbook="runner")
+    [job] = (tmp_path / "artifacts").iterdir()
+    events = "\n".join(json.loads(path.read_text())["stdout"] for path in job.glob("job_events/*.json"))
+    for text in ((job / "stdout").read_text(), events):
+        assert "  Members: {{ pve1 }}" in text
+        assert "mind the gap" in text
+
+
+@pytest.mark.parametrize(("callback", "beside"), [("json", False), ("strange", True)])
+def test_what_is_printed_for_programs_stays_valid_and_has_the_lines(screen, callback, beside):
+    failure = {"sddc.pve.pve_echo": {"failed": True, "msg": "see above", "shown": "the reason"}}
+    output = screen([SHOW, failure], stream="stdout", stdout_callback=f"sddc.pve.{callback}")
+    well, failed = map(json.loads, output.splitlines())
+    assert (well["shown"], failed["msg"]) == (PRINTED.rstrip(), "the reason")
+    assert (PRINTED in screen([SHOW], stream="stderr", stdout_callback=f"sddc.pve.{callback}")) == beside
+
+
+def test_a_failure_is_without_its_bulk_only_where_nothing_can_read_it(screen):
+    def has_it(result):
+        return {"ansible.builtin.assert": {"that": f"{result}.checks | length == 99"}}
+
+    tasks = [
+        {**BULKY, "ignore_errors": True},
+        {**BULKY, "ignore_errors": True, "register": "registered"},
+        has_it("registered"),
+        {"block": [{"block": [BULKY]}], "rescue": [has_it("ansible_failed_result")]},
+    ]
+    output = screen(tasks, playbook="own.yml")
+    first = next(line for line in output.splitlines() if "FAILED!" in line)
+    assert json.loads(first.partition("=> ")[2]) == {
+        "changed": False,
+        "msg": "not ready",
+        "not_shown": "checks: run with -v, or register the result",
+    }
+    assert output.count("All assertions passed") == 2
+
+
+@pytest.mark.parametrize(
+    ("arguments", "settings"),
+    [(["-v"], {}), ([], {"callback_result_format": "json"}), ([], {"callbacks_enabled": "sddc.pve.archive"})],
+)
+def test_it_is_whole_for_whoever_asks_and_for_other_callbacks(screen, arguments, settings):
+    assert '"bulky"' in screen([BULKY], *arguments, playbook="own.yml", **settings)

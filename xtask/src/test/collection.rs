@@ -52,10 +52,7 @@ pub fn lint(project: &Project, _: bool) -> Result<()> {
     };
     mypy().arg("hatch_build.py").run()?;
     mypy()
-        .args(
-            ["plugin_utils/_binary.py", "action", "callback", "filter"]
-                .map(|name| format!("{plugins}/{name}")),
-        )
+        .args(["plugin_utils", "action", "callback", "filter"].map(|name| format!("{plugins}/{name}")))
         .env("MYPYPATH", project.collections())
         .dir(project.collections())
         .run()?;

@@ -4,6 +4,7 @@
   sddc.pve.pve_site:
     step: check
     plan: "{{ __pve_plan.document }}"
+    with_password: "{{ inventory_hostname in __pve_plan.tries_password }}"
   when: inventory_hostname in __pve_plan.acts.check
   register: __pve_step
   any_errors_fatal: true
@@ -22,70 +23,76 @@
   delay: 2
   any_errors_fatal: true
 
-- name: Form the cluster
+- name: Form and validate the cluster
   block:
-    - name: Prepare the nodes
-      ansible.builtin.import_role:
-        name: sddc.pve.node_prepare
-        tasks_from: supply
-
-    - name: Claim the nodes
-      sddc.pve.pve_site:
-        step: claim
-        plan: "{{ __pve_checked.document }}"
-      register: __pve_step
-      any_errors_fatal: true
-
-    - name: Measure corosync's links
-      sddc.pve.pve_site:
-        step: measure
-        plan: "{{ __pve_checked.document }}"
-        after: __pve_step
-      register: __pve_step
-      any_errors_fatal: true
-
-    - name: Check the prepared nodes
-      sddc.pve.pve_site:
-        step: recheck
-        plan: "{{ __pve_checked.document }}"
-        after: __pve_step
-        roles: [inventory, cluster]
-      register: __pve_info
-      any_errors_fatal: true
-
-    # Where a task with run_once fails directly in the outer block, Ansible runs `always` for its own host only.
-    - name: Decide once for all nodes
+    - name: Form the cluster
       block:
-        - name: Confirm the plan
+        - name: Prepare the nodes
+          ansible.builtin.import_role:
+            name: sddc.pve.node_prepare
+            tasks_from: supply
+
+        - name: Claim the nodes
           sddc.pve.pve_site:
-            step: plan
+            step: claim
             plan: "{{ __pve_checked.document }}"
-            hosts: "{{ __pve_hosts }}"
-            after: __pve_info
-          run_once: true
-          register: __pve_plan
+            with_password: "{{ inventory_hostname in __pve_checked.tries_password }}"
+          register: __pve_step
           any_errors_fatal: true
 
-    - name: Create the cluster
-      sddc.pve.pve_site:
-        step: create
-        plan: "{{ __pve_plan.document }}"
-      when: inventory_hostname in __pve_plan.acts.create
-      any_errors_fatal: true
+        - name: Measure corosync's links
+          sddc.pve.pve_site:
+            step: measure
+            plan: "{{ __pve_checked.document }}"
+            after: __pve_step
+          register: __pve_step
+          any_errors_fatal: true
 
-    - name: Join wave after wave
-      # No join has failed before the first wave.
-      ansible.builtin.include_tasks: "{{ 'wave.yml' if __pve_wave_index else 'join.yml' }}"
-      loop: "{{ __pve_plan.waves }}"
-      loop_control:
-        loop_var: __pve_wave
-        index_var: __pve_wave_index
+        - name: Check the prepared nodes
+          sddc.pve.pve_site:
+            step: recheck
+            plan: "{{ __pve_checked.document }}"
+            after: __pve_step
+            roles: [inventory, cluster]
+          register: __pve_info
+          any_errors_fatal: true
+
+        # Where a task with run_once fails directly in the outer block, Ansible runs `always` for its own host only.
+        - name: Decide once for all nodes
+          block:
+            - name: Confirm the plan
+              sddc.pve.pve_site:
+                step: plan
+                plan: "{{ __pve_checked.document }}"
+                hosts: "{{ __pve_hosts }}"
+                after: __pve_info
+              run_once: true
+              register: __pve_plan
+              any_errors_fatal: true
+
+        - name: Create the cluster
+          sddc.pve.pve_site:
+            step: create
+            plan: "{{ __pve_plan.document }}"
+          when: inventory_hostname in __pve_plan.acts.create
+          any_errors_fatal: true
+
+        - name: Join wave after wave
+          # No join has failed before the first wave.
+          ansible.builtin.include_tasks: "{{ 'wave.yml' if __pve_wave_index else 'join.yml' }}"
+          loop: "{{ __pve_plan.waves }}"
+          loop_control:
+            loop_var: __pve_wave
+            index_var: __pve_wave_index
+      always:
+        - name: Release the nodes
+          sddc.pve.pve_site:
+            step: release
+            # A plan that has failed has no document.
+            plan: "{{ __pve_plan.document | default(__pve_checked.document) }}"
+
+    - name: Prove that the cluster is healthy
+      ansible.builtin.import_tasks: validate.yml
   always:
-    - name: Release the nodes
-      sddc.pve.pve_site:
-        step: release
-        # A plan that has failed has no document.
-        plan: "{{ __pve_plan.document | default(__pve_checked.document) }}"
-
-- name: Prove that the cluster is healthy
-  ansible.builtin.import_tasks: validate.yml
+    - name: Summarise the run
+      ansible.builtin.import_tasks: summarise.yml

@@ -1,20 +1,25 @@
 ---
 # No node is to join.
-- name: Set up what the members lack, and validate the cluster
-  sddc.pve.pve_site:
-    step: keep
-    plan: "{{ __pve_plan.document }}"
-  register: __pve_step
-  any_errors_fatal: true
+- name: Keep and validate the cluster
+  block:
+    - name: Set up what the members lack, and validate the cluster
+      sddc.pve.pve_site:
+        step: keep
+        plan: "{{ __pve_plan.document }}"
+      register: __pve_step
+      any_errors_fatal: true
 
-- name: Compare what the members see
-  sddc.pve.pve_site:
-    step: compare
-    plan: "{{ __pve_plan.document }}"
-    after: __pve_step
-  register: __pve_step
-  any_errors_fatal: true
+    - name: Compare what the members see
+      sddc.pve.pve_site:
+        step: compare
+        plan: "{{ __pve_plan.document }}"
+        after: __pve_step
+      register: __pve_step
+      any_errors_fatal: true
 
-- name: Repair what is left, and prove that the cluster is healthy
-  ansible.builtin.include_tasks: validate.yml
-  when: not __pve_step.is_proven
+    - name: Repair what is left, and prove that the cluster is healthy
+      ansible.builtin.include_tasks: validate.yml
+      when: not __pve_step.is_proven
+  always:
+    - name: Summarise the run
+      ansible.builtin.import_tasks: summarise.yml

@@ -21,4 +21,5 @@
     plan: "{{ __pve_plan.document }}"
     after: __pve_step
   when: inventory_hostname in __pve_plan.acts.validate
+  register: __pve_step
   any_errors_fatal: true

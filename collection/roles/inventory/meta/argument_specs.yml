@@ -17,6 +17,14 @@ argument_specs:
         description: >-
           The inventory group that holds every node of the cluster, whatever C(--limit) says. The playbooks take it from the
           inventory or from C(-e).
+      pve_spelling_ignore:
+        type: list
+        elements: str
+        description:
+          - Variables of yours whose names are nearly those of this collection's, and that are meant for something else.
+          - >-
+            The playbooks warn of any other such variable. They stop where the mistake would stay in the cluster: in the name of a new
+            cluster, or in the address, links, id or votes of a new node.
       pve_node_name:
         type: str
         description: >-

@@ -15,7 +15,7 @@ use lab_nodes::layout::Node;
 use lab_nodes::{Fault, Lab, disks, engine, lock, rights};
 
 use crate::place::{self, absolute, within};
-use plan::Found;
+use plan::{Change, Found};
 use spec::Args;
 
 /// The module.
@@ -58,7 +58,10 @@ fn start(
     let nodes = Node::first(count);
     let mut lines = plan::plan(&gather(&lab)?, &nodes, disks, args.cluster)?;
     if lab.has_delays() != args.delays {
-        lines.push(format!("switch delays {}", if args.delays { "on" } else { "off" }));
+        lines.push(Change(
+            ["switch", "switched"],
+            format!("delays {}", if args.delays { "on" } else { "off" }),
+        ));
     }
     let mut stale = Vec::new();
     if !call.check_mode {
@@ -71,7 +74,7 @@ fn start(
     }
     let text = fs::read_to_string(lab.inventory()).ok();
     if let Some(path) = inventory.filter(|_| text.is_none() || text != written) {
-        lines.push(format!("write {}", path.display()));
+        lines.push(Change(["write", "wrote"], path.display().to_string()));
         if !call.check_mode {
             fs::create_dir_all(path.parent().unwrap_or(path))
                 .with_context(|| format!("can't write {}", path.display()))?;
@@ -79,7 +82,7 @@ fn start(
         }
     }
     let outcome =
-        outcome(&lines, "the lab is running").with("inventory", inventory.unwrap_or(lab.inventory()));
+        outcome(call, &lines, "the lab is running").with("inventory", inventory.unwrap_or(lab.inventory()));
     let warning = |node: Node| {
         format!("{node} has other packages, or is of another release: take the lab down to renew it")
     };
@@ -105,12 +108,17 @@ fn remove(call: &Invocation, directory: &Path, inventory: Option<&Path>) -> Resu
         inventory.map(fs::remove_file).transpose().context("can't remove the inventory")?;
         Lab::at(directory, place::recipe()).down(false)?;
     }
-    let lines = Vec::from_iter((!things.is_empty()).then(|| format!("remove {}", things.join(", "))));
-    Ok(outcome(&lines, "there is no lab"))
+    let lines =
+        Vec::from_iter((!things.is_empty()).then(|| Change(["remove", "removed"], things.join(", "))));
+    Ok(outcome(call, &lines, "there is no lab"))
 }
 
-fn outcome(lines: &[String], otherwise: &str) -> Outcome {
-    if lines.is_empty() { Outcome::unchanged(otherwise) } else { Outcome::changed(lines.join("; ")) }
+fn outcome(call: &Invocation, lines: &[Change], otherwise: &str) -> Outcome {
+    if lines.is_empty() {
+        Outcome::unchanged(otherwise)
+    } else {
+        Outcome::changed(plan::sentence(lines, call.check_mode))
+    }
 }
 
 /// An inventory that the lab has written. Any other file may be that of a real cluster.

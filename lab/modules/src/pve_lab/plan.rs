@@ -12,8 +12,21 @@ pub(super) struct Found {
     pub(super) is_standalone: bool,
 }
 
-/// The changes, a line for each kind. Refuses what would cost a node.
-pub(super) fn plan(found: &[Found], nodes: &[Node], disks: u8, is_cluster: bool) -> Result<Vec<String>> {
+/// One kind of change: its verb as in "would make" and in "made", and what it concerns.
+#[derive(Debug)]
+pub(super) struct Change(pub(super) [&'static str; 2], pub(super) String);
+
+/// What was done, or would be done in check mode.
+pub(super) fn sentence(changes: &[Change], is_check: bool) -> String {
+    let part = |Change([planned, done], what): &Change| match is_check {
+        true => format!("would {planned} {what}"),
+        false => format!("{done} {what}"),
+    };
+    changes.iter().map(part).collect::<Vec<_>>().join("; ")
+}
+
+/// The changes, one for each kind. Refuses what would cost a node.
+pub(super) fn plan(found: &[Found], nodes: &[Node], disks: u8, is_cluster: bool) -> Result<Vec<Change>> {
     const REMEDY: &str = "take the lab down first, or use a lab with another number";
     if let Some(more) = found.iter().find(|one| !nodes.contains(&one.node)) {
         bail!("the lab has {}, but {} nodes are asked for: {REMEDY}", more.node, nodes.len());
@@ -21,15 +34,17 @@ pub(super) fn plan(found: &[Found], nodes: &[Node], disks: u8, is_cluster: bool)
     if let Some(other) = found.iter().find(|one| one.disks != disks) {
         bail!("{} has {} disks, but {disks} are asked for: {REMEDY}", other.node, other.disks);
     }
-    let line = |verb: &str, applies: &dyn Fn(Option<&Found>) -> bool| {
+    let line = |verb: [&'static str; 2], applies: &dyn Fn(Option<&Found>) -> bool| {
         let concerned = nodes.iter().filter(|node| applies(found.iter().find(|one| one.node == **node)));
         let names: Vec<String> = concerned.map(|node| node.name()).collect();
-        (!names.is_empty()).then(|| format!("{verb} {}", names.join(", ")))
+        (!names.is_empty()).then(|| Change(verb, names.join(", ")))
     };
     let lines = [
-        line("make", &|found| found.is_none()),
-        line("give power and network to", &|found| found.is_some_and(|one| !one.is_up)),
-        line("put into the cluster", &|found| is_cluster && found.is_none_or(|one| one.is_standalone)),
+        line(["make", "made"], &|found| found.is_none()),
+        line(["give power and network to", "gave power and network to"], &|found| {
+            found.is_some_and(|one| !one.is_up)
+        }),
+        line(["put into the cluster"; 2], &|found| is_cluster && found.is_none_or(|one| one.is_standalone)),
     ];
     Ok(lines.into_iter().flatten().collect())
 }
@@ -48,13 +63,17 @@ mod tests {
     #[test]
     fn only_what_is_missing_is_done() {
         assert!(plan(&members(3), &Node::first(3), 0, true).unwrap().is_empty());
-        assert_eq!(plan(&[], &Node::first(2), 0, false).unwrap(), ["make pve1, pve2"]);
+        let fresh = plan(&[], &Node::first(2), 0, false).unwrap();
+        assert_eq!(
+            [sentence(&fresh, true), sentence(&fresh, false)],
+            ["would make pve1, pve2", "made pve1, pve2"]
+        );
         let mut found = members(2);
         found[0].is_up = false;
         found[1].is_standalone = true;
         assert_eq!(
-            plan(&found, &Node::first(3), 0, true).unwrap(),
-            ["make pve3", "give power and network to pve1", "put into the cluster pve2, pve3"]
+            sentence(&plan(&found, &Node::first(3), 0, true).unwrap(), false),
+            "made pve3; gave power and network to pve1; put into the cluster pve2, pve3"
         );
     }
 

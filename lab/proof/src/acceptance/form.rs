@@ -10,7 +10,7 @@ use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, second_opinion};
 
 /// What a first run over three nodes may print.
-const MOST_TASKS: usize = 20;
+const MOST_TASKS: usize = 21;
 
 /// Fresh nodes become one cluster; the second run changes nothing.
 pub fn fresh(scene: &Scene<'_>) -> Result<()> {

@@ -98,7 +98,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     bad.delay(one, two, 1, 40)?;
     let run = probe(scene, "jitter", nodes, 50)?;
     drop(bad);
-    reported(&run, false, "jitter", &["[WARNING link-jitter] link 0: pve1 - pve2 differ by"])?;
+    reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 differ by"])?;
 
     let bad = spoil()?;
     bad.drop_matching(&format!(

@@ -95,7 +95,10 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
     user.types("echo '[proxmox_nodes]' >hosts.ini")?;
     let refused = user.types(&format!("! {UP} -e pve_lab_inventory=hosts.ini"))?;
     ensure!(refused.contains("was not written by the lab"), "another inventory is not refused: {refused}");
-    ensure!(user.types(&format!("{UP} --check"))?.contains("make pve1, pve2, pve3"), "--check shows no plan");
+    ensure!(
+        user.types(&format!("{UP} --check"))?.contains("would make pve1, pve2, pve3"),
+        "--check shows no plan"
+    );
     nothing_is_left("docker")?;
 
     // The package makes the layer new. Podman has no image of Debian, and so can only have it from the cache.

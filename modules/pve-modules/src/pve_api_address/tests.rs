@@ -172,7 +172,7 @@ fn a_worker_that_still_shows_the_former_certificate_is_no_reason_to_start_again(
 fn a_certificate_of_the_administrator_stays() {
     let fake = member();
     fake.write(SERVED, pem("bought"));
-    assert!(call(&fake, json!({}))["warnings"].to_string().contains("[WARNING address-certificate]"));
+    assert!(call(&fake, json!({}))["warnings"].to_string().contains("[address-certificate]"));
     address::renew(&fake.node(), "other").unwrap();
     assert_eq!(call(&fake, json!({"address": "absent"}))["changed"], true);
     assert_eq!(fake.machine().read(SERVED), pem("bought"));

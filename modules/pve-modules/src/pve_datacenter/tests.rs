@@ -199,7 +199,7 @@ fn backups_that_exist_are_pruned_only_as_named() {
     let fake = member();
     fake.write("/backups/pve1-local", r#"{"vmid": 100, "ctime": 1}"#);
     let named = call(&fake, json!({"backup_storage": "local", "backup_keep": "last=3"}));
-    assert!(named["warnings"][0].as_str().unwrap().starts_with("[WARNING backup-shared]"), "{named:?}");
+    assert!(named["warnings"][0].as_str().unwrap().starts_with("[backup-shared]"), "{named:?}");
     call(&fake, json!({"backup_storage": "local", "backup_schedule": "03:00"}));
     let jobs = fake.machine().read(backup::JOBS);
     assert!(jobs.contains("\tprune-backups keep-last=3\n") && jobs.contains("\tschedule 03:00\n"), "{jobs}");

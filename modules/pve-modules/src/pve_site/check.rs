@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Failure;
+use pve::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::password::{self, Trial};
 use super::plan::{Job, Part, Phase, Plan, refusal};
-use super::step::{Fields, Step, read, sharing};
+use super::step::{Fields, Step, read};
 
 /// Checks that find a node's own ports closed: the other nodes then can't reach it either.
 const CLOSING: [&str; 2] = ["packet-filter-open", "pve-firewall-open"];
@@ -17,6 +19,7 @@ const REACHING: &str = "peer-ports-reachable";
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(super) struct Checked {
     unproven: Vec<Row>,
+    password: Trial,
 }
 
 #[derive(Clone, Deserialize, Serialize)]
@@ -29,10 +32,12 @@ struct Row {
 }
 
 /// Checks this node. It fails only for package sources that it can't have: the checks are judged for all nodes at once.
-pub(super) fn check(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(super) fn check(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, part) = (step.plan()?, step.part()?);
     step.ask(part, Job::CheckSources, json!({ "nodes": plan.nodes }))?;
-    Ok(sharing(run(step, part, Job::Check)?))
+    let password = password::try_it(node, step)?;
+    let checked = run(step, part, Job::Check)?.map(|checked| Checked { password, ..checked });
+    Ok(step.sharing(checked))
 }
 
 /// Runs the checks of a job; nothing where the plan does not have it.
@@ -54,7 +59,7 @@ pub(super) fn run(step: &mut Step<'_>, part: &Part, job: Job) -> Result<Option<C
         }],
     };
     unproven.retain(|row| row.status == "failed" || row.status == "could_not_check");
-    Ok(Some(Checked { unproven }))
+    Ok(Some(Checked { unproven, password: Trial::NotMade }))
 }
 
 /// Refuses if a check has failed on any node. Else it notes what is left to prove, and claims the node at which controllers meet.
@@ -65,9 +70,17 @@ pub(super) fn judge(step: &mut Step<'_>) -> Result<Fields, Failure> {
         found.extend(step.shared::<Checked>(&part.host)?.map(|checked| (part, checked)));
     }
     verdict(&plan, &found, true)?;
+    for (_, checked) in &found {
+        if let Trial::Refused(reason) = &checked.password {
+            return Err(Failure::new(reason));
+        }
+    }
     let left: BTreeMap<String, Checked> =
         found.into_iter().map(|(part, left)| (part.host.clone(), left)).collect();
     for part in &mut plan.parts {
+        if left.get(&part.host).is_some_and(|left| left.password == Trial::Accepted) {
+            part.login = None;
+        }
         if let (Some(left), Some(rest)) = (left.get(&part.host), part.jobs.get_mut(&Job::CheckRest)) {
             // Names may have been skipped while /etc/hosts was about to change.
             let ids = left.unproven.iter().map(|row| row.id.as_str()).chain(["names-resolve"]);

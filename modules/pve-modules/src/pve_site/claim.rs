@@ -2,19 +2,26 @@
 //! one of its own: only the one that has claimed all nodes goes on.
 
 use ansible_module::Failure;
+use pve::Node;
 use serde_json::json;
 
+use super::password::{self, Trial};
 use super::plan::{Job, Part, standing};
 use super::probe;
-use super::step::{Fields, Step, sharing};
+use super::step::{Fields, Step};
 
 /// Claims this node, and begins the probe of the links unless another controller has changed the node meanwhile.
-pub(super) fn claim(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(super) fn claim(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     let part = step.part()?;
+    // Only where the member's API could not be reached before the nodes were prepared.
+    if let Trial::Refused(reason) = password::try_it(node, step)? {
+        return Err(Failure::new(reason));
+    }
     step.ask(part, Job::Claim, json!({}))?;
     step.say("claimed for this run");
     let facts = step.facts()?;
-    Ok(sharing(probe::listen(step, standing(&facts) != part.standing)?))
+    let measured = probe::listen(step, standing(&facts) != part.standing)?;
+    Ok(step.sharing(measured))
 }
 
 /// A claim is short, so that the next run need not wait long for a controller that has died. Where this was late, another controller

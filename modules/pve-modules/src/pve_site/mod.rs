@@ -5,11 +5,13 @@ mod check;
 mod claim;
 mod join;
 mod look;
+mod password;
 mod plan;
 mod prepare;
 mod probe;
 mod spec;
 mod step;
+mod summary;
 mod validate;
 
 use ansible_module::{Failure, Invocation, Module, Outcome};
@@ -32,16 +34,19 @@ pub fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Ou
     let args: Args = call.args()?;
     let mut step = Step::new(&args, call.check_mode, caller);
     let ended = match args.step {
+        Name::Begin => {
+            Err(Failure::new("the step \"begin\" runs on the controller: call it through Ansible"))
+        }
         Name::Look => look::look(node, &mut step),
         Name::Plan => plan::plan(&mut step),
         Name::Disarm => single(&mut step, &[Job::Disarm]),
         Name::Settle => single(&mut step, &[Job::SettleCreation, Job::SettleJoin]),
         Name::Arm => single(&mut step, &[Job::Arm]),
-        Name::Check => check::check(&mut step),
+        Name::Check => check::check(node, &mut step),
         Name::Judge => check::judge(&mut step),
         Name::Prepare => prepare::prepare(&mut step),
         Name::Return => prepare::bring_back(&mut step),
-        Name::Claim => claim::claim(&mut step),
+        Name::Claim => claim::claim(node, &mut step),
         Name::Measure => probe::measure(&mut step),
         Name::Recheck => look::look_again(node, &mut step),
         Name::Create => single(&mut step, &[Job::Create]),
@@ -53,6 +58,7 @@ pub fn run(node: &Node, call: &Invocation, caller: &mut Caller<'_>) -> Result<Ou
         Name::Trust => validate::trust(&mut step),
         Name::Validate => validate::validate(&mut step),
         Name::Compare => validate::compare(&mut step),
+        Name::Summarise => summary::summarise(&mut step),
     };
     step.end(ended)
 }

@@ -16,6 +16,7 @@ use crate::vocabulary::{AUTHOR, MSG, ROOT};
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Name {
+    Begin,
     Look,
     Plan,
     Disarm,
@@ -37,6 +38,7 @@ pub(super) enum Name {
     Trust,
     Validate,
     Compare,
+    Summarise,
 }
 
 /// Checked arguments.
@@ -83,16 +85,45 @@ const TABLE: Spec = Spec {
         &[
             "The step V(plan) makes one document of the facts and variables of all nodes: who acts, in which order, with which \
              arguments and deadlines. In every other step a node does its part of it, by calling other modules of this collection.",
-            "For these two roles only: options and results may change in any release. In a role of your own, use the other modules.",
+            "Every playbook begins with the step V(begin), which reaches no host: the controller warns of misspelt variables, and \
+             fails if O(node_groups) leaves no node to work on.",
+            "For these two roles and the collection's playbooks only: options and results may change in any release. In a role of your own, use the other modules.",
         ],
     )
 };
 
 const OPTIONS: &[Opt] = &[
     Opt::new("step", Kind::Str, &["The step."]).required().choices(&[
-        "look", "plan", "disarm", "settle", "arm", "check", "judge", "prepare", "return", "claim", "measure",
-        "recheck", "create", "admit", "join", "close", "release", "keep", "trust", "validate", "compare",
+        "begin",
+        "look",
+        "plan",
+        "disarm",
+        "settle",
+        "arm",
+        "check",
+        "judge",
+        "prepare",
+        "return",
+        "claim",
+        "measure",
+        "recheck",
+        "create",
+        "admit",
+        "join",
+        "close",
+        "release",
+        "keep",
+        "trust",
+        "validate",
+        "compare",
+        "summarise",
     ]),
+    Opt::new(
+        "node_groups",
+        Kind::List,
+        &["For the step V(begin): the groups of nodes that the inventory names."],
+    )
+    .elements(Kind::Str),
     Opt::new("plan", Kind::Dict, &["RV(document) of the latest plan."]),
     Opt::new("hosts", Kind::List, &["For a plan: as O(sddc.pve.pve_inventory_info#module:hosts)."])
         .elements(Kind::Dict),
@@ -114,6 +145,8 @@ const OPTIONS: &[Opt] = &[
         Kind::Str,
         &["The controller sends what each host has registered by this name as O(results)."],
     ),
+    Opt::new("with_password", Kind::Bool, &["The controller sends C(pve_join_password) as O(password)."])
+        .default("false"),
     Opt::new("reconnect", Kind::Bool, &["The controller opens a new connection for this step."])
         .default("false"),
     Opt::new("variables", Kind::Dict, &["Set by the controller: see O(roles)."]),
@@ -148,5 +181,7 @@ const RETURNS: &[Ret] = &[
         .returned("by steps that find something out"),
     Ret::new("is_proven", Kind::Bool, &["False where a member has shared no view."])
         .returned("by the step V(compare)"),
+    Ret::new("shown", Kind::Str, &["The lines that are shown on the screen."])
+        .returned("by the steps V(plan) and V(summarise)"),
     MSG,
 ];

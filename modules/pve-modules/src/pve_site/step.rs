@@ -83,6 +83,11 @@ impl<'a> Step<'a> {
         outcome.data
     }
 
+    /// As [`sharing`], but value by value where the step has a password.
+    pub fn sharing(&self, found: impl Serialize) -> Fields {
+        if self.args.password.is_some() { fields(json!({ "share": found })) } else { sharing(found) }
+    }
+
     pub fn say(&mut self, text: &str) {
         let separator = if self.outcome.msg.is_empty() { "" } else { "; " };
         self.outcome.msg = format!("{}{separator}{text}", self.outcome.msg);

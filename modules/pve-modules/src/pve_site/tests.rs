@@ -3,6 +3,7 @@
 
 mod joins;
 mod plans;
+mod screen;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,6 +28,8 @@ struct Run {
     is_check: bool,
     script_mark: Option<&'static str>,
     answer: Answer,
+    /// What the member's API answers to a login; nothing where it can't be reached.
+    api_status: Option<u16>,
     calls: Vec<Call>,
     /// What each host has registered last.
     results: Fields,
@@ -102,6 +105,7 @@ impl Run {
             is_check: false,
             script_mark: None,
             answer: Box::new(|_, _, _| None),
+            api_status: None,
             calls: Vec::new(),
             results: Fields::new(),
             plan: Value::Null,
@@ -153,7 +157,9 @@ impl Run {
             }
             (self.answer)(host, name, &args).unwrap_or_else(|| Ok(well(host, name, &args)))
         };
-        fields(run(&Fake::standalone(host, "10.88.0.1").node(), &call, &mut caller)).into()
+        let fake = Fake::standalone(host, "10.88.0.1");
+        screen::answer_logins(&fake, self.api_status);
+        fields(run(&fake.node(), &call, &mut caller)).into()
     }
 
     /// One step on all hosts that answer, which register its result.

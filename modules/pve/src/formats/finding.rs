@@ -159,7 +159,11 @@ impl Finding {
             Severity::Warning => "WARNING",
             Severity::Info => "INFO",
         };
-        let mut line = format!("[{word} {}] {}", self.id, self.finding);
+        self.line_after(&format!("{word} {}", self.id))
+    }
+
+    fn line_after(&self, label: &str) -> String {
+        let mut line = format!("[{label}] {}", self.finding);
         if !self.hint.is_empty() {
             let _ = write!(line, " ({})", self.hint);
         }
@@ -180,7 +184,8 @@ pub fn warning_lines(checks: &[Finding]) -> Vec<String> {
     shown
         .map(|check| match check.status {
             Status::Ignored => format!("ignored: {}", check.line()),
-            _ => check.line(),
+            // Whoever shows a warning says that it is one.
+            _ => check.line_after(&check.id),
         })
         .collect()
 }
@@ -222,6 +227,9 @@ mod tests {
         assert_eq!(fatal_lines(&[check.clone()]), ["[ERROR no-guests] guest 100 exists (move it away)"]);
         check.status = Status::Ignored;
         assert!(fatal_lines(&[check.clone()]).is_empty());
+        let warning =
+            Finding::of_check("subscription", Severity::Warning, Finding::failed("none", "buy one"));
+        assert_eq!(warning_lines(&[warning]), ["[subscription] none (buy one)"]);
         assert_eq!(warning_lines(&[check]), ["ignored: [ERROR no-guests] guest 100 exists (move it away)"]);
     }
 }

@@ -7,13 +7,14 @@ import pytest
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.plugins.action import ActionBase
 from ansible_collections.sddc.pve.plugins.action import pve_site
+from ansible_collections.sddc.pve.plugins.plugin_utils import _screen
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
 UNREACHABLE = "timed out"
 
 
 def template(value):
-    if "{{ missing }}" in value.values():
+    if isinstance(value, dict) and "{{ missing }}" in value.values():
         raise AnsibleError("'missing' is undefined")
     return value
 
@@ -33,10 +34,10 @@ def step(monkeypatch):
 
         monkeypatch.setattr(BinaryAction, "_run_module", answer)
         action = object.__new__(pve_site.ActionModule)
-        action._task = SimpleNamespace(args=args)
+        action._task = SimpleNamespace(args=args, no_log=False, _uuid="task")
         action._templar = SimpleNamespace(template=template)
         action._connection = SimpleNamespace(reset=lambda: events.append("reset"))
-        return action._run_module({"inventory_hostname": "a", **task_vars}), events
+        return action._run_module({"inventory_hostname": "a", "hostvars": {"a": {}}, **task_vars}), events
 
     return run
 
@@ -68,6 +69,55 @@ def test_only_hosts_of_the_play_share_their_results(step):
     }
     _result, [sent] = step({"after": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
     assert sent["results"] == {"a": {"share": 1}, "b": {"msg": "killed"}}
+
+
+def test_the_summary_learns_who_has_left_the_play(step):
+    hosts = {"ansible_play_hosts": ["a"], "ansible_play_hosts_all": ["a", "b"]}
+    hostvars = {"a": {}, "b": {"last": {"share": 2}}}
+    _result, [sent] = step({"step": "summarise", "after": "last"}, hostvars=hostvars, **hosts)
+    assert sent["results"] == {"a": {}, "b": {"share": 2, "has_left": True}}
+
+
+@pytest.mark.parametrize(
+    ("of_host", "of_play", "misspelt"),
+    [
+        ({"clustername": "a", "pve_lnk1": "b"}, {}, {"clustername": "cluster_name", "pve_lnk1": "pve_link1"}),
+        ({"clustername": "a", "cluster_name": "sddc-cluster", "pve_lnk1": "b", "pve_link1": "b"}, {}, {}),
+        ({"clustername": "a"}, {"cluster_name": "prod"}, {}),
+        ({"clustername": "a", "pve_lnk1": "b", "pve_spelling_ignore": "clustername,pve_lnk1"}, {}, {}),
+    ],
+)
+def test_the_plan_gets_the_near_misses_of_variables_that_are_not_set(step, of_host, of_play, misspelt):
+    variables = {"cluster_name": "sddc-cluster", **of_host, **of_play}
+    _result, [sent] = step({"roles": ["inventory"]}, hostvars={"a": of_host}, **variables)
+    assert sent["variables"]["misspelt"] == misspelt
+
+
+def test_a_password_goes_to_the_module_and_is_no_argument_of_the_task(monkeypatch):
+    monkeypatch.setattr(ActionBase, "_update_module_args", lambda *_: None)
+    action = object.__new__(pve_site.ActionModule)
+    action._task = SimpleNamespace(module_defaults=None, args={})
+    action._templar = SimpleNamespace(template=template)
+    for is_wanted in (True, False):
+        sent = {"with_password": is_wanted}
+        action._update_module_args("sddc.pve.pve_site", sent, {"pve_join_password": "hush"})
+        assert ("hush" in sent.values(), action._task.args) == (is_wanted, {})
+
+
+def test_a_diff_that_another_host_shows_is_one_line(step, monkeypatch, tmp_path):
+    monkeypatch.setattr(_screen.constants, "DEFAULT_LOCAL_TMP", str(tmp_path))
+    monkeypatch.setattr(_screen, "reader", lambda: _screen.Reader.PERSON)
+    keys = {"before": "", "after": "keys", "after_header": "/etc/keys"}
+
+    def shown_by(host):
+        own = {"before": "", "after": host, "after_header": "/etc/hosts"}
+        return step({}, [{"changed": True, "diff": [keys, own]}], inventory_hostname=host)[0]["diff"]
+
+    assert [diff["after"] for diff in shown_by("a")] == ["keys", "a"]
+    own, line = shown_by("b")
+    assert (own["after"], line) == ("b", {"prepared": "b has the same changes as a in: /etc/keys\n"})
+    monkeypatch.setattr(_screen, "reader", lambda: _screen.Reader.PROGRAM)
+    assert shown_by("c")[0] == keys
 
 
 def test_a_step_gets_the_new_connection_that_it_asks_for(step):

@@ -75,7 +75,7 @@ def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=Non
                 async_val=0,
                 check_mode=False,
                 diff=False,
-                failed_when=None,
+                delegate_to=None,
             )
             self._connection = SimpleNamespace(
                 has_pipelining=True,
@@ -391,30 +391,17 @@ def test_a_shared_remote_tmp_serves_each_user_from_a_cache_of_their_own(host, tm
     assert json.dumps(result["by"]) == json.dumps(f"{shared}/sddc.pve-0123456789abcdef/pve")
 
 
-def says(shipped, result):
-    shipped.write_text(f"#!/bin/sh\ncat >/dev/null; printf %s '{json.dumps(result)}'\n")
-    for cached in (_binary.checksums, _binary.whole):
-        cached.cache_clear()
+@pytest.mark.parametrize(
+    ("before", "has_remedy"), [("", True), ("WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! ", False)]
+)
+def test_an_unknown_host_key_has_a_remedy_and_a_changed_one_has_not(host, action, before, has_remedy):
+    def fail(*_arguments, **_options):
+        raise AnsibleConnectionFailure(f"{before}Host key verification failed.")
 
-
-def test_lines_for_a_person_are_printed_as_they_are_and_a_failure_says_the_rest_in_one(
-    shipped, action, monkeypatch
-):
-    printed = []
-    screen = SimpleNamespace(display=printed.append, vv=lambda *_a, **_o: None)
-    monkeypatch.setattr(_binary, "display", screen)
-    says(shipped, {"changed": False, "msg": "well", "shown": "a\nb"})
-    assert action.run(task_vars={})["msg"] == "well"
-    says(shipped, {"failed": True, "msg": "short", "shown": "c"})
-    with pytest.raises(AnsibleActionFail) as failure:
-        action.run(task_vars={})
-    assert printed == ["a\nb", "c"]
-    assert failure.value.omit_exception_key
-    assert (failure.value.result["msg"], "shown" in failure.value.result) == ("short", False)
-    # Whoever reads the output with a program finds them in the result.
-    monkeypatch.setattr(_binary.constants, "DEFAULT_STDOUT_CALLBACK", "ansible.posix.json")
-    assert action.run(task_vars={})["msg"] == "c"
-    assert len(printed) == 2
+    host.execute = fail
+    with pytest.raises(AnsibleConnectionFailure) as failure:
+        action.run(task_vars={"inventory_hostname": "pve1"})
+    assert ("host key of pve1 yet: log in to it once" in str(failure.value)) == has_remedy
 
 
 def test_a_host_that_cannot_be_reached_is_skipped_where_the_playbook_tells_of_it(host, action):

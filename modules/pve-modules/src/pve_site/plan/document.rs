@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::pve_site::join::Key;
+use crate::pve_site::password::Login;
 use crate::pve_site::step::{Fields, fields};
 
 /// What is to be done next. The role has a task file of each name.
@@ -107,6 +108,8 @@ pub(in crate::pve_site) struct Part {
     pub runs_script: bool,
     pub is_joining: bool,
     pub needs_password: bool,
+    /// Where its password is yet to be tried.
+    pub login: Option<Login>,
     /// The node as a member admits it.
     pub newcomer: Fields,
     /// Its place in the cluster when the plan was made.
@@ -141,6 +144,8 @@ pub(in crate::pve_site) struct Plan {
     pub expected: Vec<String>,
     /// Members that were off before this run, and that it did not reach.
     pub absent: Vec<String>,
+    /// How many nodes may fail once all have joined.
+    pub tolerated_failures: Option<usize>,
 }
 
 impl Plan {
@@ -175,6 +180,7 @@ impl Plan {
             "waves": self.waves,
             "has_failed_join": self.parts.iter().any(|part| part.failure.is_some()),
             "needs_password": hosts(&|part| part.needs_password),
+            "tries_password": hosts(&|part| part.login.is_some()),
             "acts": {
                 "disarm": with(&[Job::Disarm]),
                 "settle": with(&[Job::SettleCreation, Job::SettleJoin]),

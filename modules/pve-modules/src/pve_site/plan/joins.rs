@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::Job;
 use super::jobs::{Draft, merged};
 use super::variables::{Cluster, Method};
+use super::{Job, Phase};
+use crate::pve_site::password::Login;
 use crate::pve_site::step::fields;
 
 /// Adds the jobs of this host's join, if it joins.
@@ -17,6 +18,9 @@ pub(super) fn add(draft: &mut Draft<'_>, variables: &Cluster) {
     let node = decided.node(name);
     draft.part.is_joining = true;
     draft.part.needs_password = matches!(method, Method::Api | Method::Expect);
+    if draft.part.needs_password {
+        draft.part.login = login(draft, variables);
+    }
     draft.part.newcomer = fields(
         json!({ "name": name, "address": node["address"], "links": node["links"], "nodeid": node["nodeid"], "votes": node["votes"] }),
     );
@@ -58,6 +62,23 @@ pub(super) fn add(draft: &mut Draft<'_>, variables: &Cluster) {
             draft.add(Job::Revoke, json!({ "type": credential["type"], "state": "absent" }));
         }
     }
+}
+
+/// Where the password can be tried. The user's script may set it; and what is wrong with a fingerprint is for the join to say.
+fn login(draft: &Draft<'_>, variables: &Cluster) -> Option<Login> {
+    let situation = draft.situation;
+    let has_script_run = situation.passed.contains(&Phase::Ready) && !situation.is_check;
+    if !has_script_run && situation.hosts.iter().any(|host| host.look.is_script_due) {
+        return None;
+    }
+    let member =
+        situation.hosts.iter().find(|host| Some(&host.name) == situation.decided.primary.as_ref())?;
+    let fingerprint = variables.pve_join_fingerprint.as_str().or(member.facts.fingerprint.as_deref())?;
+    Some(Login {
+        member: member.name.clone(),
+        address: situation.decided.node(&member.name)["address"].as_str()?.parse().ok()?,
+        fingerprint: fingerprint.parse().ok()?,
+    })
 }
 
 /// What the member issues. A credential lasts as long as the join may take, and its undoing over ssh: it expires by itself should

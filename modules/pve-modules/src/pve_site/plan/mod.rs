@@ -4,10 +4,13 @@
 mod document;
 mod jobs;
 mod joins;
+mod preview;
+mod spelling;
 mod variables;
 
 use ansible_module::{Failure, Outcome};
 use pve::formats::facts::{ClusterState, NodeFacts};
+use pve::formats::inventory;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -41,6 +44,7 @@ struct Decided {
     behind: Vec<String>,
     disarms_ha: bool,
     outgrown: Vec<String>,
+    forecast: Vec<Value>,
     notes: Vec<String>,
     report: Vec<String>,
 }
@@ -99,10 +103,14 @@ pub(super) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         hosts.first().ok_or_else(|| Failure::new("no host has answered: run the step \"look\" first"))?;
     let cluster_name = &first.variables.inventory.cluster_name;
     let decided = decide(step, &hosts, &nodes)?;
+    spelling::refuse_lasting(&hosts, &decided)?;
     let mut shown = Vec::new();
+    if earlier.is_none() && first.variables.cluster.is_some() {
+        shown = preview::lines(cluster_name, &hosts, &decided)?;
+    }
     match earlier.filter(|earlier| earlier.phase == Phase::Form && decided.is_forming()) {
         Some(claimed) => shown = [decided.report.clone(), judge(step, claimed, &hosts)?].concat(),
-        None if !decided.is_forming() && earlier.is_none() => shown.clone_from(&decided.notes),
+        None if !decided.is_forming() && earlier.is_none() => shown.extend_from_slice(&decided.notes),
         None => {}
     }
 
@@ -148,6 +156,11 @@ pub(super) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         passed,
         parts,
         expected,
+        tolerated_failures: decided
+            .forecast
+            .last()
+            .map(|last| read(&last["after"]["tolerated_failures"], "the forecast"))
+            .transpose()?,
         primary: decided.primary,
         waves: decided.waves,
         peers: decided.peers,
@@ -215,8 +228,11 @@ fn valid(written: &[Value], looks: &[Option<Look>]) -> Result<(), Failure> {
             }
         }
     }
-    let lines: Vec<String> =
-        mistakes.iter().map(|(hosts, text)| format!("{}: {text}", hosts.join(", "))).collect();
+    let line = |(hosts, text): &(Vec<&str>, &str)| {
+        let cause = inventory::comment_in(text).map(|cause| format!(": {cause}")).unwrap_or_default();
+        format!("{}: {text}{cause}", hosts.join(", "))
+    };
+    let lines: Vec<String> = mistakes.iter().map(line).collect();
     match lines.is_empty() {
         true => Ok(()),
         false => {

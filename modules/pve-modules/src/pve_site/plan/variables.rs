@@ -1,6 +1,8 @@
 //! The variables of a host, by role. Their types, defaults and meanings are in each role's `meta/argument_specs.yml`, by which the
 //! controller has checked and converted them. What is only handed on to a module has no type here.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -10,6 +12,9 @@ pub(super) struct Variables {
     pub inventory: Inventory,
     pub cluster: Option<Cluster>,
     pub node_prepare: Option<Prepare>,
+    /// Names that are nearly those of variables that the host lacks, each with that variable.
+    #[serde(default)]
+    pub misspelt: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]

@@ -175,6 +175,9 @@ impl WantedNode {
 
 /// Why a name cannot be a cluster's; `None` when it can (pve-cluster: `pve-node`, at most 15 characters).
 pub fn cluster_name_fault(name: &str) -> Option<String> {
+    if let Some(cause) = comment_in(name) {
+        return Some(format!("{name:?} is not a valid cluster name: {cause}"));
+    }
     if name.len() > 15 {
         return Some(format!("cluster name {name:?} has {} characters: 15 at most", name.len()));
     }
@@ -182,6 +185,14 @@ pub fn cluster_name_fault(name: &str) -> Option<String> {
         format!("{name:?} is not a valid cluster name: use 1 to 15 letters, digits or hyphens, no hyphen at either \
                  end")
     })
+}
+
+/// Why a text that was refused is as it is, if it looks like a value with a comment behind it.
+pub fn comment_in(text: &str) -> Option<&'static str> {
+    let mut words = text.split_whitespace().skip(1);
+    words.any(|word| word.starts_with(['#', ';'])).then_some(
+        "in the vars section of an INI inventory, a comment behind a value is part of the value: put the comment on a line of its own",
+    )
 }
 
 /// Whether a text is a node name (PVE::JSONSchema, format `pve-node`).

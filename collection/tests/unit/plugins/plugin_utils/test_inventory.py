@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What is said of an inventory before any host is reached."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import (
+    COLLECTION,
+    near_misses,
+    our_variables,
+)
+
+# Of lae.proxmox, of roles that manage guests, and of anybody.
+OF_OTHERS = """
+pve_group pve_groups pve_users pve_roles pve_acls pve_pools pve_storages pve_cluster_enabled
+pve_cluster_clustername pve_cluster_addr0 pve_cluster_addr1 pve_cluster_ha_groups pve_ceph_enabled pve_ceph_nodes
+pve_ceph_fs pve_ceph_mon_group pve_repository_line pve_extra_packages pve_ssh_port pve_manage_ssh pve_watchdog
+pve_datacenter_cfg pve_host pve_hosts pve_node pve_nodes pve_port pve_user pve_password pve_api_host pve_vmid
+pxe_address pbs_group ve_group cluster cluster_id cluster_nodes cluster_domain k8s_cluster_name address link1
+"""
+
+
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ("clustername", "cluster_name"),
+        ("CLUSTER_NAME", "cluster_name"),
+        ("cluster-name", "cluster_name"),
+        ("cluster_nmae", "cluster_name"),
+        ("pve_cluster_name", "cluster_name"),
+        ("pve_lnk1", "pve_link1"),
+        ("pve_link_1", "pve_link1"),
+        ("pev_link1", "pve_link1"),
+        ("pve_node_id", "pve_nodeid"),
+        ("pve_join_metod", "pve_join_method"),
+        ("pve_monitorng_smarthots", "pve_monitoring_smarthost"),
+        ("pve_check_timout", "pve_check_timeout"),
+    ],
+)
+def test_a_slip_is_found(written, meant):
+    assert near_misses([written], [], None) == {written: meant}
+
+
+def test_no_other_variable_is_taken_for_one():
+    assert near_misses([*OF_OTHERS.split(), *our_variables()], [], None) == {}
+    assert near_misses(["pve_cluster_name"], ["cluster_name"], None) == {}
+    assert near_misses(["clustername", "pve_lnk1"], [], ["clustername, pve_lnk1"]) == {}
+
+
+@pytest.fixture
+def begin(tmp_path):
+    """Run the playbook that all others begin with, twice as deploy does, and return all that it prints."""
+
+    def run(*arguments, **settings):
+        (tmp_path / "own.yml").write_text("- import_playbook: sddc.pve.nodes\n" * 2)
+        environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "LC_ALL": "C.UTF-8"}
+        settings["collections_path"] = str(COLLECTION.parents[2])
+        environment |= {f"ANSIBLE_{name.upper()}": value for name, value in settings.items()}
+        command = [sys.executable, "-m", "ansible", "playbook", "own.yml", *arguments]
+        done = subprocess.run(
+            command, env=environment, cwd=tmp_path, input="", capture_output=True, text=True, check=False
+        )
+        return done.returncode, done.stdout + done.stderr
+
+    return run
+
+
+@pytest.mark.parametrize("callback", ["default", "minimal", "oneline"])
+def test_each_near_miss_is_warned_of_once_wherever_it_stands(begin, tmp_path, callback):
+    (tmp_path / "hosts.ini").write_text("[proxmox_nodes]\na\nb\n[proxmox_nodes:vars]\nclustername=prod\n")
+    (tmp_path / "host_vars").mkdir()
+    (tmp_path / "host_vars/b.yml").write_text("pve_lnk1: '{{ never_evaluated }}'\n")
+    code, output = begin("-i", "hosts.ini", "-e", "pve_join_metod=api", stdout_callback=callback)
+    assert code == 0, output
+    for text in ("clustername: did you mean cluster_name?", "pve_lnk1 of b: did", "pve_join_metod: did"):
+        assert " ".join(output.split()).count(text) == 1, output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "remedy"),
+    [
+        ([], "name your inventory with -i hosts.ini"),
+        (["-i", "missing.ini"], "missing.ini: correct the file"),
+        (["-i", "a,"], "name the group of your nodes with -e pve_group=NAME"),
+    ],
+)
+def test_without_nodes_the_remedy_fits_the_cause(begin, arguments, remedy):
+    code, output = begin(*arguments)
+    assert (code, remedy in output) == (2, True), output
