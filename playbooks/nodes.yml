@@ -1,5 +1,6 @@
 ---
 # Every playbook begins with this one. Without it, a group or inventory that is misspelt would end well with nothing done.
+# It warns of misspelt variables, too.
 - name: Find the nodes in the inventory
   # localhost is there for an inventory that has no host at all.
   hosts: all,localhost
@@ -11,4 +12,6 @@
       sddc.pve.pve_site:
         step: begin
         node_groups: "{{ __pve_groups or [__pve_group] }}"
+      # The first host may be anybody's, with a connection that can't even be loaded here.
+      delegate_to: localhost
       run_once: true

@@ -88,7 +88,7 @@ class ActionModule(BinaryAction):
         """Pass on the user's `module_defaults`, which are meant for the modules that a step calls."""
         super()._update_module_args(module_name, module_args, task_vars, **options)
         # Not among the arguments of the task, so its result need not be hidden.
-        if module_args.get("with_password"):
+        if module_args.get("logs_in"):
             module_args["password"] = self._templar.template(task_vars["pve_join_password"])
         found: dict[str, dict[str, Any]] = {}
         for defaults in self._task.module_defaults or []:

@@ -23,7 +23,7 @@ from ansible.errors import AnsibleActionFail, AnsibleActionSkip, AnsibleConnecti
 from ansible.module_utils.common.json import Direction, get_module_encoder
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
-from ansible_collections.sddc.pve.plugins.plugin_utils._screen import show, without_bulk
+from ansible_collections.sddc.pve.plugins.plugin_utils._screen import show, warn, without_bulk
 
 if TYPE_CHECKING:
     from ansible.plugins.connection import ConnectionBase
@@ -217,6 +217,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
             if failure is error:
                 raise
             raise failure from None
+        warn(result)
         return without_bulk(show(result, self._task), self._task)
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:

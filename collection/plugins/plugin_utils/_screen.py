@@ -8,6 +8,8 @@ Knows the callbacks and the task around a result, and nothing of what a module d
 
 from __future__ import annotations
 
+import contextvars
+import difflib
 import enum
 import functools
 import hashlib
@@ -89,6 +91,17 @@ def show(result: dict[str, Any], task: Any) -> dict[str, Any]:
     return result
 
 
+def warn(result: dict[str, Any]) -> None:
+    """Show the warnings of a result, which oneline and display_ok_hosts=false would leave out.
+
+    Ansible shows each text once, so other callbacks do not repeat them.
+    """
+    for warning in result.get("warnings") or []:
+        if isinstance(warning, str) and reader() is not Reader.PROGRAM:
+            # Within the context of a task, core would only add it to the result.
+            contextvars.Context().run(display.warning, warning)
+
+
 def without_bulk(result: dict[str, Any], task: Any) -> dict[str, Any]:
     """Return a failure without its large lists and mappings, if they would do nothing but fill the screen."""
     if not result.get("failed"):
@@ -133,6 +146,15 @@ def is_read_from_outside() -> bool:
     )
 
 
+def as_printed(diff: dict[str, Any]) -> Any:
+    """Return what is printed of a diff: files may differ far from the lines that change."""
+    texts = [diff.get("before"), diff.get("after")]
+    if not all(isinstance(text, str) for text in texts):
+        return diff
+    before, after = (str(text).splitlines(keepends=True) for text in texts)
+    return {**diff, "before": None, "after": [*difflib.unified_diff(before, after, n=constants.DIFF_CONTEXT)]}
+
+
 def with_each_diff_once(result: dict[str, Any], task: Any, host: str) -> dict[str, Any]:
     """Return a result in which a diff that another host of the task shows is one line that names that host.
 
@@ -144,7 +166,7 @@ def with_each_diff_once(result: dict[str, Any], task: Any, host: str) -> dict[st
     own: list[dict[str, Any]] = []
     same_as: dict[str, list[str]] = {}
     for diff in result["diff"] if isinstance(result["diff"], list) else [result["diff"]]:
-        digest = hashlib.sha256(json.dumps([task._uuid, diff]).encode()).hexdigest()  # noqa: SLF001
+        digest = hashlib.sha256(json.dumps([task._uuid, as_printed(diff)]).encode()).hexdigest()  # noqa: SLF001
         mark = Path(constants.DEFAULT_LOCAL_TMP) / f"sddc.pve-diff-{digest}"
         try:
             mark.symlink_to(host)

@@ -101,7 +101,7 @@ def screen(tmp_path):
         ]
         if playbook == "runner":
             command = [sys.executable, "-m", "ansible_runner", "run", ".", "-p", str(tmp_path / "own.yml")]
-            command += ["--cmdline", f"-i {hosts} -c local"]
+            command += [f"--cmdline=-i {hosts} -c local"]
             environment["PATH"] = f"{Path(sys.executable).parent}:{environment['PATH']}"
         done = subprocess.run(
             command,

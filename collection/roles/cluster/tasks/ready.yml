@@ -4,7 +4,7 @@
   sddc.pve.pve_site:
     step: check
     plan: "{{ __pve_plan.document }}"
-    with_password: "{{ inventory_hostname in __pve_plan.tries_password }}"
+    logs_in: "{{ inventory_hostname in __pve_plan.tries_password }}"
   when: inventory_hostname in __pve_plan.acts.check
   register: __pve_step
   any_errors_fatal: true

@@ -113,6 +113,7 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
     };
     same("status of the run", &"successful", &read("status")?.trim())?;
     same("its exit code", &"0", &read("rc")?.trim())?;
+    ensure!(read("stdout")?.contains(" is healthy."), "the job's output has no summary");
     let mut ours = 0;
     for event in files.iter().filter(|path| path.parent().is_some_and(|dir| dir.ends_with("job_events"))) {
         let event: Value = serde_json::from_str(&fs::read_to_string(event)?)?;

@@ -65,6 +65,10 @@ const BARE: &[Line] = &[
 const FORMING: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.site --check --diff"),
     line("ansible-playbook -i hosts.ini sddc.pve.site"),
+    Line {
+        typed: "ansible-playbook -i hosts.ini site.yml",
+        given: |reader| reader.writes("site.yml", "- import_playbook: sddc.pve.site\n"),
+    },
     line("ansible-playbook -i hosts.ini sddc.pve.check"),
 ];
 

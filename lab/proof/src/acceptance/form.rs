@@ -54,6 +54,7 @@ pub fn check_mode(scene: &Scene<'_>) -> Result<()> {
     for word in [["create", "join", "config_version", &ring0, &ring1].as_slice(), &waves].concat() {
         ensure!(run.output.contains(word), "the check run does not show {word:?}");
     }
+    same("diffs of the host keys", &1, &run.output.matches("+++ after: /etc/ssh/ssh_known_hosts2").count())?;
     let would = |task: &str| run.changed.iter().filter(|line| line.ends_with(task)).count();
     same("creations predicted", &1, &would("Create the cluster"))?;
     same("joins predicted", &2, &would("Join the cluster"))?;

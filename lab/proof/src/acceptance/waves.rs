@@ -48,6 +48,10 @@ pub fn first_fails(scene: &Scene<'_>) -> Result<()> {
     }
     let run = scene.play("site.yml", "both-fail").run()?;
     ensure!(!run.is_success, "two nodes joined without corosync");
+    ensure!(
+        run.output.contains("is not complete: pve2, pve3 did not join."),
+        "the run ends without its summary"
+    );
     scene.sh(nodes[0], "touch /etc/pve/writable && rm /etc/pve/writable")?;
     let listed = scene.sh(nodes[0], "grep -c 'name: pve' /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
     same("what is listed", &"1\npve1\n", &listed.as_str())?;

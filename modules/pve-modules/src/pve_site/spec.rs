@@ -145,7 +145,7 @@ const OPTIONS: &[Opt] = &[
         Kind::Str,
         &["The controller sends what each host has registered by this name as O(results)."],
     ),
-    Opt::new("with_password", Kind::Bool, &["The controller sends C(pve_join_password) as O(password)."])
+    Opt::new("logs_in", Kind::Bool, &["The controller sends C(pve_join_password) as O(password)."])
         .default("false"),
     Opt::new("reconnect", Kind::Bool, &["The controller opens a new connection for this step."])
         .default("false"),

@@ -99,7 +99,7 @@ def test_a_password_goes_to_the_module_and_is_no_argument_of_the_task(monkeypatc
     action._task = SimpleNamespace(module_defaults=None, args={})
     action._templar = SimpleNamespace(template=template)
     for is_wanted in (True, False):
-        sent = {"with_password": is_wanted}
+        sent = {"logs_in": is_wanted}
         action._update_module_args("sddc.pve.pve_site", sent, {"pve_join_password": "hush"})
         assert ("hush" in sent.values(), action._task.args) == (is_wanted, {})
 
@@ -107,17 +107,19 @@ def test_a_password_goes_to_the_module_and_is_no_argument_of_the_task(monkeypatc
 def test_a_diff_that_another_host_shows_is_one_line(step, monkeypatch, tmp_path):
     monkeypatch.setattr(_screen.constants, "DEFAULT_LOCAL_TMP", str(tmp_path))
     monkeypatch.setattr(_screen, "reader", lambda: _screen.Reader.PERSON)
-    keys = {"before": "", "after": "keys", "after_header": "/etc/keys"}
 
     def shown_by(host):
+        # The files differ far above the change.
+        start = host + "\n" * 9
+        keys = {"before": start, "after": f"{start}keys", "after_header": "/etc/keys"}
         own = {"before": "", "after": host, "after_header": "/etc/hosts"}
         return step({}, [{"changed": True, "diff": [keys, own]}], inventory_hostname=host)[0]["diff"]
 
-    assert [diff["after"] for diff in shown_by("a")] == ["keys", "a"]
+    assert [diff["after_header"] for diff in shown_by("a")] == ["/etc/keys", "/etc/hosts"]
     own, line = shown_by("b")
     assert (own["after"], line) == ("b", {"prepared": "b has the same changes as a in: /etc/keys\n"})
     monkeypatch.setattr(_screen, "reader", lambda: _screen.Reader.PROGRAM)
-    assert shown_by("c")[0] == keys
+    assert shown_by("c")[0]["after_header"] == "/etc/keys"
 
 
 def test_a_step_gets_the_new_connection_that_it_asks_for(step):

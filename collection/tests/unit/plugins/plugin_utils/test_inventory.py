@@ -69,11 +69,13 @@ def begin(tmp_path):
 
 @pytest.mark.parametrize("callback", ["default", "minimal", "oneline"])
 def test_each_near_miss_is_warned_of_once_wherever_it_stands(begin, tmp_path, callback):
-    (tmp_path / "hosts.ini").write_text("[proxmox_nodes]\na\nb\n[proxmox_nodes:vars]\nclustername=prod\n")
+    stranger = "first ansible_connection=not_installed ansible_host='{{ missing }}' pve_vote=1\n"
+    nodes = "[proxmox_nodes]\na\nb\n[proxmox_nodes:vars]\nclustername=prod\n"
+    (tmp_path / "hosts.ini").write_text(stranger + nodes)
     (tmp_path / "host_vars").mkdir()
     (tmp_path / "host_vars/b.yml").write_text("pve_lnk1: '{{ never_evaluated }}'\n")
     code, output = begin("-i", "hosts.ini", "-e", "pve_join_metod=api", stdout_callback=callback)
-    assert code == 0, output
+    assert (code, "pve_vote" in output) == (0, False), output
     for text in ("clustername: did you mean cluster_name?", "pve_lnk1 of b: did", "pve_join_metod: did"):
         assert " ".join(output.split()).count(text) == 1, output
 

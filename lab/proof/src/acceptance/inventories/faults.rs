@@ -55,6 +55,22 @@ pub const FEW: &[Fault] = &[
         |b, at, _| b.set(at, "pve_link1", address(at, LINKS[1])),
         &["HOST", "pve_link1|link 1|links"],
     ),
+    fault(
+        "cluster-name-misspelt",
+        |b, _, _| {
+            b.vars.retain(|(name, _)| name != "cluster_name");
+            b.set_for_all("clustername", "homelab");
+        },
+        &["clustername", "did you mean cluster_name?", "pve_spelling_ignore=clustername"],
+    ),
+    fault(
+        "password-wrong",
+        |b, _, _| {
+            b.set_for_all("pve_join_method", "api");
+            b.set_for_all("pve_join_password", "Wrong-Pass-77");
+        },
+        &["can't log in to pve1 with pve_join_password", "nothing was changed"],
+    ),
 ];
 
 /// All others.

@@ -218,12 +218,18 @@ fn played(scene: &Scene<'_>, form: &Form) -> Result<()> {
     let dir = controller.path("").display().to_string();
     let args: Vec<String> = form.args.iter().map(|arg| arg.replace("@dir/", &dir)).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    controller.succeed("site.yml", "first", form.file, &args)?;
+    let first = controller.succeed("site.yml", "first", form.file, &args)?;
     are_members(scene, nodes, form.links)?;
     controller.reaches_all(form.file, &args)?;
     let again = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
     ensure!(again.is_success, "the second run failed:\n{}", shown(&again));
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure!(first.output.contains(" will be created."), "the first run does not name the cluster beforehand");
+    for run in [&first, &again] {
+        let end = shown(run);
+        let words = [" is healthy.", "the failure of any 1 node", "https://"];
+        ensure!(words.iter().all(|word| end.contains(word)), "the run ends without its summary:\n{end}");
+    }
     for node in nodes.iter().filter(|_| form.args.contains(&SCRIPT)) {
         same(
             "runs of the script",
