@@ -15,7 +15,8 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import (
 # Of lae.proxmox, of roles that manage guests, and of anybody.
 OF_OTHERS = """
 pve_group pve_groups pve_users pve_roles pve_acls pve_pools pve_storages pve_cluster_enabled
-pve_cluster_clustername pve_cluster_addr0 pve_cluster_addr1 pve_cluster_ha_groups pve_ceph_enabled pve_ceph_nodes
+pve_cluster_clustername pve_cluster_addr0 pve_cluster_addr1 pve_cluster_ha_groups pve_ceph_enabled
+pve_ceph_nodes
 pve_ceph_fs pve_ceph_mon_group pve_repository_line pve_extra_packages pve_ssh_port pve_manage_ssh pve_watchdog
 pve_datacenter_cfg pve_host pve_hosts pve_node pve_nodes pve_port pve_user pve_password pve_api_host pve_vmid
 pxe_address pbs_group ve_group cluster cluster_id cluster_nodes cluster_domain k8s_cluster_name address link1
