@@ -57,6 +57,8 @@ def begin(tmp_path):
     def run(*arguments, **settings):
         (tmp_path / "own.yml").write_text("- import_playbook: sddc.pve.nodes\n" * 2)
         environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "LC_ALL": "C.UTF-8"}
+        # It runs from the collection itself, which stays as it is.
+        environment["PYTHONDONTWRITEBYTECODE"] = "1"
         settings["collections_path"] = str(COLLECTION.parents[2])
         environment |= {f"ANSIBLE_{name.upper()}": value for name, value in settings.items()}
         command = [sys.executable, "-m", "ansible", "playbook", "own.yml", *arguments]
