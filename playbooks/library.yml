@@ -17,7 +17,11 @@
     __pve_former: "{{ (lookup('ansible.builtin.file', __pve_plugins ~ '/../meta/runtime.yml') | from_yaml).plugin_routing.modules | list }}"
     __pve_unknown: "{{ __pve_modules | reject('in', __pve_known + __pve_former) | list }}"
   tasks:
-    - name: Check the names
+    - name: Check the names of the variables
+      sddc.pve.pve_site:
+        step: begin
+
+    - name: Check the names of the modules
       ansible.builtin.assert:
         that: __pve_modules | length > 0 and __pve_unknown | length == 0
         fail_msg: >-

@@ -90,7 +90,7 @@ const TABLE: Spec = Spec {
         )
         .elements(Kind::Dict)
         .required()
-        .options(&NODE),
+        .options(NODE),
         Opt::new(
             "only_pending",
             Kind::Bool,

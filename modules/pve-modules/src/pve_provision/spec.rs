@@ -135,7 +135,7 @@ const TABLE: Spec = Spec {
         .choices(&["present", "absent"]),
         Opt::new("nodes", Kind::List, &["All nodes of the inventory. Installation settings are needed for those in O(reinstall) only."])
             .elements(Kind::Dict)
-            .options(&NODE)
+            .options(NODE)
             .default("[]"),
         Opt::new("reinstall", Kind::List, &["Nodes that are reinstalled, by node name or name in the inventory. Their disks are wiped."])
             .elements(Kind::Str)

@@ -34,7 +34,9 @@ fn beside(
 }
 
 /// The second at which `pvecm add` ran, and the groups at that moment.
-fn watch_pvecm(fake: &Fake, cluster: &Arc<Mutex<Cluster>>) -> Arc<Mutex<Vec<(u64, Vec<String>)>>> {
+type Moment = (u64, Vec<String>);
+
+fn watch_pvecm(fake: &Fake, cluster: &Arc<Mutex<Cluster>>) -> Arc<Mutex<Vec<Moment>>> {
     let seen = Arc::new(Mutex::new(Vec::new()));
     let (noted, cluster) = (seen.clone(), cluster.clone());
     fake.on(move |machine, cmd| {
