@@ -3,13 +3,14 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
 
 use crate::command::Cmd;
 use crate::elf::Elf;
 use crate::project::Project;
-use crate::tool;
+use crate::{stage, tool};
 
 /// All programs of the collection.
 pub const PROGRAMS: [&str; 3] = ["pve", "pve-provision", LAB];
@@ -57,7 +58,7 @@ pub fn build(project: &Project, target: Option<&str>) -> Result<Binary> {
 
 /// The same for any program.
 pub fn build_program(project: &Project, program: &'static str, target: Option<&str>) -> Result<Binary> {
-    let binary = compile(project, program, target, &[], &rustflags(project))?;
+    let binary = compile(project, program, target)?;
     let bytes = fs::read(&binary.path)?;
     if program == PROGRAMS[0] && has(&bytes, WEB_SERVER) {
         bail!(
@@ -75,23 +76,55 @@ pub fn build_program(project: &Project, program: &'static str, target: Option<&s
     Ok(binary)
 }
 
-/// Builds a program for this machine, quickly: it serves a test, and may be large and slow. What is never called, as glibc's
-/// look-up of names, stays in it.
-pub fn build_quickly(project: &Project, program: &'static str) -> Result<Binary> {
-    let quick = ["opt-level=0", "lto=\"off\"", "codegen-units=64", "incremental=true", "strip=true"];
-    let quick = quick.map(|setting| format!("profile.release.{setting}"));
-    compile(project, program, None, &quick, STATIC)
+/// Cargo in the development build: unoptimised, static and of the whole workspace. Unit tests, the programs that tests stage, the
+/// emulator and the lab's tools all come from it, so that no crate is compiled twice.
+pub fn development(project: &Project, command: &str) -> Result<Cmd> {
+    tool::linker()?;
+    // Only with a target does cargo keep the flag from procedural macros, which can't be static.
+    Ok(Cmd::cargo()
+        .args([command, "--locked", "--workspace", "--target", &host()?])
+        .env("CARGO_ENCODED_RUSTFLAGS", STATIC)
+        .env("CARGO_TARGET_DIR", project.cargo_target())
+        .dir(project.root()))
 }
 
-/// Builds an example of the workspace, and returns its path. With the features of all members it shares every library with the
-/// unit tests.
+/// Where the development build has a program, or `examples/NAME`.
+pub fn developed(project: &Project, name: &str) -> Result<PathBuf> {
+    Ok(project.cargo_target().join(host()?).join("debug").join(name))
+}
+
+/// Builds all programs and examples for tests, once. With examples, crates have the features that unit tests need.
+pub fn develop(project: &Project) -> Result<()> {
+    static IS_BUILT: Mutex<bool> = Mutex::new(false);
+    let mut is_built = IS_BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+    if !*is_built && !stage::is_fresh(project) {
+        development(project, "build")?.args(["--bins", "--examples"]).run()?;
+        *is_built = true;
+    }
+    Ok(())
+}
+
+/// The collection's programs as tests have them: large and slow, and what is never called stays in them.
+pub fn for_tests(project: &Project) -> Result<Vec<Binary>> {
+    develop(project)?;
+    PROGRAMS.into_iter().map(|program| checked(program, developed(project, program)?)).collect()
+}
+
+/// Only the program of the nodes, for a checkout of an earlier release.
+pub fn of_release(project: &Project) -> Result<Binary> {
+    let program = PROGRAMS[0];
+    let settings = ["profile.dev.strip=true", "profile.dev.debug=false", "profile.dev.incremental=false"];
+    let settings = settings.into_iter().flat_map(|setting| ["--config", setting]);
+    development(project, "build")?.args(["--bin", program]).args(settings).run()?;
+    checked(program, developed(project, program)?)
+}
+
+/// Builds an example of the workspace, and returns its path.
 pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
-    tool::linker()?;
-    Cmd::cargo()
-        .args(["build", "--quiet", "--locked", "--workspace", "--example", name])
-        .dir(project.root())
-        .run()?;
-    Ok(project.cargo_target().join("debug/examples").join(name))
+    if !stage::is_fresh(project) {
+        development(project, "build")?.args(["--example", name]).run()?;
+    }
+    developed(project, &format!("examples/{name}"))
 }
 
 /// The crate of a program.
@@ -99,14 +132,7 @@ pub(crate) fn package(program: &str) -> &'static str {
     if program == LAB { "lab-modules" } else { "pve-modules" }
 }
 
-/// With these settings of cargo beside those of the checkout.
-fn compile(
-    project: &Project,
-    program: &'static str,
-    target: Option<&str>,
-    settings: &[String],
-    rustflags: &str,
-) -> Result<Binary> {
+fn compile(project: &Project, program: &'static str, target: Option<&str>) -> Result<Binary> {
     tool::linker()?;
     let target = match target {
         Some(triple) => triple.to_owned(),
@@ -117,14 +143,16 @@ fn compile(
         bail!("rust's library for {target} is not installed: run `rustup target add {target}`");
     }
     Cmd::cargo()
-        .args(["rustc", "--quiet", "--locked", "--package", package(program), "--bin", program, "--release"])
+        .args(["rustc", "--locked", "--package", package(program), "--bin", program, "--release"])
         .args(["--target", &target])
-        .args(settings.iter().flat_map(|setting| ["--config", setting]))
-        .env("CARGO_ENCODED_RUSTFLAGS", rustflags)
+        .env("CARGO_ENCODED_RUSTFLAGS", rustflags(project))
         .env("CARGO_TARGET_DIR", project.cargo_target())
         .dir(project.root())
         .run()?;
-    let path = project.cargo_target().join(&target).join("release").join(program);
+    checked(program, project.cargo_target().join(&target).join("release").join(program))
+}
+
+fn checked(program: &'static str, path: PathBuf) -> Result<Binary> {
     let bytes = fs::read(&path).with_context(|| format!("can't read {}", path.display()))?;
     let elf = Elf::parse(&bytes).with_context(|| path.display().to_string())?;
     if !elf.is_static() {
@@ -151,7 +179,8 @@ fn has(binary: &[u8], text: &[u8]) -> bool {
     binary.windows(text.len()).any(|window| window == text)
 }
 
-fn check_size(size: usize) -> Result<()> {
+/// Refuses a program of the nodes that is over its budget.
+pub fn check_size(size: usize) -> Result<()> {
     if size > BUDGET {
         bail!(
             "the binary weighs {size} bytes, over the budget of {BUDGET}: see what grew with `cargo bloat`"

@@ -12,9 +12,11 @@ pub mod package;
 mod pages;
 pub mod project;
 pub mod report;
+pub mod rota;
 pub mod stage;
 pub mod tool;
 pub mod tree;
+pub mod unable;
 pub mod venv;
 
 pub use command;

@@ -1,6 +1,8 @@
 //! Build tool of the project: dispatches `cargo xtask COMMAND` and nothing else.
 //! One file a command; what other tools need as well is in the library.
 
+mod change;
+mod check;
 mod proof;
 mod test;
 mod tidy;
@@ -9,7 +11,8 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use xtask::{
-    build, command, docs, duration, lab_number, newcomer, package, project, report, stage, tool, tree, venv,
+    build, command, docs, duration, lab_number, newcomer, package, project, report, stage, tool, tree,
+    unable, venv,
 };
 
 use project::Project;
@@ -18,8 +21,13 @@ const HELP: &str = "\
 cargo xtask COMMAND
 
   demo                      three nodes on this machine, formed by playbooks/site.yml
-  test [--full] [LAYER…]    everything that CI runs, a line a layer; --full the whole product, resumable
-  layer [--full] LAYER      one layer, its output on the terminal
+  check                     after an edit: formats, invariants, the unit tests of what changed
+  test                      unit and plugin tests, and each playbook on a cluster in the lab
+  test --ci                 also linters, the tests that cover the change, and the next slice of the rota
+  test --full               also the whole rota; resumable
+  test --slice N | NAME…    one slice, or these tests
+  rota                      all tests by slice, with their last pass
+  layer [--full] NAME       one test, its output on the terminal
   acceptance [SCENARIO…]    what users are promised, proven on the lab
   exposure HOST…            what machines show, compared with docs/security.md
   lab COMMAND               the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
@@ -41,13 +49,7 @@ cargo xtask COMMAND
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    match run(&args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("xtask: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    unable::exit(run(&args))
 }
 
 fn run(args: &[String]) -> Result<()> {
@@ -64,9 +66,12 @@ fn run(args: &[String]) -> Result<()> {
         "venv" => venv::run(&project, rest),
         "test" => test::run(&project, rest),
         "layer" => test::run_one(&project, rest),
+        "check" => check::run(&project, rest),
+        "rota" => test::listing::run(&project, rest),
+        "demo" => tool::for_lab().and_then(|()| proof::become_it(&project, args)),
         "tidy" => tidy::run(&project, rest),
-        "acceptance" | "bench" | "demo" | "exposure" | "faults" | "formation" | "lab" | "large"
-        | "measure" | "soak" => proof::become_it(&project, args),
+        "acceptance" | "bench" | "exposure" | "faults" | "formation" | "lab" | "large" | "measure"
+        | "soak" => proof::become_it(&project, args),
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(())

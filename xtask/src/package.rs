@@ -25,24 +25,23 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if !args.is_empty() {
         bail!("usage: cargo xtask package");
     }
-    let packages = package(project)?;
+    stage::run(project, &[])?;
+    let packages = package(project, &project.target().join("packages"))?;
     for path in [packages.wheel, packages.tarball] {
         println!("{}: {:.2} MB", path.display(), fs::metadata(&path)?.len() as f64 / 1e6);
     }
     Ok(())
 }
 
-/// Packs both, in place of earlier ones.
-pub fn package(project: &Project) -> Result<Packages> {
+/// Packs the staged collection as both, into a folder that is emptied first.
+pub fn package(project: &Project, place: &Path) -> Result<Packages> {
     venv::ensure(project)?;
-    stage::run(project, &[])?;
-    let place = project.target().join("packages");
-    tree::remove(&place)?;
-    fs::create_dir_all(&place).with_context(|| format!("can't make {}", place.display()))?;
+    tree::remove(place)?;
+    fs::create_dir_all(place).with_context(|| format!("can't make {}", place.display()))?;
     let time = commit_time(project)?;
-    let packages = Packages { wheel: wheel(project, &place, &time)?, tarball: tarball(project, &place)? };
+    let packages = Packages { wheel: wheel(project, place, &time)?, tarball: tarball(project, place)? };
     let names = [&packages.wheel, &packages.tarball].map(|path| path.file_name().unwrap_or_default());
-    fs::write(place.join("SHA256SUMS"), Cmd::new("sha256sum").args(names).dir(&place).read()?)?;
+    fs::write(place.join("SHA256SUMS"), Cmd::new("sha256sum").args(names).dir(place).read()?)?;
     Ok(packages)
 }
 
@@ -58,6 +57,7 @@ fn wheel(project: &Project, place: &Path, time: &str) -> Result<PathBuf> {
         .args(["-m", "hatchling", "build", "--target", "wheel", "--directory"])
         .arg(place)
         .env("SOURCE_DATE_EPOCH", time)
+        .env(stage::STAGED, project.root())
         .read()?;
     list(place)?.pop().context("hatchling made no wheel")
 }

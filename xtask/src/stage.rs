@@ -16,8 +16,8 @@ use crate::{build, docs, licences, pages};
 const BINARIES: &str = "plugins/plugin_utils/_bin";
 /// The program that travels to the nodes.
 pub const NODES: &str = "pve";
-/// The variable that gives `--quick` to every command that stages the collection on its way.
-const QUICK: &str = "SDDC_PVE_QUICK";
+/// The variable that has tests use the optimised programs that users get.
+pub const SHIPPED: &str = "SDDC_PVE_SHIPPED";
 /// The variable that names a checkout whose collection was staged just now: asking cargo again would wait for whatever it compiles.
 pub const STAGED: &str = "SDDC_PVE_STAGED";
 /// The machine whose binary the links in `plugins/modules` point to.
@@ -31,12 +31,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if args.is_empty() && is_fresh(project) {
         return Ok(());
     }
-    if matches!(args, [flag] if flag == "--quick") || args.is_empty() && std::env::var_os(QUICK).is_some() {
-        let programs = build::PROGRAMS.iter();
-        return assemble(
-            project,
-            programs.map(|program| build::build_quickly(project, program)).collect::<Result<_>>()?,
-        );
+    if matches!(args, [flag] if flag == "--quick") {
+        return assemble(project, build::for_tests(project)?);
     }
     let mut targets = Vec::new();
     let mut args = args.iter();
@@ -50,6 +46,15 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         targets.push(None);
     }
     stage(project, &targets)
+}
+
+/// Stages what tests and the demo play with: the development build, unless the environment asks for the shipped one.
+pub fn for_tests(project: &Project) -> Result<()> {
+    if is_fresh(project) {
+        return Ok(());
+    }
+    let programs = build::for_tests(project)?;
+    if std::env::var_os(SHIPPED).is_some() { stage(project, &[None]) } else { assemble(project, programs) }
 }
 
 /// Whether the test command has just built this checkout.
@@ -66,6 +71,11 @@ pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
         }
     }
     assemble(project, binaries)
+}
+
+/// The staged program of the nodes.
+pub fn staged_program(project: &Project) -> PathBuf {
+    project.staged().join(BINARIES).join(std::env::consts::ARCH).join(NODES)
 }
 
 /// The program that has a module.

@@ -35,6 +35,15 @@ pub fn python() -> Result<&'static str> {
     Ok(python)
 }
 
+/// All that a cluster in the lab takes, before anything is built for it.
+pub fn for_lab() -> Result<()> {
+    docker()?;
+    linker()?;
+    python()?;
+    need("ssh", "openssh-client")?;
+    need("mmdebstrap", "mmdebstrap")
+}
+
 /// A docker client whose engine answers.
 pub fn docker() -> Result<()> {
     need("docker", "docker.io")?;

@@ -42,6 +42,7 @@ mod own_role;
 mod packages;
 mod passwords;
 pub mod play;
+mod playbooks;
 mod power;
 mod provision;
 mod qdevice;
@@ -71,14 +72,13 @@ use anyhow::{Result, bail};
 use scene::Scene;
 use xtask::duration::clock;
 use xtask::project::Project;
+use xtask::unable::Unable;
 use xtask::{stage, venv};
 
 /// A promise and its proof.
 pub struct Scenario {
     name: &'static str,
     what: &'static str,
-    /// Left to the full test: others cover most of it.
-    is_long: bool,
     run: fn(&Scene<'_>) -> Result<()>,
 }
 
@@ -86,320 +86,257 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "delivery",
         what: "the same result by every way a module can come",
-        is_long: true,
         run: delivery::both_ways,
     },
     Scenario {
         name: "delivery-every-way",
         what: "the same with and without pipelining",
-        is_long: true,
         run: delivery::every_way,
     },
     Scenario {
         name: "delivery-cache",
         what: "the same result from every state of the kept binary",
-        is_long: true,
         run: delivery::every_cache,
     },
     Scenario {
         name: "check-mode",
         what: "--check --diff shows the plan and touches nothing",
-        is_long: true,
         run: form::check_mode,
     },
     Scenario {
         name: "fresh",
         what: "fresh nodes become one cluster, the second run changes nothing",
-        is_long: true,
         run: form::fresh,
     },
     Scenario {
         name: "firewall",
         what: "who reached a node before it was prepared reaches it afterwards, whoever filters it, and after a boot",
-        is_long: true,
         run: firewall::lets_in_who_got_in,
     },
     Scenario {
         name: "firewall-undone",
         what: "a node that lets no new connection in since its ports were changed undoes that",
-        is_long: true,
         run: firewall::undoes_it,
     },
     Scenario {
         name: "fourth",
         what: "a node added to the inventory joins, nobody else changes",
-        is_long: true,
         run: form::fourth,
     },
     Scenario {
         name: "waves",
         what: "nine nodes in waves cost quorum at the second only, a wave that fails is undone",
-        is_long: true,
         run: waves::nine,
     },
     Scenario {
         name: "first-wave",
         what: "the first node keeps quorum when all that were to join it fail, and the next run joins them",
-        is_long: true,
         run: waves::first_fails,
     },
     Scenario {
         name: "links-by-network",
         what: "each node takes its one address in the network of a link",
-        is_long: true,
         run: networks::chosen,
     },
     Scenario {
         name: "health",
         what: "check.yml names a stopped node, a cut link, a frozen clock, a foreign certificate, another corosync.conf",
-        is_long: true,
         run: health::faults_are_named,
     },
     Scenario {
         name: "report",
         what: "report.yml writes the truth of a healthy, a sick and a hostile cluster, and one without quorum",
-        is_long: true,
         run: report::of_every_state,
     },
     Scenario {
         name: "link-probe",
         what: "delay, jitter, loss, blocks and a short MTU are named before any change, a corosync that runs is left alone",
-        is_long: true,
         run: link_probe::all,
     },
     Scenario {
         name: "never-two",
         what: "no second cluster with --limit or a host down",
-        is_long: true,
         run: form::never_two,
     },
-    Scenario {
-        name: "refused-api",
-        what: "what must be refused is, over the API",
-        is_long: true,
-        run: refusals::api_joins,
-    },
+    Scenario { name: "refused-api", what: "what must be refused is, over the API", run: refusals::api_joins },
     Scenario {
         name: "refused-brokered",
         what: "what must be refused is, brokered",
-        is_long: true,
         run: refusals::brokered_joins,
     },
     Scenario {
         name: "keys-survive",
         what: "the joiner's own ssh keys work throughout, and only there",
-        is_long: true,
         run: access::keys_survive,
     },
     Scenario {
         name: "controller-dies",
         what: "a join outlives its controller, the next run attaches",
-        is_long: true,
         run: access::controller_dies,
     },
     Scenario {
         name: "join-killed",
         what: "a join that is asked to end undoes, and after kill -9 the next run ends well",
-        is_long: true,
         run: access::join_is_killed,
     },
     Scenario {
         name: "join-power-lost",
         what: "a joiner that loses its power is named, and one more run joins it",
-        is_long: true,
         run: power::lost,
     },
     Scenario {
         name: "ticket",
         what: "tickets join where root has a second factor and no password",
-        is_long: true,
         run: credentials::ticket,
     },
-    Scenario {
-        name: "auto",
-        what: "temporary passwords join, and go by themselves",
-        is_long: true,
-        run: passwords::auto,
-    },
+    Scenario { name: "auto", what: "temporary passwords join, and go by themselves", run: passwords::auto },
     Scenario {
         name: "odd-passwords",
         what: "a password may hold anything, at a terminal too",
-        is_long: true,
         run: passwords::odd,
     },
     Scenario {
         name: "token",
         what: "tokens join, also without a controller, and leave nothing",
-        is_long: false,
         run: credentials::token,
     },
     Scenario {
         name: "token-attacks",
         what: "a token serves one node, once, in time, for a join only",
-        is_long: true,
         run: credentials::token_attacks,
     },
     Scenario {
         name: "ssh",
         what: "pvecm add --use_ssh joins under host pins, its key serves that only",
-        is_long: true,
         run: ssh::method,
     },
     Scenario {
         name: "ssh-user",
         what: "a user whose sudo rule admits nodes, and nothing else",
-        is_long: true,
         run: ssh::user,
     },
-    Scenario {
-        name: "sudo-user",
-        what: "site.yml by an ordinary user with sudo",
-        is_long: true,
-        run: ssh::sudo_user,
-    },
+    Scenario { name: "sudo-user", what: "site.yml by an ordinary user with sudo", run: ssh::sudo_user },
     Scenario {
         name: "token-registry",
         what: "a token holds when a member is cut off, is down, has another time",
-        is_long: true,
         run: registry::holds,
     },
     Scenario {
         name: "man-in-the-middle",
         what: "who is not the member gets no secret; tickets that are over let nobody in",
-        is_long: true,
         run: middle::hears_nothing,
     },
     Scenario {
         name: "audit-trail",
         what: "the trail holds over logrotate, and no trail is no join",
-        is_long: true,
         run: trail::holds,
     },
     Scenario {
         name: "operator",
         what: "token.yml and audit.yml do what they say, and say why they don't",
-        is_long: true,
         run: operator::playbooks,
     },
     Scenario {
         name: "terminated",
         what: "a module that is asked to end says so, its operation goes on",
-        is_long: true,
         run: access::module_is_terminated,
     },
     Scenario {
         name: "reset",
         what: "a cluster taken apart leaves nodes that form one again",
-        is_long: true,
         run: form::reset,
     },
     Scenario {
         name: "remove",
         what: "a node without power is removed, nothing of it is left, and every reason against it is seen",
-        is_long: true,
         run: leave::remove,
     },
     Scenario {
         name: "rejoin",
         what: "a node leaves and joins again under its name, the others stay quorate",
-        is_long: true,
         run: leave::rejoin,
     },
     Scenario {
         name: "qdevice",
         what: "a quorum device votes for two nodes, is missed when it does not, and goes without a trace",
-        is_long: true,
         run: qdevice::all,
     },
     Scenario {
         name: "two-node",
         what: "two nodes with two_node get a device or a third node, and no part of the cluster goes on beside another",
-        is_long: true,
         run: votes::two_node,
     },
     Scenario {
         name: "member-absent",
         what: "a node joins while a member is off, which comes back by site.yml or recover.yml",
-        is_long: true,
         run: votes::absent,
     },
     Scenario {
         name: "update",
         what: "three nodes are updated and rebooted without a loss of quorum or a guest, a node that stays off stops it, it goes on",
-        is_long: true,
         run: update::rolling,
     },
     Scenario {
         name: "maintenance",
         what: "a guest that can't move keeps a node in service, one that may is shut down, and comes back with the node",
-        is_long: true,
         run: update::maintenance,
     },
     Scenario {
         name: "recover",
         what: "each stuck state is named, what is safe is brought back, nothing else is touched",
-        is_long: true,
         run: recover::all,
     },
     Scenario {
         name: "trust",
         what: "wrong host keys, bad certificates and root's keys are repaired, nobody else's are touched",
-        is_long: true,
         run: trust::all,
     },
     Scenario {
         name: "full-disk",
         what: "a join that finds no room is undone, the next run joins",
-        is_long: true,
         run: access::disk_is_full,
     },
     Scenario {
         name: "secrets",
         what: "no secret in output, journal, processes or files",
-        is_long: false,
         run: secrets::nowhere,
     },
     Scenario {
         name: "secrets-by-method",
         what: "the same with every other method, and what it makes up by itself",
-        is_long: true,
         run: secrets::every_method,
     },
-    Scenario { name: "examples", what: "every example runs", is_long: false, run: examples::by_collection },
+    Scenario { name: "examples", what: "every example runs", run: examples::by_collection },
     Scenario {
         name: "examples-library",
         what: "every example runs the same by the collection and from a role's library/",
-        is_long: true,
         run: examples::all,
     },
     Scenario {
         name: "installed",
         what: "sddc.pve.site runs from the installed tarball",
-        is_long: true,
         run: controllers::installed,
     },
     Scenario {
         name: "packages",
         what: "wheel, tarball, git URL and checkout each form a cluster by the README's lines, replace b4dcb61, and go without a trace",
-        is_long: true,
         run: packages::every_way,
     },
     Scenario {
         name: "runner",
         what: "site.yml runs by ansible-runner: transmit, worker, process",
-        is_long: true,
         run: controllers::runner,
     },
     Scenario {
         name: "newer-cores",
         what: "newer versions of ansible-core, Debian 13 as controller",
-        is_long: true,
         run: controllers::newer_cores,
     },
 ];
 
-/// Those of the cluster itself. Some files list their own.
-pub const OF_CLUSTER: &[&[Scenario]] = &[
+/// Some files list their own.
+const LISTS: &[&[Scenario]] = &[
+    playbooks::SCENARIOS,
     SCENARIOS,
     commands::SCENARIOS,
     documented::SCENARIOS,
@@ -410,10 +347,6 @@ pub const OF_CLUSTER: &[&[Scenario]] = &[
     inventories::SCENARIOS,
     simulated::SCENARIOS,
     upgrade::SCENARIOS,
-];
-
-/// Those of what comes before and after it. The test command runs them on a second lab.
-pub const OF_AREAS: &[&[Scenario]] = &[
     ceph::SCENARIOS,
     ceph_disk::SCENARIOS,
     ceph_killed::SCENARIOS,
@@ -435,40 +368,40 @@ pub const OF_AREAS: &[&[Scenario]] = &[
 ];
 
 fn scenarios() -> impl Iterator<Item = &'static Scenario> {
-    OF_CLUSTER.iter().chain(OF_AREAS).copied().flatten()
+    LISTS.iter().copied().flatten()
 }
 
 /// The command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    play_all(project, choose(args)?)
-}
-
-/// What the test command runs: all of these scenarios, or a covering selection.
-pub fn layer(project: &Project, lists: &[&[Scenario]], is_full: bool) -> Result<()> {
-    play_all(
-        project,
-        lists.iter().copied().flatten().filter(|scenario| is_full || !scenario.is_long).collect(),
-    )
-}
-
-fn play_all(project: &Project, chosen: Vec<&Scenario>) -> Result<()> {
-    stage::run(project, &[])?;
+    let chosen = choose(args)?;
+    stage::for_tests(project)?;
     venv::ensure(project)?;
+    let logs = project.target().join("acceptance");
+    let play =
+        |scenario: &Scenario| Scene::open(project, scenario.name).and_then(|scene| (scenario.run)(&scene));
+    if let [scenario] = chosen[..] {
+        return match play(scenario) {
+            Err(error) if !error.is::<Unable>() => {
+                Err(error.context(format!("see {}", logs.join(scenario.name).display())))
+            }
+            outcome => outcome.inspect(|()| println!("{}", scenario.what)),
+        };
+    }
     let mut failed = Vec::new();
     for scenario in chosen {
         let start = Instant::now();
-        let outcome = Scene::open(project, scenario.name).and_then(|scene| (scenario.run)(&scene));
-        let elapsed = clock(start.elapsed());
-        match outcome {
-            Ok(()) => println!("{:24} ok      {elapsed:>8}  {}", scenario.name, scenario.what),
+        let (word, reason) = match play(scenario) {
+            Ok(()) => ("ok", String::new()),
+            Err(error) if error.is::<Unable>() => ("not run", format!("\n{error:#}")),
             Err(error) => {
-                println!("{:24} FAILED  {elapsed:>8}  {}\n{error:#}", scenario.name, scenario.what);
                 failed.push(scenario.name);
+                ("FAILED", format!("\n{error:#}"))
             }
-        }
+        };
+        println!("{:24} {word:7} {:>8}  {}{reason}", scenario.name, clock(start.elapsed()), scenario.what);
     }
     if !failed.is_empty() {
-        bail!("failed: {}; logs in {}", failed.join(", "), project.target().join("acceptance").display());
+        bail!("failed: {}; logs in {}", failed.join(", "), logs.display());
     }
     Ok(())
 }
@@ -477,10 +410,7 @@ fn choose(args: &[String]) -> Result<Vec<&'static Scenario>> {
     if args.is_empty() {
         return Ok(scenarios().collect());
     }
-    let find = |name: &String| match scenarios()
-        .chain([&commands::GENUINE])
-        .find(|scenario| scenario.name == name)
-    {
+    let find = |name: &String| match scenarios().find(|scenario| scenario.name == name) {
         Some(scenario) => Ok(scenario),
         None => {
             let names: Vec<&str> = scenarios().map(|scenario| scenario.name).collect();
@@ -488,4 +418,16 @@ fn choose(args: &[String]) -> Result<Vec<&'static Scenario>> {
         }
     };
     args.iter().map(find).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_scenario_is_on_the_rota_but_the_one_that_every_run_has() {
+        let rota = xtask::rota::Rota::read().unwrap();
+        let missing = scenarios().map(|scenario| scenario.name).filter(|name| rota.find(name).is_none());
+        assert_eq!(Vec::from_iter(missing), ["playbooks"]);
+    }
 }

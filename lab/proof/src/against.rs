@@ -15,6 +15,7 @@ use crate::{calm, second_opinion};
 use xtask::command::Cmd;
 use xtask::package::Packages;
 use xtask::project::Project;
+use xtask::unable::Unable;
 use xtask::{build, stage, tree, venv};
 
 /// Rounds by default.
@@ -67,10 +68,12 @@ fn checkout(project: &Project, commit: &str) -> Result<PathBuf> {
 
 /// The collection of another commit with a binary that does the same, and takes a fraction of the time to build.
 pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
+    // Two labs may ask at once.
+    let _lock = lab_nodes::lock::take(&project.target().join("against"))?;
     // Releases have most of their dependencies in common.
     let other = Project::at(sources(project, commit)?).compiled_in(project.target().join("against/compiled"));
     if !other.staged().exists() {
-        stage::assemble(&other, vec![build::build_quickly(&other, build::PROGRAMS[0])?])?;
+        stage::assemble(&other, vec![build::of_release(&other)?])?;
     }
     Ok(other.collections())
 }
@@ -107,7 +110,8 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
 fn sources(project: &Project, commit: &str) -> Result<PathBuf> {
     let git = || Cmd::new("git").arg("-C").arg(project.root());
     let id =
-        git().args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).read()?;
+        git().args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).read();
+    let id = id.context(Unable(format!("this clone has no {commit}: try \"git fetch --unshallow\"")))?;
     let short = id.get(..12).context("git names no commit")?;
     let root = project.target().join("against").join(short);
     if !root.join("Cargo.toml").exists() {

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use std::{panic, thread};
 
 use anyhow::{Result, bail};
 
@@ -22,8 +23,19 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         bail!("usage: cargo xtask demo");
     }
     let mut steps = Steps::default();
-    steps.run("build the modules, assemble the collection", || stage::run(project, &[]))?;
-    steps.run("ansible-core and tools into target/venv", || venv::ensure(project))?;
+    let lab = lab::open(project)?;
+    steps.run(
+        "side by side: build the collection, install ansible-core, make Debian for the nodes",
+        || {
+            thread::scope(|threads| {
+                let others = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.base_layer())];
+                stage::for_tests(project)?;
+                others
+                    .into_iter()
+                    .try_for_each(|one| one.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
+            })
+        },
+    )?;
     steps.run("three Proxmox VE nodes in containers", || {
         lab::run(project, &["up".to_owned(), "--nodes".to_owned(), NODES.to_string()])
     })?;
@@ -31,8 +43,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     steps.run("ask every node", || playbook(project, "check.yml", &[]).run())?;
     steps.run("ask corosync itself", || {
         let nodes = Node::first(NODES);
-        let views =
-            second_opinion::await_healthy(&lab::open(project)?, &nodes, LINKS, Duration::from_secs(15))?;
+        let views = second_opinion::await_healthy(&lab, &nodes, LINKS, Duration::from_secs(15))?;
         for (node, view) in views {
             println!("{node}: {view}");
         }

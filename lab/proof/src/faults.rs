@@ -25,7 +25,6 @@ use column::Column;
 use record::{Cell, Outcome, Record};
 use rows::{Operation, Row};
 use stage::Group;
-use xtask::build;
 use xtask::command::Cmd;
 use xtask::duration::clock;
 use xtask::project::Project;
@@ -82,33 +81,6 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
 }
 
-/// A covering sample for the test command: every fault and every operation at least once, on one group of nodes.
-pub fn sample(project: &Project) -> Result<()> {
-    let record = Record::at(project.target().join("faults-sample"))?;
-    let cells = SAMPLE.map(|(operation, step, column)| (Row { operation, step }, column)).to_vec();
-    let choice = Choice { workers: 1, ..Choice::default() };
-    let failed = play_all(project, &record, cells, &choice)?;
-    ensure!(failed == 0, "{failed} cells of the sample failed");
-    println!("{} of {} cells of the matrix", SAMPLE.len(), every().len());
-    Ok(())
-}
-
-/// In an order in which one cell leaves what the next one needs.
-const SAMPLE: [(Operation, usize, Column); 12] = [
-    (Operation::Create, 3, Column::ReadOnly),
-    (Operation::AdmitSecond, 2, Column::Killed),
-    (Operation::AdmitThird, 2, Column::ControllerKilled),
-    (Operation::Reset, 3, Column::Clock),
-    (Operation::JoinThird, 6, Column::CorosyncRefuses),
-    (Operation::Remove, 2, Column::OtherOff),
-    (Operation::JoinThird, 10, Column::ApiFails),
-    (Operation::Reset, 5, Column::ApiForeign),
-    (Operation::JoinThird, 7, Column::LinkCut),
-    (Operation::Reset, 3, Column::NodeOff),
-    (Operation::JoinThird, 11, Column::ApiHangs),
-    (Operation::Remove, 1, Column::DiskFull),
-];
-
 /// Every cell that there can be.
 fn every() -> Vec<(Row, Column)> {
     let of = |row: Row| Column::ALL.into_iter().map(move |column| (row, column));
@@ -124,7 +96,10 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
     }
     let program = match &choice.binary {
         Some(binary) => binary.clone(),
-        None => build::build(project, None)?.path,
+        None => {
+            xtask::stage::for_tests(project)?;
+            xtask::stage::staged_program(project)
+        }
     };
     let mut lab = crate::lab::open(project)?;
     lab.is_entered = true;
@@ -171,6 +146,7 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
     })?;
     lab.delays(true)?;
     let failed = queue.lock().unwrap_or_else(PoisonError::into_inner).failed;
+    println!("{} of {total} cells ended well", total - failed);
     Ok(failed)
 }
 
@@ -243,17 +219,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sample_covers_every_operation_and_every_fault() {
-        for column in Column::ALL {
-            assert!(SAMPLE.iter().any(|(_, _, used)| *used == column), "{column:?}");
-        }
-        for kind in ["create", "admit", "join", "reset", "remove"] {
-            assert!(SAMPLE.iter().any(|(operation, ..)| operation.kind() == kind), "{kind}");
-        }
-        let all = every();
-        assert!(SAMPLE.iter().all(|(operation, step, column)| {
-            all.contains(&(Row { operation: *operation, step: *step }, *column))
-        }));
+    fn each_row_is_on_the_rota_and_no_other() {
+        let rota = xtask::rota::Rota::read().unwrap();
+        let mut listed =
+            Vec::from_iter(rota.entries().filter_map(|entry| entry.name.strip_prefix("faults-")));
+        let mut rows = Vec::from_iter(every().iter().map(|(row, _)| row.word()));
+        listed.sort_unstable();
+        rows.sort();
+        rows.dedup();
+        assert_eq!(listed, rows);
     }
 
     #[test]

@@ -7,8 +7,7 @@ mod rack;
 mod selftest;
 mod status;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitStatus;
 
 use anyhow::{Context, Result, bail};
@@ -23,9 +22,8 @@ pub use lab_nodes::{Lab, layout};
 pub use machine::Machine;
 pub use rack::Rack;
 
-use xtask::command::Cmd;
 use xtask::project::Project;
-use xtask::{stage, tool};
+use xtask::{build, tool};
 
 const HELP: &str = "\
 cargo xtask lab COMMAND
@@ -33,6 +31,7 @@ cargo xtask lab COMMAND
   up [--nodes N] [--disks N]
                             build the image, start N nodes (3), wait until they are ready;
                             with disks each has so many of its own, and Ceph's packages
+  base                      only make Debian for the nodes, which needs no emulator
   down [--images]           remove nodes, networks and volumes; and the images
   status                    what runs, and how
   add NODE [--disks N]      one more node
@@ -91,6 +90,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
                 (_, nodes) => lab.reset(nodes)?,
             }
         }
+        ("base", []) => open(project)?.base_layer()?,
         ("down", []) => open(project)?.down(false)?,
         ("down", ["--images"]) => open(project)?.down(true)?,
         ("status", []) => status::print()?,
@@ -142,26 +142,12 @@ pub fn open(project: &Project) -> Result<Lab<'_>> {
     Lab::open(&project.lab(), recipe(project))
 }
 
-/// With the emulator that the test command has built, else with a new one.
+/// With the emulator of the development build.
 fn recipe(project: &Project) -> Recipe<'_> {
     Recipe::new(|| {
-        let built = project.target().join("pve-lab");
-        if !(stage::is_fresh(project) && built.exists()) {
-            let new = built.with_extension(std::process::id().to_string());
-            fs::copy(build_emulator(project)?, &new)
-                .with_context(|| format!("can't write {}", new.display()))?;
-            fs::rename(&new, &built)?;
-        }
-        Ok(built)
+        build::develop(project)?;
+        build::developed(project, "pve-lab")
     })
-}
-
-fn build_emulator(project: &Project) -> Result<PathBuf> {
-    say("building the emulator pve-lab");
-    // The very program that the contract tests try, so it is compiled once.
-    let build = ["test", "--quiet", "--locked", "--workspace", "--no-run", "--test", "contract"];
-    Cmd::cargo().args(build).dir(project.root()).run()?;
-    Ok(project.cargo_target().join("debug/pve-lab"))
 }
 
 /// What a command took for itself ends with its own exit status.

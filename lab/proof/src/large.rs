@@ -67,7 +67,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 impl<'a> Simulation<'a> {
     /// Builds it in a directory.
     pub fn new(project: &'a Project, dir: &Path) -> Result<Self> {
-        stage::run(project, &[])?;
+        stage::for_tests(project)?;
         venv::ensure(project)?;
         let program = build::example(project, "simulated")?;
         let collection = dir.join("collections/ansible_collections/sddc/pve");

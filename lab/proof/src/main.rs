@@ -27,14 +27,7 @@ use xtask::project::Project;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    match run(&args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            // What the user has called.
-            eprintln!("xtask: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    xtask::unable::exit(run(&args))
 }
 
 fn run(args: &[String]) -> Result<()> {
@@ -53,16 +46,8 @@ fn run(args: &[String]) -> Result<()> {
         ["large", ..] => large::run(&project, rest),
         ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
-        // What the test command plays of them.
-        ["layer", "acceptance", more @ ..] => {
-            acceptance::layer(&project, acceptance::OF_CLUSTER, more == ["--full"])
-        }
-        ["layer", "areas", more @ ..] => {
-            acceptance::layer(&project, acceptance::OF_AREAS, more == ["--full"])
-        }
-        ["layer", "faults", ..] => faults::sample(&project),
-        ["layer", "soak"] => soak::layer(&project, false),
-        ["layer", "soak", "--full"] => soak::layer(&project, true),
+        // What the test command plays of it.
+        ["layer", "soak", rounds] => soak::layer(&project, *rounds == "all"),
         _ => bail!("{args:?} is not understood: `cargo xtask` lists the commands"),
     }
 }

@@ -43,11 +43,13 @@ struct Options {
 /// The command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let options = parse(args)?;
+    stage::run(project, &[])?;
     soak(project, &options)
 }
 
 /// What the test command runs: all rounds, or a few.
 pub fn layer(project: &Project, is_full: bool) -> Result<()> {
+    stage::for_tests(project)?;
     soak(
         project,
         &Options { rounds: if is_full { ROUNDS } else { FEW }, is_write: false, is_restart: !is_full },
@@ -70,7 +72,6 @@ fn parse(args: &[String]) -> Result<Options> {
 }
 
 fn soak(project: &Project, options: &Options) -> Result<()> {
-    stage::run(project, &[])?;
     venv::ensure(project)?;
     let lab = crate::lab::open(project)?;
     let bench = Bench::prepare(project, &lab)?;

@@ -111,7 +111,8 @@ pub fn manual(project: &Project, _: bool) -> Result<()> {
 
 /// The tarball that is published: Galaxy takes it, it is installed, and each module taken out of it works alone.
 pub fn galaxy(project: &Project, is_full: bool) -> Result<()> {
-    let tarball = package::package(project)?.tarball;
+    prepare(project)?;
+    let tarball = package::package(project, &project.target().join("galaxy-packages"))?.tarball;
     let place = project.target().join("galaxy");
     tree::remove(&place)?;
     fs::create_dir_all(&place)?;
@@ -203,7 +204,7 @@ fn execution_environment(project: &Project, place: &Path, tarball: &Path) -> Res
 
 pub(super) fn prepare(project: &Project) -> Result<()> {
     venv::ensure(project)?;
-    stage::run(project, &[])
+    stage::for_tests(project)
 }
 
 /// A program of the environment that finds the staged collection and nothing of the user's.

@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 
 use super::Verdict;
-use super::layers::Layer;
+use super::choice::Job;
 
 /// Layers that take turns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,21 +40,16 @@ struct Board {
     changed: Condvar,
 }
 
-/// Plays all layers; `play` is told the layer and which of its needs was lost. The whole product uses one lane: there
-/// layers that belong to no lab in the selection take one as well.
-pub fn play(
-    layers: &[&'static Layer],
-    is_one_lane: bool,
-    play: impl Fn(&'static Layer, Option<&'static str>) -> Verdict + Sync,
-) -> Verdicts {
+/// Plays all jobs. `play` is told the job, the one before it in its lane if that has passed, and which of its needs was lost.
+pub fn play(jobs: &[Job], play: impl Fn(&Job, Option<&str>, Option<&str>) -> Verdict + Sync) -> Verdicts {
     let board = Board::default();
-    let chosen: Vec<&str> = layers.iter().map(|layer| layer.name).collect();
     let follow = |lane: Lane| {
-        let is_here = |layer: &&&Layer| if is_one_lane { lane == Lane::ALL[0] } else { lane == layer.lane };
-        for layer in layers.iter().filter(is_here) {
-            let needs = layer.needs.iter().copied().filter(|need| chosen.contains(need));
-            let lost = needs.into_iter().find(|need| board.verdict_of(need) != Verdict::Passed);
-            board.settle(layer.name, play(layer, lost));
+        let mut before = None;
+        for job in jobs.iter().filter(|job| job.lane == lane) {
+            let lost = job.needs.iter().copied().find(|need| board.verdict_of(need) != Verdict::Passed);
+            let verdict = play(job, before, lost);
+            before = (verdict == Verdict::Passed).then_some(job.name);
+            board.settle(job.name, verdict);
         }
     };
     let follow = &follow;
@@ -90,23 +85,22 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::test::layers::LAYERS;
 
-    fn named(name: &str) -> &'static Layer {
-        LAYERS.iter().find(|layer| layer.name == name).unwrap()
+    fn job(name: &'static str, lane: Lane, needs: &'static [&'static str]) -> Job {
+        Job { name, what: "", needs, lane, deadline: Duration::MAX, follows: None }
     }
 
     #[test]
     fn the_lab_is_used_beside_the_others() {
         let (began, begun) = mpsc::channel();
         let begun = Mutex::new(begun);
-        let verdicts = play(&[named("clippy"), named("lab")], false, |layer, _| {
-            if layer.lane.has_lab() {
+        let verdicts = play(&[job("clippy", Lane::Cargo, &[]), job("lab", Lane::Lab, &[])], |job, _, _| {
+            if job.lane.has_lab() {
                 began.send(()).unwrap();
                 return Verdict::Passed;
             }
             // Ends only when the other has begun.
-            match begun.lock().unwrap().recv_timeout(Duration::from_secs(20)) {
+            match begun.lock().unwrap().recv_timeout(Duration::from_secs(120)) {
                 Ok(()) => Verdict::Passed,
                 Err(_) => Verdict::Failed,
             }
@@ -116,19 +110,22 @@ mod tests {
 
     #[test]
     fn a_lane_waits_for_what_it_needs_of_the_other_and_hears_that_it_was_lost() {
-        let verdicts =
-            play(&[named("build"), named("acceptance")], false, |layer, lost| match (layer.name, lost) {
-                ("build", None) => Verdict::Failed,
-                ("acceptance", Some("build")) => Verdict::Skipped,
-                _ => Verdict::Passed,
-            });
-        assert_eq!(verdicts, [("build", Verdict::Failed), ("acceptance", Verdict::Skipped)]);
+        let jobs = [job("build", Lane::Cargo, &[]), job("fresh", Lane::Lab, &["build"])];
+        let verdicts = play(&jobs, |job, _, lost| match (job.name, lost) {
+            ("build", None) => Verdict::Failed,
+            ("fresh", Some("build")) => Verdict::NotRun,
+            _ => Verdict::Passed,
+        });
+        assert_eq!(verdicts, [("build", Verdict::Failed), ("fresh", Verdict::NotRun)]);
     }
 
     #[test]
-    fn in_one_lane_the_order_is_that_of_the_list() {
-        let layers = [named("lab"), named("fmt")];
-        let verdicts = play(&layers, true, |_, _| Verdict::Passed);
-        assert_eq!(verdicts.iter().map(|(name, _)| *name).collect::<Vec<_>>(), ["lab", "fmt"]);
+    fn a_job_hears_of_the_one_before_it_only_if_that_has_passed() {
+        let heard = Mutex::new(Vec::new());
+        play(&["a", "b", "c"].map(|name| job(name, Lane::Lab, &[])), |job, before, _| {
+            heard.lock().unwrap().push(before.unwrap_or("-").to_owned());
+            if job.name == "a" { Verdict::Passed } else { Verdict::Failed }
+        });
+        assert_eq!(*heard.lock().unwrap(), ["-", "a", "-"]);
     }
 }

@@ -2,17 +2,17 @@
 //! and does not find, it makes.
 
 use std::path::PathBuf;
-use std::time::Duration;
-use std::{env, fs, panic, thread};
+use std::{env, fs};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use self::When::{Always, Ci, Rota};
 use super::lanes::Lane;
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, docs, lab_number, proof, report, stage, tidy, tool, venv};
+use crate::{build, lab_number, proof, report, stage, tidy, tool, venv};
 
 /// A part of the whole test.
 pub struct Layer {
@@ -22,122 +22,131 @@ pub struct Layer {
     pub what: &'static str,
     /// Layers that must have passed for this one to say anything.
     pub needs: &'static [&'static str],
-    /// When its covering selection is stopped.
-    pub deadline: Duration,
-    /// Left to the full test, unless it is named.
-    pub is_long: bool,
+    /// Which runs have it.
+    pub when: When,
     /// With which layers it takes turns.
     pub lane: Lane,
-    /// The layer itself; the flag asks for the whole product where there is a covering selection.
-    pub run: fn(&Project, bool) -> Result<()>,
+    /// The layer itself; the flag asks for its long form, where it has one.
+    pub run: Body,
 }
 
-const fn minutes(count: u64) -> Duration {
-    Duration::from_secs(60 * count)
+type Body = fn(&Project, bool) -> Result<()>;
+
+/// Which runs have a layer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum When {
+    /// The README's command too.
+    Always,
+    /// Each run of CI.
+    Ci,
+    /// Those that have its line of the rota.
+    Rota,
 }
 
-const fn quick(name: &'static str, what: &'static str, run: fn(&Project, bool) -> Result<()>) -> Layer {
-    // Each lane has only its share of the processors: a minute's work can take eight.
-    let (needs, deadline): (&[&str], _) = (&[], minutes(30));
-    Layer { name, what, needs, deadline, is_long: false, lane: Lane::Tools, run }
+/// What a test on nodes needs.
+pub const ON_NODES: &[&str] = &["build", "venv", "image"];
+
+impl Layer {
+    /// The layer of this name.
+    pub fn named(name: &str) -> Option<&'static Layer> {
+        LAYERS.iter().find(|layer| layer.name == name)
+    }
 }
 
 /// One that compiles.
-const fn cargo(limit: u64, layer: Layer) -> Layer {
-    Layer { deadline: minutes(limit), lane: Lane::Cargo, ..layer }
+const fn cargo(when: When, name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { name, what, needs: &[], when, lane: Lane::Cargo, run }
+}
+
+/// One that needs nothing.
+const fn tool(when: When, name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { lane: Lane::Tools, ..cargo(when, name, what, run) }
 }
 
 /// One that looks at the staged collection.
-const fn staged(layer: Layer) -> Layer {
-    Layer { needs: &["build", "venv"], ..layer }
+const fn staged(when: When, name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { needs: &["build", "venv"], ..tool(when, name, what, run) }
 }
 
-/// One that plays on nodes. The layer `lab` has made what the images of both labs are made of.
-const fn played(lane: Lane, limit: u64, layer: Layer) -> Layer {
-    Layer { needs: &["build", "venv", "lab"], deadline: minutes(limit), lane, ..layer }
+/// One that plays on nodes, when the rota says so.
+const fn played(name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(Rota, name, what, run) }
 }
+
+const METHOD: &str = "site.yml under Molecule with another way to join";
 
 /// Every layer, in the order of running within its lane.
 pub const LAYERS: &[Layer] = &[
-    cargo(10, quick("fmt", "Rust is formatted", fmt)),
-    cargo(10, quick("tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[]))),
-    cargo(20, quick("build", "the binary is static and within its budget", build_layer)),
-    quick("venv", "ansible-core and tools at their pinned versions", |project, _| venv::ensure(project)),
-    cargo(55, quick("unit", "plans, parsers, modules over a fake root", unit)),
-    cargo(25, quick("contract", "the emulator answers as genuine nodes did", contract)),
-    Layer {
-        needs: &["venv"],
-        ..cargo(15, quick("differential", "arguments as ansible-core itself takes them", differential))
-    },
-    cargo(20, quick("clippy", "no warning in any target", clippy)),
-    staged(quick("roles", "role variables, defaults and their declarations", collection::roles)),
-    staged(quick("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint)),
-    staged(quick("action", "the action plugin", collection::action)),
-    staged(quick("manual", "ansible-doc shows every module and role", collection::manual)),
-    staged(quick("sanity", "ansible-test's own tests of a collection", sanity::sanity)),
-    staged(quick("galaxy", "Galaxy's importer, installation from the tarball", collection::galaxy)),
-    staged(quick("packages", "wheel and tarball, installed and used without Rust", packages::packages)),
-    staged(quick(
-        "report",
-        "the report in Chromium: escaped, legible, nothing from elsewhere",
-        report::report,
-    )),
+    cargo(Always, "build", "the collection, with its programs", |project, _| stage::for_tests(project)),
+    tool(Always, "venv", "ansible-core and tools at their pinned versions", |project, _| {
+        venv::ensure(project)
+    }),
     Layer {
         lane: Lane::Lab,
-        ..quick("lab", "nodes, networks and faults of the lab itself", |project, _| {
-            proof::become_it(project, &["lab", "selftest"])
+        ..cargo(Always, "image", "Debian for the lab's nodes", |project, _| {
+            proof::become_it(project, &["lab", "base"])
         })
     },
-    played(
-        Lane::Lab,
-        60,
-        quick(
-            "acceptance",
-            "what users are promised of a cluster, one scenario at a time",
-            |project, is_full| on_lab(project, "acceptance", is_full),
-        ),
-    ),
-    played(
-        Lane::SecondLab,
-        60,
-        quick(
-            "areas",
-            "the same of Ceph, high availability, monitoring and provisioning",
-            |project, is_full| on_lab(project, "areas", is_full),
-        ),
-    ),
-    played(
-        Lane::SecondLab,
-        20,
-        quick(
-            "faults",
-            "operations are struck in the middle: a sample of the fault matrix",
-            |project, is_full| on_lab(project, "faults", is_full),
-        ),
-    ),
-    played(
-        Lane::Lab,
-        30,
-        quick(
-            "molecule",
-            "site.yml and the README's play on fresh nodes: check, converge, idempotence, verify",
-            molecule,
-        ),
-    ),
+    cargo(Always, "unit", "plans, parsers, modules over a fake root", unit),
+    staged(Always, "action", "the plugins", collection::action),
     Layer {
-        is_long: true,
-        ..played(
-            Lane::Lab,
-            20,
-            quick("soak", "form, add, rejoin, remove, reset: nothing piles up", |project, is_full| {
-                on_lab(project, "soak", is_full)
-            }),
-        )
+        when: Always,
+        ..played("playbooks", "each playbook, on a cluster in the lab", |project, _| {
+            proof::become_it(project, &["acceptance", "playbooks"])
+        })
     },
+    tool(Ci, "fmt", "Rust is formatted", fmt),
+    tool(Ci, "tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[])),
+    cargo(Ci, "clippy", "no warning in any target", clippy),
+    staged(Ci, "roles", "role variables, defaults and their declarations", collection::roles),
+    staged(Ci, "lint", "ansible-lint production, yamllint, ruff, mypy, actionlint", collection::lint),
+    staged(
+        Rota,
+        "shipped",
+        "this run plays the optimised programs: static, and within their budget",
+        shipped,
+    ),
+    cargo(Rota, "contract", "the emulator answers as genuine nodes did", |project, _| {
+        contract(project)?.run()
+    }),
+    cargo(Rota, "parsers", "parsers with many more cases, and much more text", parsers),
+    Layer {
+        needs: &["venv"],
+        ..cargo(Rota, "differential", "arguments as ansible-core itself takes them", differential)
+    },
+    staged(Rota, "manual", "ansible-doc shows every module and role", collection::manual),
+    staged(Rota, "sanity", "ansible-test's own tests of a collection", sanity::sanity),
+    staged(Rota, "galaxy", "Galaxy's importer, installation from the tarball", collection::galaxy),
+    staged(Rota, "wheel", "wheel and tarball, installed and used without Rust", packages::packages),
+    staged(
+        Rota,
+        "browser",
+        "the report in Chromium: escaped, legible, nothing from elsewhere",
+        report::report,
+    ),
+    played("lab", "nodes, networks and faults of the lab itself", |project, _| {
+        proof::become_it(project, &["lab", "selftest"])
+    }),
+    played("contract-lab", "so does the emulator over genuine systemd and corosync", |project, _| {
+        proof::program(project)?.args(["lab", "up"]).run()?;
+        contract(project)?.env("PVE_LAB", "1").run()
+    }),
+    played("molecule", "site.yml under Molecule: check, converge, idempotence, verify", |project, _| {
+        molecule(project, "default")?.run()
+    }),
+    played("molecule-modules", "the README's play under Molecule", |project, _| {
+        molecule(project, "modules")?.run()
+    }),
+    played("molecule-ticket", METHOD, |project, _| method(project, "ticket")),
+    played("molecule-token", METHOD, |project, _| method(project, "token")),
+    played("molecule-ssh", METHOD, |project, _| method(project, "ssh")),
+    played("molecule-api", METHOD, |project, _| method(project, "api")),
+    played("molecule-expect", METHOD, |project, _| method(project, "expect")),
+    played("molecule-auto", METHOD, |project, _| method(project, "auto")),
+    played("soak", "form, add, rejoin, remove, reset: nothing piles up", |project, is_full| {
+        proof::become_it(project, &["layer", "soak", if is_full { "all" } else { "few" }])
+    }),
 ];
-
-/// Ways to join beside the default one, which has a Molecule scenario of its own.
-const METHODS: &[&str] = &["ticket", "token", "ssh", "api", "expect", "auto"];
 
 /// Integration tests that are layers of their own: all others belong to `unit`.
 const OWN_LAYERS: [&str; 1] = ["contract"];
@@ -166,105 +175,69 @@ fn clippy(project: &Project, _: bool) -> Result<()> {
         .run()
 }
 
-fn unit(project: &Project, is_full: bool) -> Result<()> {
-    tool::linker()?;
+fn unit(project: &Project, _: bool) -> Result<()> {
     let tests = integration_tests(project)?;
     let tests = tests.iter().filter(|name| !OWN_LAYERS.contains(&name.as_str()));
-    Cmd::cargo()
-        .args(["test", "--quiet", "--locked", "--workspace", "--no-fail-fast", "--lib", "--bins"])
+    build::development(project, "test")?
+        .args(["--no-fail-fast", "--lib", "--bins"])
         .args(tests.flat_map(|name| ["--test", name.as_str()]))
+        .args(["--", "--quiet"])
         // The tests look at the names and addresses of the first lab.
         .env_remove("SDDC_PVE_LAB")
         .env("TMPDIR", memory_or_disk())
+        .run()
+}
+
+/// With as much text as the host seam lets through.
+fn parsers(project: &Project, _: bool) -> Result<()> {
+    tool::linker()?;
+    Cmd::cargo()
+        .args(["test", "--locked", "--profile", "quick", "--package", "pve", "--test", "parsers"])
+        .env("PROPTEST_CASES", "20000")
+        .env("PARSER_MIB", "32")
         .dir(project.root())
-        .run()?;
-    if is_full {
-        // Parsers with many more cases, and with as much text as the host seam lets through.
-        Cmd::cargo()
-            .args([
-                "test",
-                "--quiet",
-                "--locked",
-                "--profile",
-                "quick",
-                "--package",
-                "pve",
-                "--test",
-                "parsers",
-            ])
-            .env("PROPTEST_CASES", "20000")
-            .env("PARSER_MIB", "32")
-            .dir(project.root())
-            .run()?;
-    }
-    Ok(())
+        .run()
 }
 
 /// Where fake nodes have their files. Each file is synced, which on a disk that labs use too is most of the tests' time.
-fn memory_or_disk() -> PathBuf {
+pub fn memory_or_disk() -> PathBuf {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let memory = mounts.lines().rfind(|line| line.contains(" /dev/shm tmpfs "));
     // Some tests run programs from there.
     if memory.is_some_and(|line| !line.contains("noexec")) { "/dev/shm".into() } else { env::temp_dir() }
 }
 
-fn build_layer(project: &Project, _: bool) -> Result<()> {
-    // The last half of the binary's build keeps only one processor busy.
-    thread::scope(|threads| {
-        let documented = threads.spawn(|| docs::files(project));
-        build::run(project, &[])?;
-        documented.join().unwrap_or_else(|panic| panic::resume_unwind(panic)).map(drop)
-    })?;
-    stage::run(project, &[])
+/// Where a run has this layer, `build` has staged the optimised programs for all of it.
+fn shipped(project: &Project, _: bool) -> Result<()> {
+    build::run(project, &[])
 }
 
 fn differential(project: &Project, is_full: bool) -> Result<()> {
     venv::ensure(project)?;
-    tool::linker()?;
     venv::program(project, "python")
         .arg("modules/ansible-module/tests/differential/compare.py")
+        .arg("--validator")
+        .arg(build::example(project, "validate")?)
         .args(["--cases", if is_full { "20000" } else { "2000" }])
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .run()
 }
 
-/// On nodes that fake systemd and corosync; the whole product has the lab's nodes, with the genuine ones, as well.
-fn contract(project: &Project, is_full: bool) -> Result<()> {
-    tool::linker()?;
-    // With the features of the whole workspace, its dependencies are those that `unit` has built.
-    let contract = || {
-        let cmd = Cmd::cargo().args(["test", "--quiet", "--locked", "--workspace", "--test", "contract"]);
-        cmd.dir(project.root())
-    };
-    contract().run()?;
-    if is_full {
-        proof::program(project).args(["lab", "up"]).run()?;
-        contract().env("PVE_LAB", "1").run()?;
-    }
-    Ok(())
+/// On nodes that fake systemd and corosync, unless the environment names the lab.
+fn contract(project: &Project) -> Result<Cmd> {
+    Ok(build::development(project, "test")?.args(["--quiet", "--test", "contract"]))
 }
 
-/// The covering selection has the default method; the whole product every other one too, each on fresh nodes.
-fn molecule(project: &Project, is_full: bool) -> Result<()> {
-    venv::ensure(project)?;
-    stage::run(project, &[])?;
-    let molecule = |scenario| {
-        // The scenarios find the inventory by it.
-        let cmd = venv::program(project, "molecule").env(lab_number::VARIABLE, lab_number::word());
-        cmd.args(["test", "--scenario-name", scenario])
-    };
-    molecule("default").run()?;
-    molecule("modules").run()?;
-    let methods = if is_full { METHODS } else { &[] };
-    methods.iter().try_for_each(|method| {
-        molecule("methods").env("PVE_JOIN_METHOD", method).run().with_context(|| format!("method {method}"))
-    })
+fn molecule(project: &Project, scenario: &str) -> Result<Cmd> {
+    collection::prepare(project)?;
+    // The scenarios find the inventory by the number, and two labs may play the same one.
+    let cmd = venv::program(project, "molecule").env(lab_number::VARIABLE, lab_number::word());
+    let state = project.target().join(format!("molecule{}/{scenario}", lab_number::word()));
+    Ok(cmd.env("MOLECULE_EPHEMERAL_DIRECTORY", state).args(["test", "--scenario-name", scenario]))
 }
 
-/// A layer that has more to it than a command.
-fn on_lab(project: &Project, name: &str, is_full: bool) -> Result<()> {
-    let args = ["layer", name, "--full"];
-    proof::become_it(project, if is_full { &args } else { &args[..2] })
+fn method(project: &Project, method: &str) -> Result<()> {
+    molecule(project, "methods")?.env("PVE_JOIN_METHOD", method).run()
 }
 
 fn component(name: &str, subcommand: &str) -> Result<()> {

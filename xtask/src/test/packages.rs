@@ -24,7 +24,8 @@ const TASKS: [&str; 4] = [
 
 /// The layer.
 pub fn packages(project: &Project, _: bool) -> Result<()> {
-    let packages = package::package(project)?;
+    super::collection::prepare(project)?;
+    let packages = package::package(project, &project.target().join("wheel-packages"))?;
     for (name, install, uninstall) in WAYS {
         let mut user = Newcomer::new(name, false)?;
         for file in [&packages.wheel, &packages.tarball] {

@@ -1,5 +1,4 @@
-//! What a full run has proved already, so that one that was cut off goes on where it stopped.
-//! Belongs to one state of the sources: any change starts over.
+//! When each test last passed in this checkout, and over which sources: a full run that was cut off goes on where it stopped.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,56 +10,47 @@ use serde::{Deserialize, Serialize};
 use crate::command::Cmd;
 use crate::project::Project;
 
-/// The layers that passed, over one state of the sources.
+/// The last pass of each test.
 pub struct Record {
     path: PathBuf,
-    content: Content,
+    passes: BTreeMap<String, Pass>,
 }
 
-#[derive(Serialize, Deserialize, Default)]
-struct Content {
-    sources: String,
-    /// Layer, and when it passed.
-    passed: BTreeMap<String, String>,
+/// A test that passed.
+#[derive(Serialize, Deserialize, Clone)]
+pub struct Pass {
+    /// Day and time.
+    pub when: String,
+    /// What it took.
+    pub seconds: u64,
+    /// The digest of the sources where a full run has played it, else nothing.
+    pub sources: Option<String>,
 }
 
 impl Record {
-    /// The record of these sources: what was found out over others is dropped.
-    pub fn open(project: &Project) -> Result<Record> {
-        Record::of(project.target().join("test-logs/full.json"), digest(project)?)
+    /// The checkout's.
+    pub fn open(project: &Project) -> Record {
+        Record::at(project.target().join("test-logs/passed.json"))
     }
 
-    fn of(path: PathBuf, sources: String) -> Result<Record> {
-        let kept =
-            fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Content>(&text).ok());
-        let content = kept.filter(|content| content.sources == sources);
-        Ok(Record { path, content: content.unwrap_or(Content { sources, passed: BTreeMap::new() }) })
+    fn at(path: PathBuf) -> Record {
+        let passes = fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str(&text).ok());
+        Record { path, passes: passes.unwrap_or_default() }
     }
 
-    /// When this layer passed.
-    pub fn passed(&self, layer: &str) -> Option<&str> {
-        self.content.passed.get(layer).map(String::as_str)
+    /// When this test last passed.
+    pub fn last(&self, name: &str) -> Option<&Pass> {
+        self.passes.get(name)
     }
 
-    /// Notes that a layer passed.
-    pub fn add(&mut self, layer: &str) -> Result<()> {
-        if self.content.passed.contains_key(layer) {
-            return Ok(());
-        }
-        let now = Cmd::new("date").arg("+%F %H:%M").read()?;
-        self.content.passed.insert(layer.to_owned(), now.trim().to_owned());
-        let aside = self.path.with_extension("new");
-        fs::write(&aside, serde_json::to_vec_pretty(&self.content)?)?;
+    /// Notes that a test passed.
+    pub fn add(&mut self, name: &str, seconds: u64, sources: Option<String>) -> Result<()> {
+        let when = Cmd::new("date").arg("+%F %H:%M").read()?.trim().to_owned();
+        self.passes.insert(name.to_owned(), Pass { when, seconds, sources });
+        let aside = self.path.with_extension(std::process::id().to_string());
+        fs::write(&aside, serde_json::to_vec_pretty(&self.passes)?)?;
         fs::rename(&aside, &self.path).with_context(|| format!("can't write {}", self.path.display()))
     }
-}
-
-/// Git's name for the sources as they are, committed or not: a tree written from an index of our own.
-fn digest(project: &Project) -> Result<String> {
-    let index = project.target().join("test-logs/index");
-    let git = |args: &[&str]| Cmd::new("git").args(args).env("GIT_INDEX_FILE", &index).dir(project.root());
-    git(&["add", "--all"]).read()?;
-    Ok(git(&["write-tree"]).read()?.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -68,13 +58,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_kept_for_the_same_sources_and_dropped_for_others() {
+    fn a_pass_is_known_to_the_next_run() {
         let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("full.json");
-        let mut record = Record::of(path.clone(), "one".into()).unwrap();
-        assert_eq!(record.passed("unit"), None);
-        record.add("unit").unwrap();
-        assert!(Record::of(path.clone(), "one".into()).unwrap().passed("unit").is_some());
-        assert_eq!(Record::of(path, "two".into()).unwrap().passed("unit"), None);
+        let path = dir.path().join("passed.json");
+        Record::at(path.clone()).add("unit", 7, Some("one".into())).unwrap();
+        let record = Record::at(path);
+        assert!(record.last("lint").is_none());
+        let pass = record.last("unit").unwrap();
+        assert_eq!((pass.seconds, pass.sources.as_deref()), (7, Some("one")));
     }
 }

@@ -58,8 +58,13 @@ pub fn summary(log: &str) -> String {
     if tally != Tally::default() {
         return tally.to_string();
     }
-    let last = log.trim_end().lines().next_back().unwrap_or_default();
-    if last.starts_with('$') { String::new() } else { last.to_owned() }
+    last_line(log).to_owned()
+}
+
+/// What a log says last, unless that is only a command.
+pub fn last_line(log: &str) -> &str {
+    let last = log.trim_end().lines().next_back().unwrap_or_default().trim();
+    if last.starts_with('$') { "" } else { last }
 }
 
 /// The end of a log, where the reason is.

@@ -22,7 +22,6 @@ done; echo "nobody answers at $1" >&2; exit 1"#;
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "api-address",
     what: "the API's address leaves a node without API, quorum or power; one that is taken is refused; absent leaves nothing",
-    is_long: true,
     run: follows,
 }];
 

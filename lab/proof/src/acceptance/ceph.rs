@@ -46,19 +46,16 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph",
         what: "ceph.yml makes a healthy pool of bare disks, once, and leaves a disk with data alone",
-        is_long: false,
         run: healthy_pool,
     },
     Scenario {
         name: "ceph-grows",
         what: "whatever is on a disk keeps it from Ceph; a fourth node and a killed run cost no object",
-        is_long: true,
         run: grows,
     },
     Scenario {
         name: "ceph-faults",
         what: "another network, a full disk, a node that is off and a disk that fails are reported, and no object is lost",
-        is_long: true,
         run: faults,
     },
 ];

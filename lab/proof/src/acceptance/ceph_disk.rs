@@ -10,7 +10,6 @@ use super::scene::{Scene, same};
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-disk-died",
     what: "a disk that died is named and replaced by another, and no object is lost",
-    is_long: true,
     run: died,
 }];
 

@@ -34,7 +34,6 @@ print(total.hexdigest())
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-filesystem",
     what: "OSDs with databases on other disks, a class and a CephFS: a disk is replaced, a metadata server moves, no file is lost",
-    is_long: true,
     run: filesystem,
 }];
 

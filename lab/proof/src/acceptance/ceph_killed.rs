@@ -17,7 +17,6 @@ const LIMIT: u64 = 400;
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-killed",
     what: "ceph.yml goes on after it was killed at each of its steps, and no object is lost",
-    is_long: true,
     run: at_each_step,
 }];
 

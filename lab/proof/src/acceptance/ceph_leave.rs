@@ -16,13 +16,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph-leaves",
         what: "a disk is replaced and a node emptied under load, each cut off in the middle, and no object is lost",
-        is_long: true,
         run: leaves,
     },
     Scenario {
         name: "ceph-ends",
         what: "all of Ceph goes by its id only, its disks can be used again, and the cluster can be taken apart",
-        is_long: true,
         run: ends,
     },
 ];

@@ -13,7 +13,6 @@ use crate::lab::{Machine, Node};
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-volumes",
     what: "ceph.yml encrypts OSDs, puts two on a disk and a database on another, once, and frees all disks",
-    is_long: true,
     run: volumes,
 }];
 

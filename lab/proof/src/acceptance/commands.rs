@@ -11,21 +11,20 @@ use super::monitoring::NODE_PACKAGES;
 use super::scene::Scene;
 use crate::lab::Node;
 use xtask::command::Cmd;
+use xtask::unable::Unable;
 
-pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
-    name: "advised-variables",
-    what: "the variables that messages advise, and no other scenario sets, have their effect",
-    is_long: true,
-    run: variables,
-}];
-
-/// Runs only when it is named, since the lab has no genuine node.
-pub(super) const GENUINE: Scenario = Scenario {
-    name: "advised-proxmox",
-    what: "the commands that the emulator lacks work on the genuine node of SDDC_PVE_GENUINE",
-    is_long: true,
-    run: genuine,
-};
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "advised-variables",
+        what: "the variables that messages advise, and no other scenario sets, have their effect",
+        run: variables,
+    },
+    Scenario {
+        name: "advised-proxmox",
+        what: "the commands that the emulator lacks work on the genuine node of SDDC_PVE_GENUINE",
+        run: genuine,
+    },
+];
 
 /// Runs these scripts on a node, one after the other.
 pub(super) fn typed(scene: &Scene<'_>, node: Node, scripts: &[&str]) -> Result<()> {
@@ -46,9 +45,12 @@ pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Resul
 }
 
 fn genuine(scene: &Scene<'_>) -> Result<()> {
-    let login = env::var("SDDC_PVE_GENUINE").context(
-        "set SDDC_PVE_GENUINE to ssh's arguments for a node that you throw away, such as root@pve1",
-    )?;
+    let login = env::var("SDDC_PVE_GENUINE").map_err(|_| {
+        Unable(
+            "set SDDC_PVE_GENUINE to ssh's arguments for a node that you throw away, such as root@pve1"
+                .into(),
+        )
+    })?;
     typed_by(scene, "proxmox", |line| Cmd::new("ssh").args(login.split_whitespace()).arg(line).read())
 }
 

@@ -15,19 +15,16 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "concurrent",
         what: "two controllers at once over the same fresh nodes: one cluster, and the second run finds nothing to do",
-        is_long: true,
         run: sites,
     },
     Scenario {
         name: "concurrent-creators",
         what: "two controllers who would each have another node create the cluster: one does",
-        is_long: true,
         run: creators,
     },
     Scenario {
         name: "concurrent-changes",
         what: "the same creation and join twice at once, a join beside a removal and beside a reset: never a lost quorum",
-        is_long: true,
         run: changes,
     },
 ];

@@ -28,7 +28,6 @@ const PASSWORD: &str = "mail-Secret-1";
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "day-after",
     what: "the example with community.proxmox works by a token that is rotated and revoked; mail arrives; missing backups are named",
-    is_long: true,
     run: |scene| {
         let nodes = scene.fresh(2)?;
         scene.lab.delays(false)?;

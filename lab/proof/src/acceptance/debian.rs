@@ -17,7 +17,6 @@ use crate::lab::{LINKS, Node};
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "debian",
     what: "servers with plain Debian become a cluster; one that a reboot cuts off goes back, and a killed run goes on",
-    is_long: true,
     run: rented,
 }];
 

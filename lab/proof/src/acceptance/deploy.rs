@@ -12,7 +12,6 @@ use super::{ha, monitoring};
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "deploy",
     what: "one run makes three fresh nodes a cluster with Ceph, high availability and monitoring, the next changes nothing",
-    is_long: true,
     run: whole_site,
 }];
 

@@ -22,25 +22,21 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "docs",
         what: "each documented inventory serves, and forms a cluster by the README's lines, with nothing added",
-        is_long: true,
         run: begins,
     },
     Scenario {
         name: "docs-daily",
         what: "the documented commands for a running cluster work as they stand",
-        is_long: true,
         run: |scene| formed(scene)?.types(DAILY),
     },
     Scenario {
         name: "docs-ceph",
         what: "the documented commands for Ceph work as they stand",
-        is_long: true,
         run: |scene| formed(&scene.with_disks(2)?)?.types(CEPH),
     },
     Scenario {
         name: "docs-changes",
         what: "the documented commands for high availability and leaving work as they stand",
-        is_long: true,
         run: changes,
     },
 ];
@@ -280,7 +276,7 @@ impl<'s, 'a> Reader<'s, 'a> {
     /// Over so many fresh nodes, and one that is the host beside them.
     fn new(scene: &'s Scene<'a>, count: u8) -> Result<Reader<'s, 'a>> {
         let mut nodes = scene.fresh(count + 1)?;
-        let packages = package::package(scene.project)?;
+        let packages = package::package(scene.project, &scene.dir().join("packages"))?;
         let mut user = Newcomer::new("reader", false)?;
         let wheel = packages.wheel.file_name().context("a wheel without a name")?;
         fs::copy(&packages.wheel, user.home().join(wheel))?;

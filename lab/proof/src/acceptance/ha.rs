@@ -26,13 +26,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ha",
         what: "ha.yml refuses a guest that only one node can run, and sets up the others once",
-        is_long: false,
         run: sample,
     },
     Scenario {
         name: "ha-faults",
         what: "ha.yml refuses all that would not work, and a node that is killed has its guests started elsewhere",
-        is_long: true,
         run: set_up,
     },
 ];

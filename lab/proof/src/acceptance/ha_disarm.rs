@@ -30,19 +30,16 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ha-disarm",
         what: "a join beside a single node disarms high availability when it may, and it is armed again after a kill at each step",
-        is_long: true,
         run: join,
     },
     Scenario {
         name: "ha-disarm-reset",
         what: "the same of a cluster that is taken apart, and of a join whose controller is killed",
-        is_long: true,
         run: reset,
     },
     Scenario {
         name: "ha-disarm-rejoin",
         what: "the same of a node that leaves and joins again",
-        is_long: true,
         run: rejoin,
     },
 ];

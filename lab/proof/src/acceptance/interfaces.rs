@@ -14,7 +14,6 @@ use crate::lab::{LINKS, Node};
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "network",
     what: "bridges, addresses and routes come and go; a change that cuts the way or a link of corosync undoes itself",
-    is_long: false,
     run: on_members,
 }];
 

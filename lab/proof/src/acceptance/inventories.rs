@@ -16,31 +16,26 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "inventories",
         what: "names that only the controller knows form a cluster of three",
-        is_long: false,
         run: forms::few,
     },
     Scenario {
         name: "inventories-others",
         what: "so does every other ordinary form: bare addresses, FQDNs, other groups, a local node, ports, a jump host, a vault",
-        is_long: true,
         run: forms::others,
     },
     Scenario {
         name: "wrong-inventories",
         what: "inventories with a fault in one host are refused on one screen, with nothing changed on any node",
-        is_long: false,
         run: wrong::few,
     },
     Scenario {
         name: "wrong-inventories-others",
         what: "the same with every other fault",
-        is_long: true,
         run: wrong::others,
     },
     Scenario {
         name: "inventory-names",
         what: "playbooks take a node's name as the inventory or the cluster has it, and name the group that is empty",
-        is_long: true,
         run: arguments::all,
     },
 ];

@@ -13,7 +13,6 @@ use crate::lab::{LINKS, Node, Rack};
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "machines",
     what: "bonds carry corosync while each cable fails; a wrong VLAN on the management bridge undoes itself",
-    is_long: true,
     run: two_machines,
 }];
 

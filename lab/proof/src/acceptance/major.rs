@@ -16,7 +16,6 @@ use crate::stop_at_step;
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "major",
     what: "8.4 becomes 9 without a loss of quorum, a guest or an object, though it is killed at each step; mixed releases work",
-    is_long: true,
     run: whole,
 }];
 

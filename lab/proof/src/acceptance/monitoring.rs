@@ -66,13 +66,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "monitoring",
         what: "monitoring.yml gets metrics from every node, and a message of a cut link arrives",
-        is_long: false,
         run: sample,
     },
     Scenario {
         name: "monitoring-faults",
         what: "each fault is one message, a node in maintenance none, the dashboard has its data, and all of it goes without a trace",
-        is_long: true,
         run: all,
     },
 ];

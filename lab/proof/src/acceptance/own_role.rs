@@ -19,13 +19,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "own-role",
         what: "a user of Docker tests a role by the copied scenario, gives nodes each fault, and sees a broken role fail",
-        is_long: false,
         run: molecule,
     },
     Scenario {
         name: "own-lab",
         what: "lab.yml makes its image in a container, and starts a cluster with disks, in Docker and in Podman",
-        is_long: true,
         run: playbook,
     },
 ];

@@ -19,7 +19,7 @@ const NAMES: &str = "sed -i 's/^node\\([123]\\)$/pve\\1/' hosts.ini";
 
 /// Each way to install forms a cluster, replaces the former release, and goes again.
 pub fn every_way(scene: &Scene<'_>) -> Result<()> {
-    let packages = package::package(scene.project)?;
+    let packages = package::package(scene.project, &scene.dir().join("packages"))?;
     let url = format!("git+file://{}", scene.project.root().display());
     let former = against::packages(scene.project, FORMER)?;
     for (name, has_rust, install, uninstall) in [

@@ -23,7 +23,6 @@ const GUEST: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "provision",
     what: "each machine gets its own answer once, is reached under the host keys that it reported, and is named if it stays silent",
-    is_long: false,
     run: three_machines,
 }];
 

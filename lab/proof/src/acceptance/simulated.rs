@@ -12,13 +12,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "large",
         what: "the 33rd node is refused where corosync's time-outs are the old ones; after the remedy the cluster grows to 50",
-        is_long: true,
         run: outgrows_no_watchdog,
     },
     Scenario {
         name: "released",
         what: "whichever step of a formation fails, no node stays claimed",
-        is_long: true,
         run: releases_all,
     },
 ];

@@ -20,25 +20,21 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "together",
         what: "the README's play forms a cluster of nine from a role's library/, and keeps quorum",
-        is_long: true,
         run: nine_from_a_library,
     },
     Scenario {
         name: "together-methods",
         what: "joins that meet take turns by every method, and by several at once",
-        is_long: true,
         run: every_method,
     },
     Scenario {
         name: "together-tokens",
         what: "the documented play without a password, and machines that use their tokens at the same moment",
-        is_long: true,
         run: tokens,
     },
     Scenario {
         name: "together-exited",
         what: "a join whose corosync exits names the cause and leaves the list, and the same play then joins the node",
-        is_long: true,
         run: exited,
     },
 ];

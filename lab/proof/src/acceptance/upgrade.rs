@@ -13,44 +13,37 @@ use super::Scenario;
 use super::scene::Scene;
 use crate::lab::Node;
 use home::Home;
-use xtask::command::Cmd;
 
 /// What is proven of releases.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade",
         what: "what users of c968fe2 wrote works over the cluster that it formed",
-        is_long: false,
         run: |scene| play(scene, "c968fe2", c968fe2::USERS, true),
     },
     Scenario {
         name: "upgrade-not-yet",
         what: "the same users get from c968fe2 itself what they count on",
-        is_long: true,
         run: |scene| play(scene, "c968fe2", c968fe2::USERS, false),
     },
     Scenario {
         name: "upgrade-b4dcb61",
         what: "what users of b4dcb61 wrote works over the cluster that it formed",
-        is_long: false,
         run: |scene| play(scene, "b4dcb61", b4dcb61::USERS, true),
     },
     Scenario {
         name: "upgrade-cut-off",
         what: "joins, admissions and removals that releases began and that were cut off are taken up",
-        is_long: true,
         run: |scene| RELEASES.iter().try_for_each(|release| cut_off::all(scene, release)),
     },
     Scenario {
         name: "upgrade-qdevice",
         what: "a quorum device that a release has set up votes on, and goes without a trace",
-        is_long: true,
         run: |scene| RELEASES.iter().try_for_each(|release| standing::device(scene, release)),
     },
     Scenario {
         name: "upgrade-methods",
         what: "nodes join members of a release by every method, and by its dedicated user",
-        is_long: true,
         run: |scene| RELEASES.iter().try_for_each(|release| standing::methods(scene, release)),
     },
 ];
@@ -67,11 +60,6 @@ struct User {
 
 /// Two members and two nodes that are no members yet. All users run, whatever becomes of the others.
 fn play(scene: &Scene<'_>, release: &str, users: &[User], is_upgraded: bool) -> Result<()> {
-    let commit = format!("{release}^{{commit}}");
-    if !Cmd::new("git").args(["cat-file", "-e", &commit]).dir(scene.project.root()).succeeds() {
-        println!("  left out: this clone has no {release}, which \"git fetch --unshallow\" brings");
-        return Ok(());
-    }
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(4)?;
     scene.lab.delays(false)?;
