@@ -21,6 +21,9 @@ pub const PORT: u16 = 8006;
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// For an answer of a member that has answered before.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// A member may fail a request while another node joins it; what it fails so often is its answer.
+const TRIES: u32 = 3;
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// A member's API under its pinned certificate.
 pub struct Peer<'a> {
@@ -85,7 +88,15 @@ impl<'a> Peer<'a> {
             form: Some(form),
             ..Request::default()
         };
-        let reply = node.https(&Exchange { address, ask: Ask::Request { pin, request }, timeout: TIMEOUT });
+        let exchange = Exchange { address, ask: Ask::Request { pin, request }, timeout: TIMEOUT };
+        let reply = insist(
+            node,
+            || node.https(&exchange),
+            |reply| match reply {
+                Ok(reply) => has_failed(reply),
+                Err(error) => matches!(error, HttpsError::Tls { .. } | HttpsError::Protocol { .. }),
+            },
+        );
         let reply = reply.map_err(|error| explain(error, address))?;
         let (code, reason) = reply.status.clone().unwrap_or_default();
         if code == 401 {
@@ -131,7 +142,20 @@ impl<'a> Peer<'a> {
 
     /// The cluster the member is in; `None` when it is in none.
     pub fn cluster(&self) -> anyhow::Result<Option<PeerCluster>> {
-        let status = self.get("/cluster/status")?;
+        // It takes several requests: a join that ends between them would look like a cluster that has lost its quorum.
+        let look = || {
+            let status = self.get("/cluster/status")?;
+            let cluster = self.cluster_with(&status)?;
+            let is_whole =
+                |cluster: &PeerCluster| cluster.is_quorate && cluster.online.len() == cluster.nodes.len();
+            let has_changed =
+                !cluster.as_ref().is_none_or(is_whole) && self.get("/cluster/status")? != status;
+            anyhow::Ok((cluster, has_changed))
+        };
+        Ok(insist(self.node, look, |seen| matches!(seen, Ok((_, true))))?.0)
+    }
+
+    fn cluster_with(&self, status: &Value) -> anyhow::Result<Option<PeerCluster>> {
         let entries = status.as_array().cloned().unwrap_or_default();
         let is_kind = |entry: &&Value, kind: &str| entry.get("type").and_then(Value::as_str) == Some(kind);
         let Some(cluster) = entries.iter().find(|entry| is_kind(entry, "cluster")) else { return Ok(None) };
@@ -143,7 +167,11 @@ impl<'a> Peer<'a> {
         let nodes: Vec<Value> = serde_json::from_str(&self.get("/cluster/config/nodes")?.to_string())
             .context("the node list is not a list")?;
         // It reports certificates, and nothing while one is missing (PVE/API2/ClusterConfig.pm, join_info).
-        let refusal = (online.len() < nodes.len()).then(|| self.get("/cluster/config/join").err()).flatten();
+        let path = "/cluster/config/join";
+        let refusal = match online.len() < nodes.len() {
+            true => data_of(&self.read(path)?, path, self.address).err(),
+            false => None,
+        };
         let device = self.get("/cluster/config/qdevice")?;
         // Only a cluster of one loses quorum by an admission.
         let is_ha_active = nodes.len() == 1 && self.is_ha_active()?;
@@ -190,18 +218,22 @@ impl<'a> Peer<'a> {
         Ok(is_armed(self.get("/cluster/ha/status/current")?.as_array().map_or(&[], Vec::as_slice)))
     }
 
-    /// A member whose cluster is changing may drop a connection: what only reads is asked again.
     fn get(&self, path: &str) -> anyhow::Result<Value> {
+        let reply = insist(self.node, || self.read(path), |reply| reply.as_ref().is_ok_and(has_failed))?;
+        data_of(&reply, path, self.address)
+    }
+
+    /// A member whose cluster is changing may drop a connection: what only reads is asked again.
+    fn read(&self, path: &str) -> anyhow::Result<Reply> {
         let soon = Deadline::after(self.node, PATIENCE);
-        let reply = soon.wait(self.node, "the peer to answer", Duration::from_secs(1), || {
-            match self.send("GET", path, None) {
+        let reply =
+            soon.wait(self.node, "the peer to answer", PAUSE, || match self.send("GET", path, None) {
                 Ok(reply) => Ok(Progress::Done(reply)),
                 Err(error @ HttpsError::OtherCertificate { .. }) => Err(explain(error, self.address)),
                 Err(error) => Ok(Progress::Pending(explain(error, self.address).to_string())),
-            }
-        });
+            });
         // No time-out of the join, whose error would quote corosync's log.
-        data_of(&reply.map_err(|error| anyhow::anyhow!("{error:#}"))?, path, self.address)
+        reply.map_err(|error| anyhow::anyhow!("{error:#}"))
     }
 
     fn change(&self, method: &'static str, path: &str, form: Option<String>) -> anyhow::Result<()> {
@@ -220,6 +252,21 @@ impl<'a> Peer<'a> {
         let ask = Ask::Request { pin: self.pin, request };
         self.node.https(&Exchange { address: self.address, ask, timeout: TIMEOUT })
     }
+}
+
+/// Asks again, a few times, while the answer may be one of the moment.
+fn insist<T>(node: &Node, mut ask: impl FnMut() -> T, may_pass: impl Fn(&T) -> bool) -> T {
+    for _ in 1..TRIES {
+        match ask() {
+            answer if may_pass(&answer) => node.sleep(PAUSE),
+            answer => return answer,
+        }
+    }
+    ask()
+}
+
+fn has_failed(reply: &Reply) -> bool {
+    reply.status.as_ref().is_some_and(|(code, _)| *code >= 500)
 }
 
 /// The node in `'/etc/pve/nodes/NODE/pve-ssl.pem' does not exist!`.

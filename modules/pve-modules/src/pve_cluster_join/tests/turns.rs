@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pve::formats::facts::Address;
 use pve::formats::join_turn::JoinTurn;
-use pve::host::https::Request;
+use pve::host::https::{HttpsError, Request};
 
 use super::credentials::{connect, issue, member};
 use super::peer::{Cluster, serve};
@@ -75,6 +75,45 @@ fn over_the_api_a_node_waits_for_all_before_it_and_that_time_does_not_count() {
     assert_eq!(result.get("changed"), Some(&json!(true)), "{}", msg(&result));
     assert_eq!(*pvecm.lock().unwrap(), [(450, vec!["sddc-pve-join-1 pve2".to_owned()])]);
     assert_eq!(cluster.lock().unwrap().groups, []);
+}
+
+#[test]
+fn the_join_before_may_end_between_any_two_requests() {
+    for last in 0..25 {
+        let mut requests = 0;
+        let (fake, cluster) = beside(&[1, 3], &[3], move |cluster, _, _| {
+            if requests == last {
+                cluster.list(&[1, 3], &[]);
+                cluster.groups.clear();
+            }
+            requests += 1;
+        });
+        cluster.lock().unwrap().groups.push(turn(1, "pve3", 9000));
+        let result = call(&fake, api());
+        assert_eq!(result.get("changed"), Some(&json!(true)), "after {last} requests: {}", msg(&result));
+    }
+}
+
+#[test]
+fn a_member_that_is_busy_with_another_join_may_fail_any_one_request() {
+    for (lost, is_dropped) in (0..20).flat_map(|lost| [(lost, true), (lost, false)]) {
+        let (fake, _) = beside(&[1, 3], &[], |_, _, _| {});
+        let mut requests = 0;
+        fake.on_https(move |_, exchange| {
+            let Ask::Request { .. } = &exchange.ask else { return None };
+            requests += 1;
+            let (address, certificate) = (exchange.address, FINGERPRINT.parse().unwrap());
+            (requests == lost + 1).then(|| match is_dropped {
+                true => Err(HttpsError::Tls { address, reason: "timed out".to_owned() }),
+                false => {
+                    let status = Some((500, "ipcc_send_rec[1] failed: Connection refused".to_owned()));
+                    Ok(Reply { certificate, status, date: None, body: String::new() })
+                }
+            })
+        });
+        let result = call(&fake, api());
+        assert_eq!(result.get("changed"), Some(&json!(true)), "request {lost}: {}", msg(&result));
+    }
 }
 
 #[test]
