@@ -22,7 +22,8 @@ class StagedCollection(BuildHookInterface[Any]):
             sys.exit(
                 "cargo is missing, and sddc.pve is compiled from its sources: install Rust 1.88 or newer"
             )
-        stage = subprocess.run([cargo, "xtask", "stage"], cwd=self.root, check=False)  # noqa: S603
+        command = [cargo, "xtask", "stage", "--pip"]
+        stage = subprocess.run(command, cwd=self.root, check=False)  # noqa: S603
         if stage.returncode != 0:
             sys.exit("`cargo xtask stage` could not build the collection: see above")
         collections = Path(self.root, "target/collections")

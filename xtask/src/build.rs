@@ -110,6 +110,16 @@ pub fn for_tests(project: &Project) -> Result<Vec<Binary>> {
     PROGRAMS.into_iter().map(|program| checked(program, developed(project, program)?)).collect()
 }
 
+/// The collection's programs and the example that documents them, for somebody who installs from the sources and waits for it: one
+/// build, optimised crate by crate.
+pub fn for_installing(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
+    let programs = PROGRAMS.into_iter().flat_map(|program| ["--bin", program]);
+    development(project, "build")?.args(["--profile", "pip", "--example", "docs"]).args(programs).run()?;
+    let place = project.cargo_target().join(host()?).join("pip");
+    let binaries = PROGRAMS.into_iter().map(|program| checked(program, place.join(program)));
+    Ok((binaries.collect::<Result<_>>()?, place.join("examples/docs")))
+}
+
 /// Only the program of the nodes, for a checkout of an earlier release.
 pub fn of_release(project: &Project) -> Result<Binary> {
     let program = PROGRAMS[0];
@@ -179,8 +189,7 @@ fn has(binary: &[u8], text: &[u8]) -> bool {
     binary.windows(text.len()).any(|window| window == text)
 }
 
-/// Refuses a program of the nodes that is over its budget.
-pub fn check_size(size: usize) -> Result<()> {
+fn check_size(size: usize) -> Result<()> {
     if size > BUDGET {
         bail!(
             "the binary weighs {size} bytes, over the budget of {BUDGET}: see what grew with `cargo bloat`"

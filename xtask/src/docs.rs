@@ -2,7 +2,7 @@
 //! group that `module_defaults` names, and the page of all checks.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
@@ -32,17 +32,18 @@ struct Rendered {
 
 /// The command: `docs` prints the page of all checks, `docs --check` only shows that everything renders.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
+    let example = || build::example(project, "docs");
     match args {
-        [] => print!("{}", render(project)?.page),
-        [flag] if flag == "--check" => println!("{} files render", files(project)?.len()),
+        [] => print!("{}", render(&example()?)?.page),
+        [flag] if flag == "--check" => println!("{} files render", files(&example()?)?.len()),
         _ => bail!("usage: cargo xtask docs [--check]"),
     }
     Ok(())
 }
 
-/// The files of the collection that follow from the SPECs, relative to its top.
-pub fn files(project: &Project) -> Result<BTreeMap<PathBuf, Entry>> {
-    let Rendered { modules, page, renamed } = render(project)?;
+/// The files of the collection that follow from the SPECs, relative to its top, by the built example `docs`.
+pub fn files(example: &Path) -> Result<BTreeMap<PathBuf, Entry>> {
+    let Rendered { modules, page, renamed } = render(example)?;
     let texts = files_of(&modules, &renamed).into_iter().chain([(PAGE.into(), page)]);
     // For those who copy a module into a role.
     let links = renamed
@@ -51,8 +52,8 @@ pub fn files(project: &Project) -> Result<BTreeMap<PathBuf, Entry>> {
     Ok(texts.map(|(at, text)| (at, Entry::Text(text))).chain(links).collect())
 }
 
-fn render(project: &Project) -> Result<Rendered> {
-    serde_json::from_str(&Cmd::new(build::example(project, "docs")?).read()?).context("the example docs")
+fn render(example: &Path) -> Result<Rendered> {
+    serde_json::from_str(&Cmd::new(example).read()?).context("the example docs")
 }
 
 fn files_of(

@@ -34,7 +34,8 @@ cargo xtask COMMAND
 
   build [--target TRIPLE]   the static binary `pve`, its size and linkage checked
   docs [--check]            the page of all checks, as the staged collection has it
-  stage [--quick | --target TRIPLE…]  the installable collection under target/collections
+  stage [--target TRIPLE…]  the installable collection under target/collections, as it is shipped
+  stage --quick | --pip     the same as tests build it, or as pip does
   package                   wheel and Galaxy tarball under target/packages
   venv                      ansible-core, Molecule and the linters under target/venv
   tidy                      the invariants that a look at the sources can decide

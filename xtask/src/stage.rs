@@ -26,20 +26,24 @@ const LINKED_MACHINE: &str = "x86_64";
 const PAGES: [&str; 5] = ["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "BENCHMARKS.md", "docs"];
 const FILES: [&str; 2] = ["LICENSE", "inventory.example"];
 
-/// The command: `stage [--quick | --target TRIPLE…]`, one binary a target.
+/// The command: `stage [--quick | --pip | --target TRIPLE…]`, one binary a target.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    if args.is_empty() && is_fresh(project) {
-        return Ok(());
-    }
-    if matches!(args, [flag] if flag == "--quick") {
-        return assemble(project, build::for_tests(project)?);
+    match args {
+        [] if is_fresh(project) => return Ok(()),
+        [flag] if flag == "--pip" && is_fresh(project) => return Ok(()),
+        [flag] if flag == "--pip" => {
+            let (binaries, docs) = build::for_installing(project)?;
+            return assemble_with(project, binaries, || Ok(docs));
+        }
+        [flag] if flag == "--quick" => return assemble(project, build::for_tests(project)?),
+        _ => {}
     }
     let mut targets = Vec::new();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         match (arg.as_str(), args.next()) {
             ("--target", Some(triple)) => targets.push(Some(triple.as_str())),
-            _ => bail!("usage: cargo xtask stage [--quick | --target TRIPLE…]"),
+            _ => bail!("usage: cargo xtask stage [--quick | --pip | --target TRIPLE…]"),
         }
     }
     if targets.is_empty() {
@@ -89,6 +93,14 @@ pub fn program(module: &str) -> &'static str {
 
 /// Puts a checkout's collection together with these binaries.
 pub fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
+    assemble_with(project, binaries, || build::example(project, "docs"))
+}
+
+fn assemble_with(
+    project: &Project,
+    binaries: Vec<Binary>,
+    example: impl FnOnce() -> Result<PathBuf>,
+) -> Result<()> {
     let mut tree = Tree::default();
     tree.put_directory(Path::new(""), &project.path("collection"))?;
     tree.put_directory(Path::new("playbooks"), &project.path("playbooks"))?;
@@ -98,7 +110,7 @@ pub fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
     put_pages(project, &mut tree)?;
     // A release before this one has what follows from the SPECs among its sources.
     if modules(&tree).is_empty() {
-        for (at, entry) in docs::files(project)? {
+        for (at, entry) in docs::files(&example()?)? {
             // An action that does more than run its module is among the sources.
             if !tree.paths().any(|path| path == at) {
                 tree.put(at, entry);

@@ -229,6 +229,6 @@ fn report(job: &Job, verdict: Verdict, elapsed: Option<Duration>, detail: &str) 
         Verdict::NotRun => "not run",
     };
     let elapsed = elapsed.map(clock).unwrap_or_default();
-    let said: Vec<&str> = [job.what, detail].into_iter().filter(|part| !part.is_empty()).collect();
-    println!("{:24} {word:7} {elapsed:>8}  {}", job.name, said.join(": "));
+    let parts: Vec<&str> = [job.what, detail].into_iter().filter(|part| !part.is_empty()).collect();
+    println!("{:24} {word:7} {elapsed:>8}  {}", job.name, parts.join(": "));
 }

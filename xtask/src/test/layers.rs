@@ -6,6 +6,7 @@ use std::{env, fs};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
+use xtask::unable::Unable;
 
 use self::When::{Always, Ci, Rota};
 use super::lanes::Lane;
@@ -99,7 +100,7 @@ pub const LAYERS: &[Layer] = &[
     tool(Ci, "tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[])),
     cargo(Ci, "clippy", "no warning in any target", clippy),
     staged(Ci, "roles", "role variables, defaults and their declarations", collection::roles),
-    staged(Ci, "lint", "ansible-lint production, yamllint, ruff, mypy, actionlint", collection::lint),
+    staged(Ci, "lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint),
     staged(
         Rota,
         "shipped",
@@ -114,6 +115,7 @@ pub const LAYERS: &[Layer] = &[
         needs: &["venv"],
         ..cargo(Rota, "differential", "arguments as ansible-core itself takes them", differential)
     },
+    tool(Rota, "workflow", "actionlint accepts the workflow for GitHub", workflow),
     staged(Rota, "manual", "ansible-doc shows every module and role", collection::manual),
     staged(Rota, "sanity", "ansible-test's own tests of a collection", sanity::sanity),
     staged(Rota, "galaxy", "Galaxy's importer, installation from the tarball", collection::galaxy),
@@ -148,12 +150,25 @@ pub const LAYERS: &[Layer] = &[
     }),
 ];
 
-/// Integration tests that are layers of their own: all others belong to `unit`.
-const OWN_LAYERS: [&str; 1] = ["contract"];
-
 fn fmt(project: &Project, _: bool) -> Result<()> {
     component("rustfmt", "fmt")?;
     Cmd::cargo().args(["fmt", "--all", "--check"]).dir(project.root()).run()
+}
+
+/// Debian has no actionlint.
+fn workflow(project: &Project, _: bool) -> Result<()> {
+    let place = project.target().join("actionlint");
+    let program = tool::find("actionlint").unwrap_or(place.join("bin/actionlint"));
+    if !program.exists() {
+        let remedy =
+            || Unable("actionlint is missing: install it, or micromamba, which brings it".to_owned());
+        Cmd::new(tool::find("micromamba").ok_or_else(remedy)?)
+            .args(["create", "--yes", "--quiet", "--channel", "conda-forge", "actionlint", "--prefix"])
+            .arg(&place)
+            .run()?;
+    }
+    let path = format!("{}:{}", place.join("bin").display(), env::var("PATH").unwrap_or_default());
+    Cmd::new(program).env("PATH", path).dir(project.root()).run()
 }
 
 fn clippy(project: &Project, _: bool) -> Result<()> {
@@ -162,10 +177,10 @@ fn clippy(project: &Project, _: bool) -> Result<()> {
     Cmd::cargo()
         .args([
             "clippy",
-            "--quiet",
             "--locked",
             "--workspace",
             "--all-targets",
+            "--test=contract",
             "--all-features",
             "--",
             "-D",
@@ -177,10 +192,9 @@ fn clippy(project: &Project, _: bool) -> Result<()> {
 
 fn unit(project: &Project, _: bool) -> Result<()> {
     let tests = integration_tests(project)?;
-    let tests = tests.iter().filter(|name| !OWN_LAYERS.contains(&name.as_str()));
     build::development(project, "test")?
         .args(["--no-fail-fast", "--lib", "--bins"])
-        .args(tests.flat_map(|name| ["--test", name.as_str()]))
+        .args(tests.iter().flat_map(|name| ["--test", name.as_str()]))
         .args(["--", "--quiet"])
         // The tests look at the names and addresses of the first lab.
         .env_remove("SDDC_PVE_LAB")
@@ -246,7 +260,7 @@ fn component(name: &str, subcommand: &str) -> Result<()> {
     Ok(())
 }
 
-/// The names of all integration tests of the workspace.
+/// The names of the integration tests that a plain `cargo test` runs.
 fn integration_tests(project: &Project) -> Result<Vec<String>> {
     let metadata = Cmd::cargo()
         .args(["metadata", "--locked", "--no-deps", "--format-version", "1"])
@@ -255,7 +269,7 @@ fn integration_tests(project: &Project) -> Result<Vec<String>> {
     let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata")?;
     let targets = metadata["packages"].as_array().into_iter().flatten();
     let targets = targets.flat_map(|package| package["targets"].as_array().into_iter().flatten());
-    let tests = targets.filter(|target| target["kind"][0] == "test");
+    let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == true);
     let mut names: Vec<String> = tests.filter_map(|test| test["name"].as_str()).map(str::to_owned).collect();
     names.sort();
     names.dedup();

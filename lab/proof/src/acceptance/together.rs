@@ -47,9 +47,9 @@ const OLD_CONF: &str = "/etc/systemd/system/corosync.service.d/old.conf";
 /// corosync compares versions when it leaves its first membership (exec/cmap.c, `cmap_sync_activate`), so it is alone at first.
 const OUTDATE: &str = r#"[Service]
 ExecStartPre=sed -i s/config_version:.*/config_version:1/ /etc/corosync/corosync.conf
-ExecStartPre=iptables -w -I INPUT -p udp --dport 5405 -j DROP
+ExecStartPre=iptables -w -I INPUT -p udp --dport 5405:5412 -j DROP
 ExecStartPost=sh -c 'until corosync-quorumtool -s | grep -q "^Nodes: *1"; do sleep 0.1; done'
-ExecStartPost=iptables -w -D INPUT -p udp --dport 5405 -j DROP
+ExecStartPost=iptables -w -D INPUT -p udp --dport 5405:5412 -j DROP
 "#;
 
 fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<'a> {

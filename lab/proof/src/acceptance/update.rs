@@ -48,7 +48,7 @@ pub fn rolling(scene: &Scene<'_>) -> Result<()> {
     with_guests(scene, &nodes)
 }
 
-fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
+pub(super) fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
     for node in nodes {
         scene.lab.write(*node, "/root/publish.sh", PUBLISH)?;
         scene.sh(*node, &format!("sh /root/publish.sh {version}"))?;
