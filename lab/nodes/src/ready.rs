@@ -9,6 +9,14 @@ use super::access::Access;
 use super::engine;
 use super::layout::{LINKS, Node};
 
+/// The limit of every wait of the tests: a busy machine stays below it, even with a virtual machine to boot. A hang does not.
+pub const HANG: Duration = Duration::from_secs(900);
+
+/// [`wait`] for what comes sooner or later, unless something hangs.
+pub fn until<T>(what: &str, look: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {
+    wait(what, HANG, look)
+}
+
 /// Asks again and again until `look` says `Ok(Some)`; an error ends it at once, and `Err` of the deadline
 /// repeats what was seen last.
 pub fn wait<T>(

@@ -19,7 +19,7 @@ says() {
     grep -Eq -- "$1" <<<"$output" || { echo "line ${BASH_LINENO[0]}: no \"$1\" in: $output" >&2; exit 1; }
 }
 
-# await CONDITION: waits until it holds.
+# await CONDITION: waits until it holds. The limit is against hangs, and below the ten minutes that the lab gives a command.
 await() {
-    timeout 90 bash -c "until $1; do sleep 0.2; done" >/dev/null 2>&1 || { echo "never true: $1" >&2; exit 1; }
+    timeout 540 bash -c "until $1; do sleep 0.2; done" >/dev/null 2>&1 || { echo "never true: $1" >&2; exit 1; }
 }

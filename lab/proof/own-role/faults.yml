@@ -47,7 +47,7 @@
         echo text >/var/lib/vz/new
         echo text | tee /etc/pve/new 2>&1 | grep 'Input/output error'
         systemctl restart pve-cluster
-        timeout 60 sh -c 'until echo text | tee /etc/pve/new; do sleep 0.2; done'
+        timeout 900 sh -c 'until echo text | tee /etc/pve/new; do sleep 0.2; done'
 
     - name: Unplug a cable
       sddc.pve.pve_lab_fault: {node: pve2, fault: cable_out, link: 1}

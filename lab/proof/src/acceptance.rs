@@ -306,9 +306,8 @@ const SCENARIOS: &[Scenario] = &[
         what: "the same with every other method, and what it makes up by itself",
         run: secrets::every_method,
     },
-    Scenario { name: "examples", what: "every example runs", run: examples::by_collection },
     Scenario {
-        name: "examples-library",
+        name: "examples",
         what: "every example runs the same by the collection and from a role's library/",
         run: examples::all,
     },

@@ -152,7 +152,7 @@ impl Side {
         let start = Instant::now();
         self.steps[job] = steps::timed(project, play, Cmd::run)?;
         let took = start.elapsed();
-        second_opinion::await_healthy(lab, &Node::first(nodes), LINKS.len() as u8, Duration::from_secs(60))?;
+        second_opinion::await_healthy(lab, &Node::first(nodes), LINKS.len() as u8)?;
         eprintln!(
             "== {}, {}: {:.1} s, begun {:.0} % idle",
             self.name,

@@ -43,7 +43,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     steps.run("ask every node", || playbook(project, "check.yml", &[]).run())?;
     steps.run("ask corosync itself", || {
         let nodes = Node::first(NODES);
-        let views = second_opinion::await_healthy(&lab, &nodes, LINKS, Duration::from_secs(15))?;
+        let views = second_opinion::await_healthy(&lab, &nodes, LINKS)?;
         for (node, view) in views {
             println!("{node}: {view}");
         }

@@ -100,7 +100,7 @@ fn form(project: &Project, count: u8, vars: &serde_json::Value) -> Result<(Durat
     let start = Instant::now();
     playbook(project, "site.yml", &["--forks", &forks, "-e", &format!("@{}", given.display())]).run()?;
     let elapsed = start.elapsed();
-    second_opinion::await_healthy(&lab, &nodes, LINKS, Duration::from_secs(60))?;
+    second_opinion::await_healthy(&lab, &nodes, LINKS)?;
     let samples = quorum_watch::proven(&lab, &nodes)?;
     eprintln!("== {count} nodes: {samples} samples of corosync-quorumtool, none reports a lost quorum");
     Ok((elapsed, load))

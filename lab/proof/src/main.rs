@@ -19,6 +19,7 @@ mod second_opinion;
 mod soak;
 mod steps;
 mod stop_at_step;
+mod wait;
 
 use std::process::ExitCode;
 

@@ -85,7 +85,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             seconds(fresh),
             steps::report(&steps)
         );
-        second_opinion::await_healthy(&lab, &nodes, LINKS.len() as u8, Duration::from_secs(15))?;
+        second_opinion::await_healthy(&lab, &nodes, LINKS.len() as u8)?;
         let joins = joins(&lab, &nodes, method)?;
         let (what, join) = match method {
             "brokered" => {

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
 use crate::lab::{Lab, Node};
+use crate::wait;
 
 /// Every regular file below /etc/pve as one checksum, but those that pmxcfs makes up for each node, and those that high availability writes
 /// every few seconds.
@@ -86,20 +86,14 @@ pub fn faults(views: &[(Node, View)], links: u8) -> Vec<String> {
 
 /// Waits until the nodes are one healthy cluster; returns what they see. Root must get in to each by a new ssh connection:
 /// what changes a cluster changes root's keys as well, and a connection that is open already does not show it.
-pub fn await_healthy(lab: &Lab<'_>, nodes: &[Node], links: u8, limit: Duration) -> Result<Vec<(Node, View)>> {
-    let deadline = Instant::now() + limit;
-    loop {
+pub fn await_healthy(lab: &Lab<'_>, nodes: &[Node], links: u8) -> Result<Vec<(Node, View)>> {
+    let views = wait::until("the cluster is healthy", || {
         let views = look(lab, nodes)?;
         let faults = faults(&views, links);
-        if faults.is_empty() {
-            lab.lets_root_in(nodes, "as a member")?;
-            return Ok(views);
-        }
-        if Instant::now() >= deadline {
-            bail!("no healthy cluster after {} s: {}", limit.as_secs(), faults.join("; "));
-        }
-        std::thread::sleep(Duration::from_millis(500));
-    }
+        Ok(if faults.is_empty() { Ok(views) } else { Err(faults.join("; ")) })
+    })?;
+    lab.lets_root_in(nodes, "as a member")?;
+    Ok(views)
 }
 
 fn parse_quorum(text: &str) -> View {

@@ -8,7 +8,7 @@ mod table;
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -26,8 +26,6 @@ const ROUNDS: usize = 50;
 const FEW: usize = 2;
 const NODES: u8 = 3;
 const LINKS: u8 = 2;
-/// How long corosync may take to show what a playbook has validated already.
-const HEALTHY: Duration = Duration::from_secs(60);
 /// Process time of all of a container, in nanoseconds, whichever kind of control groups the machine has.
 const PROCESS_TIME: &str = "cat /sys/fs/cgroup/cpuacct/cpuacct.usage 2>/dev/null || \
                             awk '$1 == \"usage_usec\" {print $2 \"000\"}' /sys/fs/cgroup/cpu.stat";
@@ -172,14 +170,14 @@ impl<'a> Bench<'a> {
             Ok(())
         };
         timed("form", "site.yml", 2, &[])?;
-        second_opinion::await_healthy(self.lab, &nodes[..2], LINKS, HEALTHY)?;
+        second_opinion::await_healthy(self.lab, &nodes[..2], LINKS)?;
         timed("add", "site.yml", 3, &[])?;
-        second_opinion::await_healthy(self.lab, nodes, LINKS, HEALTHY)?;
+        second_opinion::await_healthy(self.lab, nodes, LINKS)?;
         timed("rejoin", "rejoin.yml", 3, &["pve_rejoin=pve3"])?;
-        second_opinion::await_healthy(self.lab, nodes, LINKS, HEALTHY)?;
+        second_opinion::await_healthy(self.lab, nodes, LINKS)?;
         let together = self.look(record, identity, |round| &round.together)?;
         timed("remove", "remove.yml", 3, &["pve_remove=pve3"])?;
-        second_opinion::await_healthy(self.lab, &nodes[..2], LINKS, HEALTHY)?;
+        second_opinion::await_healthy(self.lab, &nodes[..2], LINKS)?;
         timed("reset", "reset.yml", 3, &[CONFIRM])?;
         self.apart()?;
         let apart = self.look(record, identity, |round| &round.apart)?;

@@ -5,8 +5,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, bail};
+use lab_nodes::ready::HANG;
 
 use crate::lab::{Lab, Node};
+use crate::wait;
 
 /// The unit of the operation.
 pub const UNIT: &str = "sddc-pve-operation.service";
@@ -119,14 +121,14 @@ impl From<&str> for Step {
 }
 
 /// Lies in wait for an operation of a kind; returns when nothing can be missed any more.
-pub fn ahead(node: Node, kind: &str, step: impl Into<Step>, seconds: u64) -> Result<Ahead> {
+pub fn ahead(node: Node, kind: &str, step: impl Into<Step>) -> Result<Ahead> {
     let step = match step.into() {
         Step::Number(number) => number.to_string(),
         Step::Named(name) => name,
     };
     let mut watcher = Command::new("docker")
         .args(["exec", &node.container(), "python3", "-c", WATCHER, kind])
-        .args([step, seconds.to_string()])
+        .args([step, HANG.as_secs().to_string()])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
@@ -179,14 +181,17 @@ pub fn kill(lab: &Lab<'_>, node: Node) -> Result<()> {
     lab.succeed(node, &["systemctl", "kill", "--signal=KILL", UNIT]).map(drop)
 }
 
+/// Kills it as soon as its journal has a step, without stopping it first: the tool of that step is at work by then.
+pub fn kill_at(lab: &Lab<'_>, node: Node, step: &str) -> Result<()> {
+    let is_there = format!(
+        "grep -ls running /var/lib/sddc-pve/operations/*.json | xargs -r grep -l '{step}' | grep -q ."
+    );
+    wait::catch(lab, node, &is_there, &format!("systemctl kill --signal=KILL {UNIT}"))
+}
+
 /// Until no operation runs on a node: each has a deadline of its own.
 pub fn await_ended(lab: &Lab<'_>, node: Node) -> Result<()> {
-    let wait = format!("timeout 300 sh -c 'while systemctl is-active --quiet {UNIT}; do sleep 0.2; done'");
-    let output = lab.exec_within(node, &["sh", "-c", &wait], 310)?;
-    if !output.status.success() {
-        bail!("an operation on {node} does not end: {}", String::from_utf8_lossy(&output.stderr).trim());
-    }
-    Ok(())
+    wait::on(lab, node, &format!("! systemctl is-active {UNIT}"))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use super::play::Run;
 use super::scene::{Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
+use crate::wait;
 use xtask::command::Cmd;
 
 const UNIT: &str = "sddc-pve-operation.service";
@@ -167,10 +168,7 @@ const TERMINATED: &str = r#"
     program=$(echo /root/.ansible/tmp/sddc.pve-*/pve)
     echo '{"cluster_name": "sddc-cluster", "_ansible_module_name": "pve_cluster_create"}' |
         "$program" - >/root/said 2>/root/errors & module=$!
-    for i in $(seq 300); do
-        systemctl is-active --quiet sddc-pve-operation.service && break
-        sleep 0.1
-    done
+    until systemctl is-active --quiet sddc-pve-operation.service; do kill -0 $module || break; sleep 0.1; done
     kill -SIGNAL $module
     ! wait $module"#;
 
@@ -198,16 +196,16 @@ pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
 /// Waits until the node is inside an operation of this kind, or what was to begin it has ended.
 fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_over: impl Fn() -> bool) -> Result<()> {
     let look = format!("systemctl is-active {UNIT}; grep -ls '{kind}' /var/lib/sddc-pve/operations/*.json");
-    loop {
+    wait::until(&format!("{node} is inside a {kind}"), || {
         let is_last = is_over();
         let output = scene.lab.exec(node, &["sh", "-c", &look])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if text.starts_with("active") && text.contains("/operations/") {
-            return Ok(());
+            return Ok(Ok(()));
         }
         ensure!(!is_last, "the play ended and {node} was never seen inside a {kind}: {text}");
-        thread::sleep(Duration::from_millis(200));
-    }
+        Ok(Err(text))
+    })
 }
 
 /// Does something while a key is tried on a node all the time; returns the refused tries too.

@@ -1,23 +1,19 @@
 //! One address for the cluster's API, by Debian's keepalived: it follows a living node, and no node loses anything by it.
 
 use std::fs;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 
 use super::Scenario;
 use super::scene::{Scene, refused, same};
 use crate::lab::{LINKS, Node};
+use crate::wait;
 use xtask::command::Cmd;
 
-const LIMIT: Duration = Duration::from_secs(90);
-/// Prints the node that answers at the address, once one other than `$3` does so with a certificate that is good for it.
-const ASK: &str = r#"for i in $(seq 60); do
-    name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
-        sed -n 's/^subject=.*CN *= *//p')
-    if [ -n "$name" ] && [ "$name" != "$3" ]; then echo "$name"; exit; fi
-    sleep 1
-done; echo "nobody answers at $1" >&2; exit 1"#;
+/// Prints the node that answers at the address, if one other than `$3` does so with a certificate that is good for it.
+const ASK: &str = r#"name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
+    sed -n 's/^subject=.*CN *= *//p')
+[ -n "$name" ] && [ "$name" != "$3" ] && echo "$name""#;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "api-address",
@@ -37,7 +33,7 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
         nodes.iter().map(|node| scene.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
     };
     let (own, before) = (networks()?, scene.untouched(&nodes)?);
-    refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"], LIMIT)?;
+    refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
     scene.still(&before)?;
 
     play("set-up", &address).succeed()?;
@@ -46,7 +42,8 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
     let authority = scene.dir().join("authority.pem");
     fs::write(&authority, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
     let holder = |but: &str| -> Result<Node> {
-        let name = Cmd::new("sh").args(["-c", ASK, "ask", &address]).arg(&authority).arg(but).read()?;
+        let ask = || Cmd::new("sh").args(["-c", ASK, "ask", &address]).arg(&authority).arg(but).read();
+        let name = wait::until_ok(&format!("a node answers at {address}"), ask)?;
         nodes
             .iter()
             .copied()

@@ -82,8 +82,7 @@ pub(super) fn is_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
 
 /// As soon as the copies of a disk that is new have arrived.
 pub(super) fn becomes_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let line = "for i in $(seq 300); do ceph health | grep -q HEALTH_OK && exit; sleep 1; done; ceph health detail >&2; exit 1";
-    scene.sh(node, line).map(drop)
+    scene.until(node, "ceph health | grep -q HEALTH_OK || { ceph health detail; false; }")
 }
 
 /// The play must refuse for these reasons.

@@ -23,7 +23,7 @@ fn died(scene: &Scene<'_>) -> Result<()> {
     // An OSD ends when it is to write.
     let written = objects(&scene, here, "write")?;
     let is_down = format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'");
-    scene.sh(here, &format!("for i in $(seq 120); do {is_down} && exit; sleep 1; done; exit 1"))?;
+    scene.until(here, &is_down)?;
     let check = scene.play("check.yml", "died").run()?;
     ensure!(
         !check.is_success && check.output.contains("[ceph-osds"),
@@ -37,7 +37,7 @@ fn died(scene: &Scene<'_>) -> Result<()> {
     scene.play("ceph.yml", "replace").args(["-e", &variables.to_string()]).succeed()?;
     // The health also counts that a daemon has crashed.
     let is_whole = "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'";
-    scene.sh(here, &format!("for i in $(seq 300); do {is_whole} && exit; sleep 1; done; exit 1"))?;
+    scene.until(here, is_whole)?;
     let target = format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2));
     let lines = scene.sh(node, &target)?;
     let paths: Vec<&str> = lines.lines().collect();

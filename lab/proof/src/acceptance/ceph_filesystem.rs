@@ -50,7 +50,7 @@ fn variables(nodes: &[Node], first: &dyn Fn(Node) -> u8, more: &Value) -> String
 
 fn files(scene: &Scene<'_>, node: Node, verb: &str) -> Result<String> {
     scene.lab.write(node, "/root/files.py", FILES)?;
-    scene.sh(node, &format!("timeout 120 python3 /root/files.py {verb}"))
+    scene.sh(node, &format!("python3 /root/files.py {verb}"))
 }
 
 /// Every OSD has its database on another disk, and its class.

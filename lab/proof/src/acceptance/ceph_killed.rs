@@ -12,7 +12,6 @@ use crate::stop_at_step::{self, Step};
 
 /// What the first node does before there is a Ceph that has an OSD.
 const BEFORE: [&str; 3] = ["write ceph.conf", "make a monitor", "make a manager"];
-const LIMIT: u64 = 400;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-killed",
@@ -28,7 +27,7 @@ pub(super) fn killed(
     label: &str,
     variables: &str,
 ) -> Result<Run> {
-    let ahead = stop_at_step::ahead(node, "ceph", step, LIMIT)?;
+    let ahead = stop_at_step::ahead(node, "ceph", step)?;
     let run = std::thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
         let struck =

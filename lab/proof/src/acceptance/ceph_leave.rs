@@ -1,8 +1,6 @@
 //! ceph.yml after the first day: a disk is replaced, a node emptied, removed, reinstalled and used again, and all of Ceph taken away.
 //! Meanwhile somebody writes to the pool, and looks whether any of it can't be written to.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -107,10 +105,10 @@ fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         .play("ceph.yml", "too-few")
         .args(["-e", &with(osds.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
         .run()?;
-    refused(&few, &["ceph-hosts"], Duration::from_secs(120))?;
+    refused(&few, &["ceph-hosts"])?;
     let run =
         scene.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last}")]).run()?;
-    refused(&run, &["ceph-services", "pve_ceph_drain=pve4"], Duration::from_secs(120))?;
+    refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
     let variables = with(osds.clone(), &json!({ "pve_ceph_drain": last.name() }));
     killed(scene, last, 1, "drain-killed", &variables)?;
@@ -131,9 +129,9 @@ fn ends(scene: &Scene<'_>) -> Result<()> {
     scene.play("ceph.yml", "ceph").args(["-e", &wanted(&nodes)]).succeed()?;
     let run =
         scene.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
-    refused(&run, &["ceph-services", "pve_ceph_destroy"], Duration::from_secs(120))?;
+    refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
     let wrong = scene.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
-    refused(&wrong, &["ceph-fsid"], Duration::from_secs(120))?;
+    refused(&wrong, &["ceph-fsid"])?;
     let fsid = scene.sh(nodes[0], "ceph fsid")?;
     scene.play("ceph.yml", "destroy").args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()?;
     let predicted = scene.play("ceph.yml", "free").args(["--check"]).succeed()?;

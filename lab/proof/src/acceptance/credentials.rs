@@ -12,7 +12,6 @@ use crate::lab::{LINKS, Node};
 const CLUSTER: &str = "sddc-cluster";
 /// A public key that nobody has the other half of.
 const SAMPLE_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
-const LIMIT: Duration = Duration::from_secs(30);
 /// Whatever of a credential could be left on a node.
 /// Not looked for is the claim of a controller that was killed: it is over at the second that it names.
 const LEFT: &str = "grep -l 'sddc-pve-token-' /etc/pve/priv/authorized_keys; \
@@ -48,7 +47,7 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
     let password = json!({ "cluster_name": CLUSTER, "method": "api", "peer": nodes[0].address(LINKS[0]),
         "password": PASSWORD, "fingerprint": scene.sh(nodes[0], pin)?.trim(), "links": links(nodes[2]) });
     let run = scene.task("password", nodes[2], "pve_cluster_join", &password, &[])?;
-    refused(&run, &["password", "brokered"], LIMIT)
+    refused(&run, &["password", "brokered"])
 }
 
 /// site.yml joins with tokens; then a node joins with a token alone, without a controller.
@@ -184,14 +183,11 @@ fn race(
     same("winners of twenty", &1, &won).with_context(|| answers.clone())?;
     // The winner was answered by one of the two; what it wrote reaches the other one's pmxcfs a moment later.
     let list = "sed -n 's/ *name: \\([rt][a-z0-9]*\\)$/\\1/p' /etc/pve/corosync.conf";
-    let wait = format!("timeout 20 sh -c \"until {list} | grep -q .; do sleep 0.2; done\"; {list}");
-    let listed = scene.sh(member, &wait)?;
+    scene.until(member, &format!("{list} | grep -q ."))?;
+    let listed = scene.sh(member, list)?;
     same("nodes that were admitted", &1, &listed.lines().count()).with_context(|| listed.clone())?;
-    let forget = format!(
-        "pvecm delnode {} && timeout 30 sh -c 'until corosync-quorumtool -s | grep -q \"Expected votes: *2\"; do sleep 0.2; done'",
-        listed.trim()
-    );
-    scene.sh(member, &forget).map(drop)
+    scene.sh(member, &format!("pvecm delnode {}", listed.trim()))?;
+    scene.until(member, "corosync-quorumtool -s | grep 'Expected votes: *2'")
 }
 
 /// The key of a token, tried for a shell, another command, a file, a tunnel.
@@ -255,7 +251,7 @@ fn other_host_key(scene: &Scene<'_>, member: Node, other: Node, joiner: Node, te
 pub(super) fn refuse(scene: &Scene<'_>, label: &str, joiner: Node, text: &str, words: &[&str]) -> Result<()> {
     let before = scene.untouched(&[joiner])?;
     let run = scene.task(label, joiner, "pve_cluster_join", &join(text, joiner), &[])?;
-    refused(&run, words, LIMIT).with_context(|| label.to_owned())?;
+    refused(&run, words).with_context(|| label.to_owned())?;
     scene.still(&before).with_context(|| label.to_owned())
 }
 

@@ -4,7 +4,6 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -22,7 +21,6 @@ const ANSIBLE: &str = "15.0.0";
 const PROXMOXER: &str = "proxmoxer==2.3.0";
 const UNPACK: &str = "import sys, zipfile; wheel = zipfile.ZipFile(sys.argv[1]); \
     wheel.extractall(sys.argv[2], [name for name in wheel.namelist() if name.startswith('ansible_collections/community/proxmox/')])";
-const LIMIT: Duration = Duration::from_secs(60);
 const PASSWORD: &str = "mail-Secret-1";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -151,16 +149,12 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let play = |book: &str, label: &str| scene.play(book, label).args(["-e", &wanted]);
     let receive = |node: Node| {
         scene.lab.write(node, "/root/receiver.py", RECEIVER)?;
-        let listens = "timeout 20 sh -c 'until ss -ltn | grep -q :25; do sleep 0.1; done'";
-        scene.sh(node, &format!("systemd-run --quiet --unit receiver python3 /root/receiver.py && {listens}"))
+        scene.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+        scene.until(node, "ss -ltn | grep -q :25")
     };
     receive(nodes[0])?;
     let before = scene.untouched(nodes)?;
-    refused(
-        &play("datacenter.yml", "no-mail-server").run()?,
-        &["[ERROR mail-server] pve2 can't reach"],
-        LIMIT,
-    )?;
+    refused(&play("datacenter.yml", "no-mail-server").run()?, &["[ERROR mail-server] pve2 can't reach"])?;
     scene.still(&before)?;
 
     receive(nodes[1])?;

@@ -2,7 +2,6 @@
 //! a script in GRUB's place; a fourth one is the hoster's DHCP server.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -11,7 +10,7 @@ use super::Scenario;
 use super::interfaces::{STATE, nothing_on_trial};
 use super::play::{Play, Run};
 use super::qdevice::inventory;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, failed, refused, same};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -23,7 +22,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 const MIRROR: &str = "file:/srv/proxmox";
 const KEY_SUM: &str = "sha256sum /srv/proxmox/*.gpg | cut -c-64";
 const KERNEL: &str = "cat /proc/sys/kernel/osrelease";
-const LIMIT: Duration = Duration::from_secs(900);
 const SHUT_OUT: &str = "nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; tcp dport 22 reject; }'";
 
 struct Servers<'a> {
@@ -144,7 +142,7 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
         "cannot get the key with its checksum",
         "no network card eno1",
     ];
-    refused(&run, &reasons, LIMIT)?;
+    refused(&run, &reasons)?;
     let run = servers.play("deploy.yml", "check", &["--check", "--diff"])?;
     ensure!(run.is_success, "--check fails: {}", run.messages());
     for shown in [
@@ -167,7 +165,7 @@ fn goes_back(servers: &Servers<'_>) -> Result<()> {
     };
     let state = scene.sh(node, STATE)?;
     fault("grep -q pve /run/osrelease")?;
-    refused(&play("kernel-cuts-off")?, &["nobody got in", "went back to Debian's kernel"], LIMIT)?;
+    failed(&play("kernel-cuts-off")?, &["nobody got in", "went back to Debian's kernel"])?;
     same("kernel", &"6.12.48+deb13-amd64\n", &scene.sh(node, KERNEL)?.as_str())?;
 
     fault("test -L /etc/systemd/system/systemd-networkd.service")?;
@@ -176,8 +174,8 @@ fn goes_back(servers: &Servers<'_>) -> Result<()> {
                   systemctl kill --signal=KILL sddc-pve-operation; fi";
     scene.lab.write(node, "/root/strike", strike)?;
     scene.sh(node, "chmod +x /root/strike")?;
-    refused(&play("killed")?, &["ended in the middle"], LIMIT)?;
-    refused(&play("network-cuts-off")?, &["went back to the network that it had before"], LIMIT)?;
+    failed(&play("killed")?, &["ended in the middle"])?;
+    failed(&play("network-cuts-off")?, &["went back to the network that it had before"])?;
     same("the network", &state, &scene.sh(node, STATE)?)?;
     scene.sh(node, "systemctl is-active systemd-networkd && rm /var/lib/pve-lab/at-boot").map(drop)
 }

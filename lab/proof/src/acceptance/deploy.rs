@@ -45,16 +45,10 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     println!("  the whole site in {:.0} s", run.elapsed.as_secs_f64());
     scene.healthy(nodes)?;
     is_healthy(&scene, nodes[1])?;
-    scene.sh(
-        nodes[1],
-        "timeout 90 sh -c 'until ha-manager status | grep -q \"ct:101 (pve1, started)\"; do sleep 1; done'",
-    )?;
+    scene.until(nodes[1], "ha-manager status | grep 'ct:101 (pve1, started)'")?;
     let asked = "curl --silent http://127.0.0.1:9090/api/v1/query?query=ceph_osd_up";
     let count = format!("{asked} | grep -o '\"ceph_daemon\":\"osd' | wc -l");
-    scene.sh(
-        host,
-        &format!("for i in $(seq 60); do [ $({count}) = 3 ] && exit; sleep 1; done; {asked} >&2; exit 1"),
-    )?;
+    scene.until(host, &format!("[ $({count}) = 3 ] || {{ {asked}; false; }}"))?;
     same("changes of the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
     scene.lab.down(false)
 }

@@ -385,7 +385,7 @@ fn begins(scene: &Scene<'_>) -> Result<()> {
     fs::remove_dir_all(reader.user.home().join("group_vars"))?;
     reader.has_inventory()?;
     reader.types(FORMING)?;
-    second_opinion::await_healthy(&scene.lab, &reader.nodes, 1, std::time::Duration::from_secs(60))?;
+    second_opinion::await_healthy(&scene.lab, &reader.nodes, 1)?;
     // All others that there are describe the same cluster.
     for page in pages(scene.project.root())? {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {

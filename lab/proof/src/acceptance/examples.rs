@@ -37,17 +37,8 @@ const REFUSED: [(&str, &str); 2] = [
     ("Join all new nodes with root's password, in turn", "fingerprint"),
 ];
 
-/// Every module's examples, by the collection.
-pub fn by_collection(scene: &Scene<'_>) -> Result<()> {
-    play_all(scene, false)
-}
-
 /// Every module's examples, both ways.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
-    play_all(scene, true)
-}
-
-fn play_all(scene: &Scene<'_>, has_library: bool) -> Result<()> {
     let nodes = scene.formed(3)?;
     let before = scene.untouched(&nodes)?;
     let mut modules = BTreeMap::new();
@@ -57,10 +48,8 @@ fn play_all(scene: &Scene<'_>, has_library: bool) -> Result<()> {
         modules.insert(module, tasks);
     }
     let collection = play(scene, "collection", &modules, false)?;
-    if has_library {
-        equal(&collection, &play(scene, "library", &modules, true)?)
-            .context("in a role's library/ it differs")?;
-    }
+    equal(&collection, &play(scene, "library", &modules, true)?)
+        .context("in a role's library/ it differs")?;
     let (mut played, mut refused) = (0, Vec::new());
     for (module, tasks) in &modules {
         for (index, task) in tasks.iter().enumerate() {

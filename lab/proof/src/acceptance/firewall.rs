@@ -107,7 +107,7 @@ pub fn lets_in_who_got_in(scene: &Scene<'_>) -> Result<()> {
 const SLOW: &str = "\
 mkdir -p /srv/slow/slow/DEBIAN; cd /srv/slow
 printf 'Package: slow\\nVersion: 1\\nArchitecture: all\\nMaintainer: lab <lab@example.com>\\nDescription: slow\\n' >slow/DEBIAN/control
-printf '#!/bin/sh\\ntimeout 120 sh -c \"until [ -e /srv/slow/done ]; do sleep 0.2; done\"\\n' >slow/DEBIAN/postinst; chmod 755 slow/DEBIAN/postinst
+printf '#!/bin/sh\\nuntil [ -e /srv/slow/done ]; do sleep 0.2; done\\n' >slow/DEBIAN/postinst; chmod 755 slow/DEBIAN/postinst
 dpkg-deb -b slow slow.deb
 { cat slow/DEBIAN/control; echo Filename: ./slow.deb; echo Size: $(stat -c %s slow.deb)
   echo SHA256: $(sha256sum slow.deb | cut -d' ' -f1); } >Packages
@@ -125,12 +125,12 @@ fn waits_for_no_other(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "roles": ["sddc.pve.node_prepare"] }]);
     let run = std::thread::scope(|threads| {
         let run = threads.spawn(|| scene.tasks("slow", play, &[]));
-        let kept = format!(
-            "timeout 100 sh -c 'while cmp -s {UNIT} /root/former || [ -e {TRIAL} ]; do sleep 0.2; done'"
-        );
-        let kept = scene.lab.exec_within(node, &["sh", "-c", &kept], 110);
+        // A trial that is not ended brings the former rules back, and then this never holds.
+        let kept = scene.until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL} ]"));
         scene.sh(nodes[1], "touch /srv/slow/done")?;
-        ensure!(kept?.status.success(), "{node} is still on trial while another node installs a package");
+        kept.map_err(|error| {
+            anyhow!("{node} stays on trial while another node installs a package: {error:#}")
+        })?;
         run.join().map_err(|_| anyhow!("the play panicked"))?
     })?;
     ensure!(run.is_success, "the role failed: {}", run.messages());
@@ -156,9 +156,9 @@ pub fn undoes_it(scene: &Scene<'_>) -> Result<()> {
     for word in ["loads its former rules again within two minutes", "TCP port 22 from"] {
         ensure!(run.messages().contains(word), "the failure does not say {word:?}: {}", run.messages());
     }
-    let back = format!("timeout 130 sh -c 'while [ -e {TRIAL} ]; do sleep 0.5; done'");
-    let output = scene.lab.exec_within(node, &["sh", "-c", &back], 140)?;
-    ensure!(output.status.success(), "the former rules did not come back within two minutes");
+    let left = scene.due_in(node, "sddc-pve-undo-firewall")?;
+    ensure!(left <= 120, "the former rules come back in {left} s, not within two minutes");
+    scene.until(node, &format!("[ ! -e {TRIAL} ]"))?;
     gets_in(scene, node, "after it was undone")
 }
 
@@ -182,6 +182,5 @@ fn filtered(scene: &Scene<'_>, node: Node, rules: &str) -> Result<()> {
              systemd-run --quiet --unit=run-pve-firewall sh -c \"while sleep 1; do {filter}; done\""
         ),
     )?;
-    let loaded = "timeout 20 sh -c 'until iptables -w -S | grep -q PVEFW-HOST-IN; do sleep 0.2; done'";
-    scene.sh(node, loaded).map(drop)
+    scene.until(node, "iptables -w -S | grep -q PVEFW-HOST-IN")
 }

@@ -1,9 +1,7 @@
 //! Forming and growing a cluster with site.yml: fresh, again, in check mode, by one node more, by part of the
 //! inventory.
 
-use std::time::{Duration, Instant};
-
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::scene::{Scene, same};
 use crate::lab::{LINKS, Node};
@@ -12,7 +10,7 @@ use crate::{quorum_watch, second_opinion};
 /// What a first run over three nodes may print.
 const MOST_TASKS: usize = 21;
 
-/// Fresh nodes become one cluster; the second run changes nothing.
+/// Fresh nodes become one cluster; the second run changes nothing, and check mode finds nothing to do.
 pub fn fresh(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     // As with Ansible's defaults, which print the tasks that are skipped too.
@@ -30,10 +28,14 @@ pub fn fresh(scene: &Scene<'_>) -> Result<()> {
     let again = scene.site("again", &[])?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
     println!("  fresh {:.1} s, again {:.1} s", first.elapsed.as_secs_f64(), again.elapsed.as_secs_f64());
-    Ok(())
+
+    let before = scene.untouched(&nodes)?;
+    let run = scene.site("check-formed", &["--check", "--diff"])?;
+    same("changes predicted on a formed cluster", &Vec::<String>::new(), &run.changed)?;
+    scene.still(&before)
 }
 
-/// Check mode on fresh nodes shows what would be and touches nothing; on a formed cluster it finds nothing to do.
+/// Check mode on fresh nodes shows what would be and touches nothing.
 pub fn check_mode(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let before = scene.untouched(&nodes)?;
@@ -58,13 +60,7 @@ pub fn check_mode(scene: &Scene<'_>) -> Result<()> {
     let would = |task: &str| run.changed.iter().filter(|line| line.ends_with(task)).count();
     same("creations predicted", &1, &would("Create the cluster"))?;
     same("joins predicted", &2, &would("Join the cluster"))?;
-
-    scene.site("form", &[])?;
-    scene.healthy(&nodes)?;
-    let formed = scene.untouched(&nodes)?;
-    let run = scene.site("check-formed", &["--check", "--diff"])?;
-    same("changes predicted on a formed cluster", &Vec::<String>::new(), &run.changed)?;
-    scene.still(&formed)
+    Ok(())
 }
 
 /// A node that is added to the inventory joins; nobody else changes, and quorum is never lost.
@@ -217,17 +213,8 @@ impl Lab<'_> {
 
 /// Waits until corosync of a node sees so many members.
 pub fn await_members(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        let output = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let nodes = text.lines().find_map(|line| line.strip_prefix("Nodes:")).map(str::trim);
-        if nodes == Some(count.to_string().as_str()) {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            bail!("{node} does not see {count} members: {text}");
-        }
-        std::thread::sleep(Duration::from_millis(300));
-    }
+    let look = format!(
+        "said=$(corosync-quorumtool -s); echo \"$said\"; echo \"$said\" | grep -q '^Nodes: *{count}$'"
+    );
+    scene.until(node, &look)
 }

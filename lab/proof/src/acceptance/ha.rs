@@ -1,8 +1,6 @@
 //! ha.yml: what would not work is refused before anything changes, what is wanted is set up once, and the guests of a node that loses its
 //! power are started elsewhere.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -11,7 +9,6 @@ use super::commands::typed;
 use super::scene::{Scene, refused, same};
 use crate::lab::Node;
 
-const LIMIT: Duration = Duration::from_secs(60);
 /// A storage of each node's own, and one that all of them have.
 pub(super) const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
 const VM: &str = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
@@ -71,9 +68,7 @@ const FAULTS: [Fault; 6] = [
         word: "link 1",
         make: |scene, node| {
             scene.lab.cut(node, Some("1".parse()?))?;
-            let until =
-                "timeout 60 sh -c 'until corosync-cfgtool -s | grep -q disconnected; do sleep 0.2; done'";
-            scene.sh(node, until).map(drop)
+            scene.until(node, "corosync-cfgtool -s | grep -q disconnected")
         },
         repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
         ..PLAIN
@@ -89,10 +84,7 @@ fn wanted(more: Option<&str>) -> String {
 }
 
 fn awaited(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
-    let line = format!(
-        "for i in $(seq 90); do if {condition}; then exit; fi; sleep 1; done; ha-manager status >&2; exit 1"
-    );
-    scene.sh(node, &line).map(drop)
+    scene.until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
 }
 
 fn sample(scene: &Scene<'_>) -> Result<()> {
@@ -103,7 +95,7 @@ fn sample(scene: &Scene<'_>) -> Result<()> {
     }
     nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
     let play = |label: &str, more: Option<&str>| scene.play("ha.yml", label).args(["-e", &wanted(more)]);
-    refused(&play("local-disk", Some("vm:102")).run()?, &["[ERROR ha-guests]", "scsi0 on local"], LIMIT)?;
+    refused(&play("local-disk", Some("vm:102")).run()?, &["[ERROR ha-guests]", "scsi0 on local"])?;
     play("set-up", None).succeed()?;
     awaited(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
     same("changes of the second run", &Vec::<String>::new(), &play("again", None).succeed()?.changed)?;
@@ -123,7 +115,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
         scene.play("ha.yml", label).args(["-e", &wanted(more)]).args(args.iter().copied())
     };
     let before = scene.untouched(&two)?;
-    refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"], LIMIT)?;
+    refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"])?;
     // Which every look at a cluster's health writes.
     scene.still_but(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
 
@@ -139,7 +131,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
         (fault.make)(scene, nodes[2])?;
         let run = play(fault.id, fault.resource, fault.args).run();
         (fault.repair)(scene, nodes[2])?;
-        refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.word], LIMIT)?;
+        refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.word])?;
         let after =
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
         same(&format!("configuration after {}", fault.id), &before, &after)?;

@@ -2,7 +2,7 @@
 //! whoever was killed meanwhile: the operation, the controller or the node that has to arm it.
 
 use std::thread;
-use std::time::Duration;
+use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde_json::json;
@@ -14,7 +14,6 @@ use super::scene::{Scene, same};
 use crate::lab::Node;
 use crate::stop_at_step;
 
-const LIMIT: Duration = Duration::from_secs(60);
 const ALLOWED: [&str; 4] = ["-e", "pve_ha_disarm=true", "-e", "pve_probe=false"];
 const CONFIRM: [&str; 2] = ["-e", r#"{"pve_reset_confirm":"sddc-cluster","pve_reset_guests":[101]}"#];
 const REJOIN: [&str; 2] = ["-e", "pve_rejoin=pve3"];
@@ -23,6 +22,8 @@ const GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/
 /// What a node keeps of high availability that it has to arm again.
 const LEFT: &str =
     "ls /etc/pve/priv/sddc-pve/ha-disarmed /etc/systemd/system/sddc-pve-arm-ha.* 2>/dev/null; true";
+/// Seconds within which a timer is one that is meant to arm: that of a play has six minutes and more.
+const SHORT_TIMER: i64 = 90;
 /// More steps than any operation has.
 const STEPS: usize = 40;
 
@@ -130,7 +131,7 @@ fn reset(scene: &Scene<'_>) -> Result<()> {
 
 /// The controller dies while the second node joins, which goes on. The first one has a timer for the rest.
 fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let ahead = stop_at_step::ahead(nodes[1], "join", 3, 240)?;
+    let ahead = stop_at_step::ahead(nodes[1], "join", 3)?;
     let mark = format!("controller={}", scene.dir().display());
     thread::scope(|threads| {
         let play = threads
@@ -166,11 +167,8 @@ fn rejoin(scene: &Scene<'_>) -> Result<()> {
         // It keeps its watchdog for ten more looks, which take their time there.
         scene.lab.slow(leaver, None)?;
         for (from, to) in [(first, leaver), (leaver, first)] {
-            let line = format!(
-                "ha-manager crm-command relocate ct:101 {to}; timeout 120 sh -c 'until ha-manager status | \
-                 grep -q \"ct:101 ({to}, started)\"; do sleep 0.5; done'"
-            );
-            scene.sh(from, &line)?;
+            scene.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
+            scene.until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
         }
         scene
             .sh(first, &format!("ha-manager status | grep 'lrm {leaver} (active, watchdog active'"))
@@ -193,10 +191,7 @@ fn rejoin(scene: &Scene<'_>) -> Result<()> {
 
 /// It names cause and remedy, site.yml in the lines before the failure.
 fn refused(run: &Run) -> Result<()> {
-    let is_reported =
-        ["high availability is active", "pve_ha_disarm=true"].iter().all(|words| run.output.contains(words));
-    ensure!(!run.is_success && is_reported && run.elapsed < LIMIT, "no such refusal: {}", run.messages());
-    Ok(())
+    super::scene::refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }
 
 /// Has a play's operation on a node killed at each of its steps, and looks each time at what came of it. At last it is left alone.
@@ -210,7 +205,7 @@ fn at_each_step(
 ) -> Result<()> {
     for step in 1..=STEPS {
         prepare()?;
-        let ahead = stop_at_step::ahead(node, kind, step, 240)?;
+        let ahead = stop_at_step::ahead(node, kind, step)?;
         let (name, run) = thread::scope(|threads| {
             let play = threads.spawn(|| begin(&format!("{kind}-{step}")));
             let struck = ahead.struck();
@@ -240,9 +235,13 @@ fn at_each_step(
 /// High availability is armed, keeps the guest running, and nothing is left that would arm it.
 fn armed(scene: &Scene<'_>, node: Node) -> Result<()> {
     let line = format!(
-        "for i in $(seq 90); do ha-manager status >/tmp/status; if grep -q 'fencing armed' /tmp/status && \
-         grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LEFT})\"; then exit; fi; sleep 1; done; \
-         cat /tmp/status >&2; {LEFT} >&2; exit 1"
+        "ha-manager status >/tmp/status; cat /tmp/status; {LEFT}; grep -q 'fencing armed' /tmp/status && \
+         grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LEFT})\""
     );
-    scene.sh(node, &line).map(drop)
+    let (left, start) = (scene.due_in(node, "sddc-pve-arm-ha")?, Instant::now());
+    scene.until(node, &line)?;
+    // The timer of a play is the last resort, and would hide that the play itself did not arm.
+    let is_by_timer = left > SHORT_TIMER && start.elapsed().as_secs() >= left.unsigned_abs();
+    ensure!(!is_by_timer, "high availability was armed only by the timer of {node}");
+    Ok(())
 }

@@ -1,13 +1,12 @@
 //! Validation: a cluster that is broken in one way is found broken in that way, and found whole once it is repaired.
 
-use std::time::{Duration, Instant};
-
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 
 use super::form::await_members;
 use super::play::Run;
 use super::scene::Scene;
 use crate::lab::Node;
+use crate::wait;
 
 /// A way to break a cluster.
 struct Fault {
@@ -23,10 +22,6 @@ struct Fault {
 const CERTIFICATE: &str = "cd /etc/pve/nodes/$(hostname) && cp pve-ssl.pem /root/kept.pem && openssl req -x509 -newkey \
                            rsa:2048 -nodes -keyout /dev/null -subj /CN=$(hostname) -days 7 -out /root/other.pem 2>/dev/null \
                            && cp /root/other.pem pve-ssl.pem";
-
-/// corosync notices after some seconds.
-const UNTIL_DISCONNECTED: &str =
-    "timeout 60 sh -c 'until corosync-cfgtool -s | grep -q disconnected; do sleep 0.2; done'";
 
 const FAULTS: &[Fault] = &[
     Fault {
@@ -92,26 +87,20 @@ pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     let patient = nodes[2];
     let whole = |label: &str| -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(90);
-        loop {
+        let output = wait::until(&format!("{label}: the cluster is found healthy"), || {
             let run = scene.play("check.yml", label).run()?;
-            if run.is_success {
-                let is_reported =
-                    run.output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
-                ensure!(is_reported, "it is not said that the cluster is healthy:\n{}", run.output);
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                bail!("{label}: the cluster is not found healthy: {}", run.output);
-            }
-        }
+            Ok(if run.is_success { Ok(run.output) } else { Err(run.output) })
+        })?;
+        let is_reported = output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
+        ensure!(is_reported, "it is not said that the cluster is healthy:\n{output}");
+        Ok(())
     };
     whole("healthy")?;
     for fault in FAULTS {
         (fault.break_it)(scene, patient)?;
         match fault.id {
             "node-off" => await_members(scene, nodes[0], 2)?,
-            "links-connected" => _ = scene.sh(nodes[0], UNTIL_DISCONNECTED)?,
+            "links-connected" => scene.until(nodes[0], "corosync-cfgtool -s | grep -q disconnected")?,
             _ => {}
         }
         let run = scene.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();

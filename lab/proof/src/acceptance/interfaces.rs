@@ -1,14 +1,12 @@
 //! network.yml on the members of a cluster, with the genuine ifupdown2; `ip` and corosync report. Bonds and VLANs need another kernel than
 //! a container may have: `machines` has them.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
 use super::play::Run;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, failed, refused, same};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -20,7 +18,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 const FILE: &str = "cat /etc/network/interfaces";
 /// What the kernel has.
 pub(super) const STATE: &str = "ip -brief address show scope global | awk 'NF > 2 { sub(/@.*/, \"\", $1); $2 = \"\"; print }' | sort; ip route | cut -d' ' -f1-5";
-const LIMIT: Duration = Duration::from_secs(300);
 
 fn on_members(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
@@ -68,13 +65,13 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     )?;
 
     let elsewhere = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
-    refused(&play("own-address", &elsewhere, &[])?, &["would lose", "this connection uses"], LIMIT)?;
+    refused(&play("own-address", &elsewhere, &[])?, &["would lose", "this connection uses"])?;
     let (text, state) = (scene.sh(one, FILE)?, scene.sh(one, STATE)?);
     for (label, bridge, reason) in
         [("cut-off", "vmbr0", "no new connection got in"), ("link-lost", "vmbr1", "link 1 to node 2 is down")]
     {
         let run = play(label, &json!([{"name": bridge, "ports": []}]), &[])?;
-        refused(&run, &["previous network configuration was restored", reason], LIMIT)?;
+        failed(&run, &["previous network configuration was restored", reason])?;
         same("nodes that were tried", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
         same("the file", &text, &scene.sh(one, FILE)?)?;
         same("the network", &state, &scene.sh(one, STATE)?)?;

@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::thread;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use nix::sys::signal::{Signal, kill};
@@ -12,11 +13,12 @@ use serde_json::json;
 
 use super::Scenario;
 use super::credentials::{issue, join, links, must, nothing_left};
-use super::passwords::{LEFT, shadow, until};
+use super::passwords::{LEFT, shadow};
 use super::play::Run;
 use super::scene::{Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::stop_at_step::{self, UNIT};
+use crate::wait;
 
 /// A credential and who is killed.
 pub const SCENARIOS: &[Scenario] = &[
@@ -140,21 +142,15 @@ pub(super) fn renew(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (member, joiner) = (nodes[0], nodes[1]);
     scene.sh(joiner, BRING_BACK)?;
     delist(scene, member, joiner)?;
-    let forget = format!(
-        "rm -rf /etc/pve/nodes/{joiner}; timeout 60 sh -c 'until corosync-quorumtool -s | grep -q \"Expected votes: *1$\" \
-         && corosync-quorumtool -s | grep -q \"Quorate: *Yes\"; do sleep 0.2; done'"
-    );
-    scene.sh(member, &forget).map(drop)
+    scene.sh(member, &format!("rm -rf /etc/pve/nodes/{joiner}"))?;
+    scene.until(member, "corosync-quorumtool -s | grep 'Expected votes: *1$' && corosync-quorumtool -s | grep 'Quorate: *Yes'")
 }
 
 /// What a person does where one member is left without quorum: again until corosync has noticed that the other one is
 /// gone, and pmxcfs the new votes.
 fn delist(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
-    let lines = format!(
-        "grep -q 'name: {joiner}$' /etc/pve/corosync.conf || exit 0; \
-         timeout 180 sh -c 'until pvecm expected 1 && pvecm delnode {joiner}; do sleep 0.5; done'"
-    );
-    scene.sh(member, &lines).map(drop)
+    let is_listed = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
+    scene.until(member, &format!("! {is_listed} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
 }
 
 fn with_token<'s>(scene: &'s Scene<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
@@ -215,7 +211,7 @@ fn strike(
     victim: Victim,
 ) -> Result<Option<String>> {
     let joiner = nodes[1];
-    let ahead = stop_at_step::ahead(joiner, "join", step, 240)?;
+    let ahead = stop_at_step::ahead(joiner, "join", step)?;
     // Distinguished from what else runs on this machine.
     let mark = format!("controller={}", scene.dir().display());
     // A cluster that lists a node which did not join is not waited for: it does not become well by itself.
@@ -289,7 +285,8 @@ fn whole_again(
     if victim == Victim::Member {
         scene.lab.start(nodes[0])?;
         // Members find each other within seconds; one that lists a node which is no member yet stays without quorum.
-        scene.sh(nodes[0], "timeout 20 sh -c 'until corosync-quorumtool -s | grep -q \"Quorate: *Yes\"; do sleep 0.3; done'; true")?;
+        let is_quorate = "corosync-quorumtool -s | grep -q 'Quorate: *Yes'";
+        wait::at_most(&scene.lab, nodes[0], is_quorate, Duration::from_secs(20))?;
     }
     let again = join(&format!("{step}-again"), &[])?;
     if victim == Victim::Member && !again.is_success {
@@ -338,7 +335,7 @@ fn no_password(scene: &Scene<'_>, step: usize, member: Node, before: &str) -> Re
         ensure!(times[1] - times[0] <= LONG as i64 + 60, "the timer comes too late: {left}");
         scene.sh(member, &format!("systemctl start {restore}.service"))?;
     }
-    until("the end of the join or its timer", || {
+    wait::until_ok("the end of the join or its timer restores the password", || {
         same("root's entry in /etc/shadow", &before.to_owned(), &shadow(scene, member)?)?;
         same("what is left of a temporary password", &String::new(), &scene.sh(member, LEFT)?)
     })

@@ -2,7 +2,6 @@
 //! that leaves and joins again. What is left is looked for with grep and ls.
 
 use std::thread;
-use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
@@ -10,14 +9,10 @@ use serde_json::{Value, json};
 use super::form::await_members;
 use super::scene::{Scene, refused, same};
 use crate::lab::{LINKS, Node};
-use crate::quorum_watch;
+use crate::{quorum_watch, stop_at_step};
 
 const CLUSTER: &str = "sddc-cluster";
-const LIMIT: Duration = Duration::from_secs(60);
 const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve4\n";
-/// Kills the operation at a step of its journal.
-const STRIKE: &str = "timeout 400 sh -c 'until grep -l running /var/lib/sddc-pve/operations/*.json | xargs -r grep -l \"STEP\" | grep -q .; do sleep 0.02; done'; \
-                      systemctl kill --signal=KILL sddc-pve-operation.service";
 
 /// Four become three.
 pub fn remove(scene: &Scene<'_>) -> Result<()> {
@@ -34,9 +29,8 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
     struck(scene, first)?;
     let version = scene.config_version(first)?;
     let run = scene.play("remove.yml", "remove").args(["-e", "pve_remove=pve4"]).run()?;
+    // It waits 30 s for the lock, which counts as abandoned after 120 s: it succeeds because that of the killed one was given back.
     ensure!(run.is_success, "the removal failed: {}", run.messages());
-    // The lock of the killed one was given back, not waited for.
-    ensure!(run.elapsed < Duration::from_secs(110), "it took {:?}", run.elapsed);
     println!("  removed after kill -9 in {:.1} s, config version was {version}", run.elapsed.as_secs_f64());
     removed(scene, staying, gone)?;
     quorum_watch::proven(&scene.lab, staying)?;
@@ -75,7 +69,7 @@ pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
     scene.still(&before)?;
     let guest = "/etc/pve/nodes/pve3/qemu-server/103.conf";
     scene.sh(leaver, &format!("echo 'memory: 512' >{guest}"))?;
-    refused(&play("guest", &[])?, &["[guests]", "103"], LIMIT)?;
+    refused(&play("guest", &[])?, &["[guests]", "103"])?;
     scene.sh(leaver, &format!("rm {guest}"))?;
 
     let authority = |node: Node| scene.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
@@ -104,24 +98,24 @@ fn absent(scene: &Scene<'_>, label: &str, on: Node, more: Value) -> Result<super
 fn online(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
     let before = scene.untouched(nodes)?;
-    refused(&absent(scene, "online", first, json!({}))?, &["[node-online]"], LIMIT)?;
-    refused(&absent(scene, "own-node", nodes[3], json!({}))?, &["[own-node]"], LIMIT)?;
+    refused(&absent(scene, "online", first, json!({}))?, &["[node-online]"])?;
+    refused(&absent(scene, "own-node", nodes[3], json!({}))?, &["[own-node]"])?;
     scene.still(&before)?;
     // With one member less, quorum hangs on the one that is to go; with two less there is none.
     scene.lab.kill(nodes[2])?;
     await_members(scene, first, 3)?;
     let run = scene.play("remove.yml", "forecast").args(["-e", "pve_remove=pve4"]).run()?;
-    refused(&run, &["[quorum-forecast]"], LIMIT)?;
+    refused(&run, &["[quorum-forecast]"])?;
     scene.lab.kill(nodes[3])?;
     await_members(scene, first, 2)?;
-    refused(&absent(scene, "no-quorum", first, json!({}))?, &["[no-quorum]", "pvecm expected 2"], LIMIT)?;
+    refused(&absent(scene, "no-quorum", first, json!({}))?, &["[no-quorum]", "pvecm expected 2"])?;
     for node in &nodes[2..] {
         scene.lab.start(*node)?;
     }
     scene.healthy(nodes)?;
     scene.sh(nodes[3], "systemctl stop corosync pve-cluster")?;
     await_members(scene, first, 3)?;
-    refused(&absent(scene, "answers", first, json!({}))?, &["[node-answers]", "port 22"], LIMIT)?;
+    refused(&absent(scene, "answers", first, json!({}))?, &["[node-answers]", "port 22"])?;
     scene.sh(nodes[3], "systemctl start corosync pve-cluster")?;
     scene.healthy(nodes)
 }
@@ -177,7 +171,7 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for (id, word, args, make, undo) in cases {
         scene.sh(first, &make).context(id)?;
         let run = absent(scene, id, first, serde_json::from_str(args)?)?;
-        refused(&run, &[&format!("[{id}]"), word], LIMIT)?;
+        refused(&run, &[&format!("[{id}]"), word])?;
         if id == "replication" {
             let run = scene.task(
                 "replication-ignored",
@@ -197,7 +191,7 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn struck(scene: &Scene<'_>, member: Node) -> Result<()> {
     thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("remove.yml", "struck").args(["-e", "pve_remove=pve4"]).run());
-        scene.sh(member, &STRIKE.replace("STEP", "remove pve4 from the cluster"))?;
+        stop_at_step::kill_at(&scene.lab, member, "remove pve4 from the cluster")?;
         let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
         ensure!(!run.is_success, "the removal succeeded though its process was killed");
         let held = scene.sh(member, "ls /etc/pve/priv/lock")?;

@@ -245,7 +245,8 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         json!({ "state": "probed", "node": "pve2", "listeners": listeners, "key": KEY, "count": 1 });
     let run = scene.task("trap", two, "pve_link_probe", &measure, &[])?;
     ensure!(run.is_success, "the question was not asked: {}", run.messages());
-    let reported = scene.sh(two, "timeout 30 sh -c 'until grep -q replayed /dev/shm/replayed; do sleep 0.2; done'; cat /dev/shm/replayed")?;
+    scene.until(two, "grep -q replayed /dev/shm/replayed")?;
+    let reported = scene.sh(two, "cat /dev/shm/replayed")?;
     let lines: Vec<&str> = reported.lines().collect();
     let [forged, good, replayed] = lines[..] else { anyhow::bail!("the replay did not end: {reported}") };
     same("answers to forged questions", &"forged None None None", &forged)?;
@@ -256,10 +257,7 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(answer <= ask, "an answer of {answer} bytes to a question of {ask}");
     println!("  responder: {forged}; {good}; {replayed}");
 
-    let gone = format!(
-        "timeout 60 sh -c 'while systemctl is-active --quiet {UNIT}; do sleep 0.5; done'; systemctl show --property=LoadState {UNIT}"
-    );
-    same("the unit in the end", &"LoadState=not-found\n".to_owned(), &scene.sh(one, &gone)?)?;
+    scene.until(one, &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"))?;
     nothing_listens(scene, &[one])
 }
 

@@ -1,13 +1,11 @@
 //! provision.yml on two virtual machines, whose bonds and VLANs are real. The kernel and corosync report.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
 use super::interfaces::STATE;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, failed, same};
 use crate::lab::{LINKS, Node, Rack};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -50,11 +48,7 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
     let state = rack.sh(one, STATE)?;
     let wrong = json!({"pve_network_undo_after": 60, "pve_networks": [{"name": "vmbr0.20", "address": "{{ ansible_host }}/24"}]});
     let run = play("network.yml", "wrong-vlan", &wrong).run()?;
-    refused(
-        &run,
-        &["previous network configuration was restored", "no new connection got in"],
-        Duration::from_secs(600),
-    )?;
+    failed(&run, &["previous network configuration was restored", "no new connection got in"])?;
     same("the network", &state, &rack.sh(one, STATE)?)
 }
 
@@ -77,7 +71,7 @@ fn start_corosync(rack: &Rack) -> Result<()> {
     }
     let is_whole =
         "corosync-quorumtool -s | grep -q Quorate:.*Yes && ! corosync-cfgtool -s | grep -q disconnected";
-    rack.sh(nodes[0], &format!("timeout 120 sh -c 'until {is_whole}; do sleep 1; done'")).map(drop)
+    rack.until(nodes[0], is_whole)
 }
 
 /// A direct cable loses its carrier at both ends.
@@ -91,19 +85,15 @@ fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
     {
         for (is_plugged, status) in [(false, "down"), (true, "up")] {
             ends.iter().try_for_each(|node| rack.plug(*node, card, is_plugged))?;
+            rack.until(one, &format!("grep -qx {status} /sys/class/net/{card}/bonding_slave/mii_status"))?;
             // Longer than corosync waits for its token.
-            let line = format!(
-                "until grep -qx {status} /sys/class/net/{card}/bonding_slave/mii_status; do sleep 0.2; done; ping -q -c 8 {}",
-                two.address(LINKS[link])
-            );
-            rack.sh(one, &format!("timeout 120 sh -c '{line}'"))?;
+            rack.sh(one, &format!("ping -q -c 8 {}", two.address(LINKS[link])))?;
             same(&format!("corosync after {card} went {status}"), &before, &rack.sh(one, LOSSES)?)?;
         }
     }
     // The proof can fail: without both of its cables, the link goes down.
     ["ens5", "ens6"].iter().try_for_each(|card| rack.plug(one, card, false))?;
-    rack.sh(one, "timeout 120 sh -c 'until corosync-cfgtool -s | grep -q disconnected; do sleep 1; done'")?;
+    rack.until(one, "corosync-cfgtool -s | grep -q disconnected")?;
     ["ens5", "ens6"].iter().try_for_each(|card| rack.plug(one, card, true))?;
-    rack.sh(one, "timeout 120 sh -c 'while corosync-cfgtool -s | grep -q disconnected; do sleep 1; done'")
-        .map(drop)
+    rack.until(one, "! corosync-cfgtool -s | grep -q disconnected")
 }

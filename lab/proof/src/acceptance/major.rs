@@ -26,8 +26,6 @@ const FILES: [(&str, &str); 3] = [
 ];
 const VERSION: &str = "dpkg-query --showformat='${Version}' --show pve-manager";
 const SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
-/// Seconds until a run must have come to a step.
-const LIMIT: u64 = 900;
 
 /// A cluster of 8.4 with guests and objects, and the hash of the objects.
 fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> {
@@ -210,7 +208,7 @@ fn struck(scene: &Scene<'_>, node: Node, label: &str, await_it: impl FnOnce() ->
 }
 
 fn killed(scene: &Scene<'_>, node: Node, kind: &str, step: &str) -> Result<()> {
-    let ahead = stop_at_step::ahead(node, kind, step, LIMIT)?;
+    let ahead = stop_at_step::ahead(node, kind, step)?;
     struck(scene, node, step, || {
         ahead.struck()?.map(drop).ok_or_else(|| anyhow!("the operation ended before {step:?}"))
     })
@@ -223,7 +221,11 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
         // Opening returns when pve-manager's preinst reads; that waits as long as the pipe is open.
         let hold = "exec 3>/root/unpacking; rm /root/unpacking; sleep 60 >/dev/null 2>&1 &";
         ensure!(
-            scene.lab.exec_within(node, &["sh", "-c", hold], LIMIT)?.status.success(),
+            scene
+                .lab
+                .exec_within(node, &["sh", "-c", hold], lab_nodes::ready::HANG.as_secs())?
+                .status
+                .success(),
             "dpkg did not begin"
         );
         Ok(())

@@ -2,8 +2,6 @@
 //! secret must notice before it sends one. That the listener would have heard it is shown first. And tickets that
 //! are over, or somebody else's.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -13,7 +11,6 @@ use super::scene::{PASSWORD, Scene, refused};
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
-const LIMIT: Duration = Duration::from_secs(60);
 /// Speaks TLS on port 8006 of its own address with a certificate of its own, and writes down all that it receives.
 const LISTENER: &str = r#"
 import socket, ssl, threading
@@ -39,7 +36,7 @@ while True:
 const LISTEN: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=middle -days 2 -keyout /root/middle.key \
     -out /root/middle.crt 2>/dev/null; cat /root/middle.key /root/middle.crt >/root/middle.pem; : >/root/heard; \
     systemd-run --quiet --unit=middle python3 /root/listener.py; \
-    timeout 20 sh -c 'until ss -ltn | grep -q :9006; do sleep 0.1; done'; echo 'LogLevel VERBOSE' \
+    echo 'LogLevel VERBOSE' \
     >/etc/ssh/sshd_config.d/loud.conf; systemctl restart ssh";
 const SERVED: &str = "openssl x509 -in FILE -noout -fingerprint -sha256 | cut -d= -f2";
 
@@ -65,6 +62,7 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
     )?;
     scene.lab.write(middle, "/root/listener.py", LISTENER)?;
     scene.sh(middle, LISTEN)?;
+    scene.until(middle, "ss -ltn | grep -q :9006")?;
     let pin = |node: Node, file: &str| -> Result<String> {
         Ok(scene.sh(node, &SERVED.replace("FILE", file))?.trim().to_owned())
     };
@@ -75,21 +73,21 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
 
     // Who pins the listener's certificate gives it the password: so it would be heard.
     let reported = cast.api("reported", "api", &theirs, json!({ "password": PASSWORD }))?;
-    refused(&reported, &["password"], LIMIT)?;
+    refused(&reported, &["password"])?;
     ensure!(cast.heard()?.contains("Secret123"), "the listener is deaf: {}", cast.heard()?);
     scene.sh(middle, ": >/root/heard")?;
 
     let before = scene.untouched(&[member, joiner])?;
     for method in ["api", "expect"] {
         let run = cast.api(&format!("middle-{method}"), method, &right, json!({ "password": PASSWORD }))?;
-        refused(&run, &["certificate", &theirs], LIMIT)?;
+        refused(&run, &["certificate", &theirs])?;
     }
     let tried = scene.task("middle-token", joiner, "pve_cluster_join", &join(&token, joiner), &[])?;
-    refused(&tried, &["another host key", "nothing was sent"], LIMIT)?;
+    refused(&tried, &["another host key", "nothing was sent"])?;
     scene.still(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
         let run = cast.sealed(kind, method, &right, joiner)?;
-        refused(&run, &["certificate", &theirs], LIMIT)?;
+        refused(&run, &["certificate", &theirs])?;
     }
     let heard = cast.heard()?;
     ensure!(heard.is_empty(), "somebody in the middle received: {heard}");
@@ -129,9 +127,9 @@ fn old_tickets(cast: &Cast<'_, '_>, pin: &str) -> Result<()> {
     };
     let fresh = check("fresh-ticket", &mint(60)?)?;
     ensure!(fresh.is_success, "a ticket of this minute is not taken: {}", fresh.messages());
-    refused(&check("old-ticket", &mint(7300)?)?, &["password"], LIMIT)?;
+    refused(&check("old-ticket", &mint(7300)?)?, &["password"])?;
     let stolen = cast.sealed("ticket", "ticket", pin, cast.middle)?;
-    refused(&stolen, &["credential", "issue another ticket"], LIMIT)
+    refused(&stolen, &["credential", "issue another ticket"])
 }
 
 impl Cast<'_, '_> {

@@ -12,6 +12,7 @@ use super::commands::typed;
 use super::qdevice::inventory;
 use super::scene::{Scene, Untouched, refused, same};
 use crate::lab::Node;
+use crate::wait;
 
 /// Seconds from one look of a node to the next: an alert comes within two.
 const INTERVAL: u64 = 20;
@@ -78,8 +79,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 /// Something that goes wrong, and who reports it.
 struct Fault {
     alert: &'static str,
-    /// Seconds that it must last, beside the two looks.
-    lasts: u64,
     make: fn(&Scene<'_>, Node) -> Result<()>,
     repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
@@ -88,19 +87,16 @@ struct Fault {
 const FAULTS: [Fault; 4] = [
     Fault {
         alert: "PveLinkDown",
-        lasts: 30,
         make: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
         repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
     },
     Fault {
         alert: "PveCheckFailed",
-        lasts: 180,
         make: |scene, node| scene.sh(node, "systemctl disable corosync").map(drop),
         repair: |scene, node| scene.sh(node, "systemctl enable corosync").map(drop),
     },
     Fault {
         alert: "PveCertificateEnds",
-        lasts: 0,
         make: |scene, node| {
             scene
                 .sh(
@@ -119,7 +115,6 @@ const FAULTS: [Fault; 4] = [
     },
     Fault {
         alert: "PveNodeMissing",
-        lasts: 0,
         make: |scene, node| scene.lab.kill(node),
         repair: |scene, node| scene.lab.start(node),
     },
@@ -164,7 +159,7 @@ impl<'s, 'a> Watched<'s, 'a> {
 
     fn set_up(&self) -> Result<()> {
         let before = self.scene.untouched(&self.nodes)?;
-        refused(&self.play("nobody", &[])?, &["pve_monitoring_mail"], Duration::from_secs(60))?;
+        refused(&self.play("nobody", &[])?, &["pve_monitoring_mail"])?;
         self.scene.still(&before)?;
         self.names_who_has_a_port(self.host, 9090, &before)?;
         self.names_who_has_a_port(self.nodes[1], 9100, &before)?;
@@ -178,18 +173,17 @@ impl<'s, 'a> Watched<'s, 'a> {
         let again = self.play("again", &WANTED)?;
         ensure!(again.is_success, "the second run failed: {}", again.messages());
         same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
-        self.until_alerts(&[], 6 * INTERVAL).map(drop)
+        self.until_alerts(&[]).map(drop)
     }
 
     /// Somebody else's program at a port that is needed is named, and nothing changes.
     fn names_who_has_a_port(&self, node: Node, port: u16, before: &Untouched) -> Result<()> {
         let start = format!("systemd-run --quiet --unit somebody python3 -m http.server {port}");
         self.scene.sh(node, &start)?;
-        self.scene
-            .sh(node, &format!("timeout 20 sh -c 'until ss -Hltn | grep -q :{port}; do sleep 0.2; done'"))?;
+        self.scene.until(node, &format!("ss -Hltn | grep -q :{port}"))?;
         let words =
             [&format!("TCP port {port} is taken by python3 (somebody.service)"), "pve_monitoring_from"];
-        refused(&self.play("taken", &WANTED)?, &words, Duration::from_secs(90))?;
+        refused(&self.play("taken", &WANTED)?, &words)?;
         self.scene.sh(node, "systemctl stop somebody")?;
         self.scene.still(before)
     }
@@ -222,39 +216,31 @@ impl<'s, 'a> Watched<'s, 'a> {
     }
 
     /// Waits until exactly these are raised; returns how long that took. Any other on the way is an error.
-    fn until_alerts(&self, wanted: &[&str], seconds: u64) -> Result<Duration> {
+    fn until_alerts(&self, wanted: &[&str]) -> Result<Duration> {
         let start = Instant::now();
-        loop {
+        wait::until(&format!("the alerts are {wanted:?}"), || {
             let raised = self.alerts()?;
-            if raised == wanted {
-                return Ok(start.elapsed());
-            }
             let other = raised.iter().find(|name| !wanted.is_empty() && !wanted.contains(&name.as_str()));
             if let Some(other) = other {
                 return Err(anyhow!("{other} is raised, not {wanted:?}"));
             }
-            ensure!(start.elapsed().as_secs() < seconds, "{raised:?} after {seconds} s, not {wanted:?}");
-            std::thread::sleep(Duration::from_millis(500));
-        }
+            Ok(if raised == wanted { Ok(start.elapsed()) } else { Err(format!("{raised:?}")) })
+        })
     }
 
     /// `mail` is waited for while the fault lasts: Alertmanager sends nothing of an alert that is over within half a minute.
     fn reported(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
         (fault.make)(self.scene, node)?;
-        let raised =
-            self.until_alerts(&[fault.alert], 2 * INTERVAL + 5 + fault.lasts).context(fault.alert)?;
+        let raised = self.until_alerts(&[fault.alert]).context(fault.alert)?;
         // It is the only one, also later on.
         std::thread::sleep(Duration::from_secs(INTERVAL));
         same("alerts", &vec![fault.alert.to_owned()], &self.alerts()?)?;
         if let Some(text) = mail {
-            self.scene.sh(
-                self.host,
-                &format!("timeout 60 sh -c 'until grep -q \"{text}\" /root/mail; do sleep 0.5; done'"),
-            )?;
+            self.scene.until(self.host, &format!("grep -q '{text}' /root/mail"))?;
         }
         (fault.repair)(self.scene, node)?;
         self.scene.healthy(&self.nodes)?;
-        let cleared = self.until_alerts(&[], 4 * INTERVAL).context(fault.alert)?;
+        let cleared = self.until_alerts(&[]).context(fault.alert)?;
         println!(
             "  {}: raised after {:.0} s, cleared after {:.0} s",
             fault.alert,
@@ -274,7 +260,7 @@ fn sample(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)
 }
 
-/// A node without power is one message within a minute, and one when it is back. One in maintenance is no fault.
+/// A node without power is one message, and one when it is back. One in maintenance is no fault.
 fn messages(watched: &Watched<'_, '_>) -> Result<()> {
     let (scene, node) = (watched.scene, watched.nodes[2]);
     let play = |state: &str| {
@@ -286,6 +272,7 @@ fn messages(watched: &Watched<'_, '_>) -> Result<()> {
     play("present")?;
     std::thread::sleep(Duration::from_secs(INTERVAL));
     scene.lab.kill(node)?;
+    // Longer than the minute within which any other node is reported.
     std::thread::sleep(Duration::from_secs(90));
     scene.lab.start(node)?;
     scene.healthy(&watched.nodes)?;
@@ -296,24 +283,23 @@ fn messages(watched: &Watched<'_, '_>) -> Result<()> {
     let start = Instant::now();
     scene.lab.kill(node)?;
     let reported = |count: usize| -> Result<Vec<String>> {
-        let limit = Instant::now() + Duration::from_secs(60);
-        loop {
-            let mut subjects = watched.subjects()?;
-            if subjects.len() >= before.len() + count || Instant::now() > limit {
-                return Ok(subjects.split_off(before.len()));
-            }
-            std::thread::sleep(Duration::from_millis(500));
-        }
+        wait::until(&format!("{count} messages have arrived"), || {
+            let new = watched.subjects()?.split_off(before.len());
+            Ok(if new.len() >= count { Ok(new) } else { Err(format!("{new:?}")) })
+        })
     };
     let missing = format!("{node} is off, or cut off from the other nodes");
     let first = reported(1)?;
     println!("  a node without power is reported after {:.0} s", start.elapsed().as_secs_f64());
     ensure!(first.len() == 1 && first[0].ends_with(&missing), "{first:?} was reported, not that {missing}");
-    // All that follows from it would be reported by now.
+    // All that follows from it would be reported by now: no rule for nodes waits longer.
     std::thread::sleep(Duration::from_secs(300));
     scene.lab.start(node)?;
     scene.healthy(&watched.nodes)?;
-    std::thread::sleep(Duration::from_secs(90));
+    let back = Instant::now();
+    reported(2)?;
+    // Its return raises nothing either.
+    std::thread::sleep(Duration::from_secs(90).saturating_sub(back.elapsed()));
     let all = reported(2)?;
     ensure!(
         all.len() == 2 && all[1].contains("resolved: ") && all[1].ends_with(&missing),

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -101,5 +100,5 @@ fn forms(scene: &Scene<'_>, user: &mut Newcomer, present: &Path) -> Result<()> {
         user.types_in(present, &line)?;
     }
     // Three names give one link.
-    second_opinion::await_healthy(&scene.lab, &nodes, 1, Duration::from_secs(60)).map(drop)
+    second_opinion::await_healthy(&scene.lab, &nodes, 1).map(drop)
 }

@@ -1,21 +1,19 @@
 //! Joins with root's password: a temporary one, that comes and goes by itself, and odd ones.
 
-use std::time::{Duration, Instant};
-
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::scene::{Scene, refused, same};
 use crate::lab::{LINKS, Node};
+use crate::wait;
 
 const CLUSTER: &str = "sddc-cluster";
 pub(super) const LEFT: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
     /etc/systemd/system/*/sddc-pve-restore-password.* /etc/.shadow.sddc 2>/dev/null; true";
 const FACTOR: &str = "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";
 /// As lckpwdf(3) does.
-const HOLD: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'import fcntl, time; f = open(\"/etc/.pwd.lock\", \"w\"); \
-    fcntl.lockf(f, fcntl.LOCK_EX); open(\"/run/held\", \"w\"); time.sleep(120)'; \
-    timeout 20 sh -c 'until [ -e /run/held ]; do sleep 0.1; done'";
+const HOLD: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'import fcntl, signal; f = open(\"/etc/.pwd.lock\", \"w\"); \
+    fcntl.lockf(f, fcntl.LOCK_EX); open(\"/run/held\", \"w\"); signal.pause()'";
 
 /// site.yml joins with temporary passwords, and every node's shadow is as before; a password whose controller died goes
 /// by its timer and by a boot.
@@ -44,11 +42,12 @@ pub fn auto(scene: &Scene<'_>) -> Result<()> {
     ensure!(second.contains("not stacked"), "a second password was stacked: {second}");
     scene.lab.kill(nodes[2])?;
     scene.lab.start(nodes[2])?;
-    until("the boot", || clean(2))?;
-    until("the timer", || clean(0))?;
+    wait::until_ok("the boot restores the password", || clean(2))?;
+    wait::until_ok("the timer restores the password", || clean(0))?;
 
     // passwd and its like hold the system's lock of passwords: it is waited for, and not forever.
     scene.sh(nodes[0], HOLD)?;
+    scene.until(nodes[0], "test -e /run/held")?;
     let output = scene.sh(nodes[0], &command(60))?;
     ensure!(output.contains("lock of passwords"), "the lock was not respected: {output}");
     scene.sh(nodes[0], "systemctl stop hold")?;
@@ -102,7 +101,7 @@ pub fn odd(scene: &Scene<'_>) -> Result<()> {
             &join(&wrong, "api"),
             &["--check"],
         )?;
-        refused(&run, &["password"], Duration::from_secs(30))?;
+        refused(&run, &["password"])?;
     }
     let password = "-q\"u'o te Ü$x";
     scene.lab.write(member, "/root/line", &format!("root:{password}"))?;
@@ -111,7 +110,7 @@ pub fn odd(scene: &Scene<'_>) -> Result<()> {
     let mut wrong = join(password, "expect");
     wrong["fingerprint"] = json!(other);
     let run = scene.task("wrong-pin", joiner, "pve_cluster_join", &wrong, &[])?;
-    refused(&run, &["certificate"], Duration::from_secs(30))?;
+    refused(&run, &["certificate"])?;
     let run = scene.task("expect", joiner, "pve_cluster_join", &join(password, "expect"), &["-vvvv"])?;
     ensure!(run.is_success, "the join at a terminal failed: {}", run.messages());
     scene.healthy(&nodes)?;
@@ -136,19 +135,6 @@ pub(super) fn command(ttl: u32) -> String {
     let args = json!({ "cluster_name": CLUSTER, "type": "temporary_password", "node": "pve9", "ttl": ttl,
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
     format!("echo '{args}' | $(ls -t /usr/local/lib/sddc-pve/*/pve | head -1) pve_join_credential -; true")
-}
-
-pub(super) fn until(what: &str, mut look: impl FnMut() -> Result<()>) -> Result<()> {
-    let begun = Instant::now();
-    loop {
-        match look() {
-            Ok(()) => return Ok(()),
-            Err(error) if begun.elapsed() > Duration::from_secs(140) => {
-                bail!("not restored by {what}: {error:#}")
-            }
-            Err(_) => std::thread::sleep(Duration::from_secs(2)),
-        }
-    }
 }
 
 fn links(node: Node) -> Value {

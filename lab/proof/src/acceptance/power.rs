@@ -14,7 +14,7 @@ const STEP: (usize, &str) = (6, "start corosync");
 pub fn lost(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let joiner = nodes[2];
-    let ahead = stop_at_step::ahead(joiner, "join", STEP.0, 240)?;
+    let ahead = stop_at_step::ahead(joiner, "join", STEP.0)?;
     let run = thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("site.yml", "power-lost").run());
         let struck = ahead.struck();

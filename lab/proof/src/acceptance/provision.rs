@@ -4,7 +4,6 @@
 use std::fs;
 use std::path::PathBuf;
 use std::thread;
-use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
@@ -13,10 +12,9 @@ use super::Scenario;
 use super::commands::typed;
 use super::play::Run;
 use super::qdevice;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, failed, refused, same};
 use crate::lab::{LINKS, Node};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const DIR: &str = "/var/lib/sddc-pve/provision";
 const GUEST: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 
@@ -79,10 +77,10 @@ impl Site<'_> {
     fn await_status(&self, name: &str, status: &str) -> Result<()> {
         let url = format!("http://{}:8080/api/status", self.service.address(LINKS[0]));
         let wanted = json!({"name": name, "status": status}).to_string();
-        let line = format!(
-            "for i in $(seq 600); do if curl -s {url} | grep -qF '{wanted}'; then exit; fi; sleep 0.1; done; curl -s {url} >&2; exit 1"
-        );
-        self.scene.sh(self.machines[0], &line).map(drop)
+        self.scene.until(
+            self.machines[0],
+            &format!("curl -s {url} | grep -qF '{wanted}' || {{ curl -s {url}; false; }}"),
+        )
     }
 
     /// Sends what a program of the installer would; returns status code and answer.
@@ -173,7 +171,7 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
         site.install(two, &own_key(scene, two)?)?;
         site.take(three).map(drop)
     })?;
-    refused(&run, &["pve3 is not installed", "has not reported", "last seen"], LIMIT * 2)?;
+    failed(&run, &["pve3 is not installed", "has not reported", "last seen"])?;
     same("nodes that failed", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
     scene.lab.write(service, "/root/printed", &run.output)?;
     typed(scene, service, &["medium"])?;
@@ -208,7 +206,7 @@ fn refusals(site: &Site<'_>) -> Result<()> {
     let (scene, one) = (site.scene, site.machines[0]);
     scene.sh(one, &format!("printf 'memory: 64\\n' >{GUEST}"))?;
     let run = site.play("refused", &json!({"pve_install_gateway": "198.51.100.1"}), &[])?;
-    refused(&run, &["pve1: it has guests (100)", "pve2: gateway \"198.51.100.1\" is outside"], LIMIT)?;
+    refused(&run, &["pve1: it has guests (100)", "pve2: gateway \"198.51.100.1\" is outside"])?;
     scene.sh(one, &format!("rm {GUEST}"))?;
     scene.sh(site.service, &format!("test ! -e {DIR}"))?;
     let part = "[disk-setup]\nlvm.swapsize = 0\n";

@@ -3,17 +3,16 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::form::await_members;
 use super::play::Run;
 use super::scene::{Scene, refused, same};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{OFTEN, proven, start};
+use crate::wait;
 
-const LIMIT: Duration = Duration::from_secs(180);
 const ABSENT: [&str; 2] = ["-e", "pve_qdevice_state=absent"];
 /// Whatever a device may leave on a member.
 const TRACES: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/null; grep -n device /etc/corosync/corosync.conf; \
@@ -49,7 +48,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         [("nobody", nobody, "[qnetd-unreachable]"), ("member", member, "[host-is-member]")]
     {
         let run = play("qdevice.yml", label, &["-e", &format!("pve_qdevice_address={address}")])?;
-        refused(&run, &[id], LIMIT)?;
+        refused(&run, &[id])?;
     }
     let predicted = succeeded("qdevice.yml", "check", &["--check", "--diff"])?;
     ensure!(predicted.output.contains("algorithm: ffsplit"), "the check run shows no corosync.conf");
@@ -76,7 +75,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     let three = [pair[0], pair[1], nodes[3]];
     let all = inventory(scene, "three", "qnetd", &three, host)?;
     let run = scene.play("site.yml", "join-refused").inventory(all.clone()).run()?;
-    refused(&run, &["quorum device", "pve_qdevice_state=absent"], LIMIT)?;
+    refused(&run, &["quorum device", "pve_qdevice_state=absent"])?;
     same("config_version", &(version + 1), &scene.config_version(pair[0])?)?;
 
     start(&scene.lab, pair, OFTEN)?;
@@ -90,7 +89,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     scene.play("site.yml", "join").inventory(all.clone()).succeed()?;
     scene.healthy(&three)?;
     let run = scene.play("qdevice.yml", "odd").inventory(all).run()?;
-    refused(&run, &["[odd-votes]", "3 nodes"], LIMIT)?;
+    refused(&run, &["[odd-votes]", "3 nodes"])?;
     gone(scene, pair, host)
 }
 
@@ -104,7 +103,7 @@ fn loss_of_a_node(scene: &Scene<'_>, pair: &[Node], play: &Plays<'_>) -> Result<
     scene.sh(pair[0], "touch /etc/pve/written && rm /etc/pve/written")?;
     proven(&scene.lab, &pair[..1])?;
     let run = play("qdevice.yml", "remove-alone", &[ABSENT[0], ABSENT[1]])?;
-    refused(&run, &["[quorum-forecast]", pair[1].name().as_str()], LIMIT)?;
+    refused(&run, &["[quorum-forecast]", pair[1].name().as_str()])?;
     scene.lab.start(pair[1])?;
     scene.healthy(pair)?;
     voting(scene, pair)
@@ -172,18 +171,11 @@ pub fn gone(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
 
 /// What corosync-quorumtool says once it says so.
 fn awaited(scene: &Scene<'_>, node: Node, is_so: impl Fn(&str) -> bool) -> Result<String> {
-    let deadline = Instant::now() + Duration::from_secs(90);
-    loop {
+    wait::until(&format!("the votes of {node} are as expected"), || {
         let output = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        if is_so(&text) {
-            return Ok(text);
-        }
-        if Instant::now() >= deadline {
-            bail!("{node} goes on saying: {text}");
-        }
-        std::thread::sleep(Duration::from_millis(300));
-    }
+        Ok(if is_so(&text) { Ok(text) } else { Err(text) })
+    })
 }
 
 fn value<'t>(text: &'t str, key: &str) -> Option<&'t str> {

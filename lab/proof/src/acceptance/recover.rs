@@ -9,6 +9,7 @@ use super::form::await_members;
 use super::play::Run;
 use super::scene::Scene;
 use crate::lab::{LINKS, Node};
+use crate::stop_at_step;
 
 const CLUSTER: &str = "sddc-cluster";
 /// The same configuration with a higher config version.
@@ -87,7 +88,7 @@ fn behind(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             "corosync-cmapctl runtime.members | grep -F 'members.{node}.config_version' | grep -q ' {version}$'"
         )
     };
-    scene.sh(first, &format!("timeout 30 sh -c \"until {}; do sleep 0.2; done\"", runs("1")))?;
+    scene.until(first, &runs("1"))?;
     scene.sh(late, &format!("umount {file} && cat /etc/pve/corosync.conf >{file}"))?;
     ensure!(scene.sh(first, &runs("2")).is_err(), "corosync of {late} has the new file");
     named(
@@ -107,10 +108,7 @@ fn older(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.start(last)?;
     await_members(scene, nodes[0], 2)?;
     // It ends a moment after it has seen the others' version.
-    scene.sh(
-        last,
-        "timeout 60 sh -c 'until test $(systemctl is-active corosync) = failed; do sleep 0.3; done'",
-    )?;
+    scene.until(last, "systemctl is-active corosync | grep -x failed")?;
     named(&diagnose(scene, "older", nodes)?, &["pve3 [older-configuration]", "safe to apply"])?;
     apply(scene, "older", nodes)?;
     let version = |node: Node| scene.config_version(node);
@@ -121,8 +119,6 @@ fn older(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// An operation that was cut off, holding the cluster's lock.
 fn killed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let member = nodes[0];
-    let strike = "timeout 400 sh -c 'until grep -l running /var/lib/sddc-pve/operations/*.json | xargs -r grep -l \"admit pve7\" | grep -q .; do sleep 0.02; done'; \
-                  systemctl kill --signal=KILL sddc-pve-operation.service";
     let newcomer = json!({ "name": "pve7", "public_key": "{{ request.join_request.public_key }}",
         "links": [{ "number": 0, "address": nodes[2].address(LINKS[0]).replace(".13", ".17") },
                   { "number": 1, "address": nodes[2].address(LINKS[1]).replace(".13", ".17") }] });
@@ -132,7 +128,7 @@ fn killed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ]}]);
     std::thread::scope(|threads| {
         let admission = threads.spawn(|| scene.tasks("admit", play, &[]));
-        scene.sh(member, strike)?;
+        stop_at_step::kill_at(&scene.lab, member, "admit pve7")?;
         admission.join().map_err(|_| anyhow::anyhow!("the admission's thread panicked"))?
     })?;
     let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;

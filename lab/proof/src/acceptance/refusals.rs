@@ -1,7 +1,5 @@
-//! What must be refused is refused by the module itself, in time, with what, where and remedy; and nothing has
+//! What must be refused is refused by the module itself, before its time-out, with what, where and remedy; and nothing has
 //! changed on either side.
-
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -11,8 +9,6 @@ use super::scene::{PASSWORD, Scene, refused};
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
-/// A refusal needs no waiting; PVE's own three seconds over a wrong password are in it.
-const LIMIT: Duration = Duration::from_secs(30);
 
 fn links(node: Node) -> Value {
     json!([{ "number": 0, "address": node.address(LINKS[0]) }, { "number": 1, "address": node.address(LINKS[1]) }])
@@ -126,7 +122,7 @@ pub fn api_joins(scene: &Scene<'_>) -> Result<()> {
         &with(&lonely, json!({ "links": links(joiner) })),
         &[],
     )?;
-    refused(&run, &[&third, "not in a cluster"], LIMIT)?;
+    refused(&run, &[&third, "not in a cluster"])?;
     scene.still(&before)?;
 
     scene.lab.kill(other)?;
@@ -143,10 +139,7 @@ pub fn api_joins(scene: &Scene<'_>) -> Result<()> {
     scene.healthy(&[member, other])?;
     // The API of the member goes by pmxcfs, which may see the node a moment after corosync does.
     let seen = "grep -Eq '\"pve2\".*\"online\": 1' /etc/pve/.members";
-    scene.sh(
-        member,
-        &format!("timeout 30 sh -c 'until {}; do sleep 0.1; done'", seen.replace('\'', "'\\''")),
-    )?;
+    scene.until(member, seen)?;
     must(scene, "odd-password", joiner, "pve_cluster_join", &with(&good, json!({ "password": odd })))?;
     scene.healthy(&cast.all())
 }
@@ -168,7 +161,7 @@ pub fn brokered_joins(scene: &Scene<'_>) -> Result<()> {
     for (name, admitted, words) in cases {
         let before = scene.untouched(&cast.all())?;
         let run = scene.tasks(name, brokered(member, joiner, &admitted), &[])?;
-        refused(&run, &words, LIMIT).with_context(|| name.to_owned())?;
+        refused(&run, &words).with_context(|| name.to_owned())?;
         scene.still(&before).with_context(|| name.to_owned())?;
     }
     let join = json!({ "cluster_name": CLUSTER, "method": "brokered", "material": "bm8gbWF0ZXJpYWw=" });
@@ -216,6 +209,6 @@ fn refuse_on(
 ) -> Result<()> {
     let before = scene.untouched(watched)?;
     let run = scene.task(name, on, module, args, &[])?;
-    refused(&run, words, LIMIT).with_context(|| name.to_owned())?;
+    refused(&run, words).with_context(|| name.to_owned())?;
     scene.still(&before).with_context(|| name.to_owned())
 }

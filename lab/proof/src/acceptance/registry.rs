@@ -34,9 +34,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
 
     // The other member has no power: quorum is gone, and the token must not be spent for nothing.
     scene.lab.kill(second)?;
-    let lost =
-        "timeout 60 sh -c 'until corosync-quorumtool -s | grep -q \"Quorate:.*No\"; do sleep 0.2; done'";
-    scene.sh(first, lost)?;
+    scene.until(first, "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
     refuse(scene, "no-quorum", joiner, &text, &["quor"])?;
     same(
         "the token's directory",

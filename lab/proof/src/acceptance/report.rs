@@ -25,17 +25,14 @@ pub fn of_every_state(scene: &Scene<'_>) -> Result<()> {
     hostile(scene, &nodes)?;
 
     scene.lab.kill(nodes[2])?;
-    let lost = "timeout 60 sh -c 'until corosync-quorumtool -s | grep -q \"^Nodes: *2\"; do sleep 0.2; done'";
-    scene.sh(nodes[0], lost)?;
+    super::form::await_members(scene, nodes[0], 2)?;
     let sick = write(scene, "sick", &[])?;
     says(&sick, &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"])?;
     says(&sick, &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"])?;
     ensure!(sick.contains(">down</span>"), "no path is down");
 
     scene.lab.kill(nodes[1])?;
-    let lost =
-        "timeout 60 sh -c 'until corosync-quorumtool -s | grep -q \"Quorate:.*No\"; do sleep 0.2; done'";
-    scene.sh(nodes[0], lost)?;
+    scene.until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
     let lost = write(scene, "no-quorum", &[])?;
     says(&lost, &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"])?;
 

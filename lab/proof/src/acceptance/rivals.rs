@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
@@ -13,12 +13,11 @@ use serde_json::{Value, json};
 use super::play::{Play, Run};
 use super::scene::{Scene, same};
 use crate::lab::Node;
+use crate::wait;
 
 /// What no run may say, however it ends.
 const NEVER: [&str; 5] =
     ["panicked", "Traceback", "MODULE FAILURE", "could not be undone", "two certificate authorities"];
-/// How long corosync may take over what has just been done.
-const SETTLING: Duration = Duration::from_secs(20);
 /// What a node has of a cluster: a line for each thing, the words after the first are its value.
 const LOOK: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
                     [ -e $file ] && echo \"$(basename $(dirname $file))/$(basename $file) $(sha256sum <$file)\"; done; \
@@ -147,17 +146,12 @@ struct Part {
 
 /// Whoever has anything of a cluster is a quorate member of the one cluster there is; returns the members.
 pub fn one_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
-    let deadline = Instant::now() + SETTLING;
-    let parts = loop {
+    let parts = wait::until("there is one cluster", || {
         let look = |node: &Node| Ok((*node, read(&scene.sh(*node, LOOK)?)));
         let parts = nodes.iter().map(look).collect::<Result<Vec<_>>>()?;
         let faults = faults(&parts);
-        if faults.is_empty() {
-            break parts;
-        }
-        ensure!(Instant::now() < deadline, "{}", faults.join("\n"));
-        thread::sleep(Duration::from_millis(500));
-    };
+        Ok(if faults.is_empty() { Ok(parts) } else { Err(faults.join("\n")) })
+    })?;
     let is_member = |part: &Part| part.files.contains_key("corosync/corosync.conf");
     Ok(parts.iter().filter(|(_, part)| is_member(part)).map(|(node, _)| *node).collect())
 }

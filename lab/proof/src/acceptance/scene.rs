@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
@@ -12,13 +11,15 @@ use serde_json::{Value, json};
 use super::container::Container;
 use super::play::{Play, Run};
 use crate::lab::{Lab, Node};
-use crate::second_opinion;
+use crate::{second_opinion, wait};
 use xtask::project::Project;
 
 /// root's password on every node of the lab.
 pub const PASSWORD: &str = "Secret123!";
 /// Links of the lab.
 const LINKS: u8 = 2;
+/// Seconds above the product's own short waits, as for a lock, and below a task's `timeout` of a minute or more.
+const SHORT_WAIT: u64 = 45;
 
 /// One scenario at work.
 pub struct Scene<'a> {
@@ -156,7 +157,7 @@ impl<'a> Scene<'a> {
 
     /// The nodes are one quorate cluster with all links and one /etc/pve, says corosync.
     pub fn healthy(&self, nodes: &[Node]) -> Result<()> {
-        second_opinion::await_healthy(&self.lab, nodes, LINKS, Duration::from_secs(60)).map(drop)
+        second_opinion::await_healthy(&self.lab, nodes, LINKS).map(drop)
     }
 
     /// What must be the same before and after something that was refused.
@@ -225,6 +226,19 @@ impl<'a> Scene<'a> {
         self.lab.succeed(node, &["sh", "-c", line])
     }
 
+    /// Waits until a shell line succeeds on a node.
+    pub fn until(&self, node: Node, condition: &str) -> Result<()> {
+        wait::on(&self.lab, node, condition)
+    }
+
+    /// Seconds until a timer of systemd is due; none above zero where it is not set.
+    pub fn due_in(&self, node: Node, timer: &str) -> Result<i64> {
+        let next = format!("$(systemctl show -P NextElapseUSecRealtime {timer}.timer)");
+        let left =
+            self.sh(node, &format!("due=$(date +%s -d \"{next}\") || due=0; echo $((due - $(date +%s)))"))?;
+        left.trim().parse().with_context(|| format!("when {timer} is due: {left:?}"))
+    }
+
     /// totem.config_version as the node's corosync.conf has it.
     pub fn config_version(&self, node: Node) -> Result<u64> {
         let conf = self.sh(node, "cat /etc/corosync/corosync.conf")?;
@@ -233,8 +247,23 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// A refusal says all these things, and says them in time.
-pub fn refused(run: &Run, words: &[&str], limit: Duration) -> Result<()> {
+/// A refusal says all these things, and does not come from a time-out that was waited out.
+pub fn refused(run: &Run, words: &[&str]) -> Result<()> {
+    failed(run, words)?;
+    ensure!(!has_timed_out(&run.output), "it was refused only when its time was over: {}", run.messages());
+    Ok(())
+}
+
+/// Whether the product says that it gave up a wait as long as a task's `timeout`.
+pub fn has_timed_out(output: &str) -> bool {
+    let text = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    let seconds =
+        |rest: &str| rest.split_once(" s; last state seen")?.0.rsplit(' ').next()?.parse::<u64>().ok();
+    text.split("gave up waiting for ").skip(1).filter_map(seconds).any(|waited| waited > SHORT_WAIT)
+}
+
+/// A failure says all these things; it may be that of a time-out.
+pub fn failed(run: &Run, words: &[&str]) -> Result<()> {
     let output = run.messages();
     ensure!(!run.is_success, "it was not refused");
     // Where there are several reasons, they stand above the failure.
@@ -245,7 +274,6 @@ pub fn refused(run: &Run, words: &[&str], limit: Duration) -> Result<()> {
             || shown.contains(&word.to_lowercase().replace('"', "\\\""));
         ensure!(is_shown, "the refusal does not say {word:?}: {output}");
     }
-    ensure!(run.elapsed <= limit, "the refusal took {:?}, more than {limit:?}: {output}", run.elapsed);
     Ok(())
 }
 
@@ -268,6 +296,13 @@ pub fn same<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, seen: &T) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_short_wait_is_no_time_out() {
+        assert!(has_timed_out("gave up waiting for quorum after\n  59 s; last state seen: none"));
+        assert!(!has_timed_out("gave up waiting for quorum after 10 s; last state seen: none"));
+        assert!(!has_timed_out("the password is wrong"));
+    }
 
     #[test]
     fn a_changed_file_shows_as_two_lines() {

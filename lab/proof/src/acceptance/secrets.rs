@@ -21,12 +21,11 @@ touch /run/ps-watch.over
 ";
 const START: &str =
     "touch /run/begun /run/ps-watch; setsid sh /root/ps-watch.sh </dev/null >/dev/null 2>&1 &";
-const STOP: &str = "rm /run/ps-watch; timeout 30 sh -c 'until [ -e /run/ps-watch.over ]; do sleep 0.1; done'";
 /// A word that is no secret, and where it is put.
 const CANARY: &str = "canary-7f3a9c";
 const PLANT: &str = "\
 echo canary-7f3a9c >/tmp/canary; echo canary-7f3a9c >/run/canary; echo canary-7f3a9c >/var/tmp/canary
-logger canary-7f3a9c; CANARY=canary-7f3a9c setsid sleep 3 </dev/null >/dev/null 2>&1 &";
+logger canary-7f3a9c; CANARY=canary-7f3a9c setsid sh -c 'while [ -e /run/ps-watch ]; do sleep 1; done' </dev/null >/dev/null 2>&1 &";
 /// Regular files newer than the play, on disk, in memory and in pmxcfs.
 const FILES: &str = "find / /run /tmp /dev/shm /etc/pve -xdev \\( -path /proc -o -path /sys -o -name ps-watch.log \
                      -o -path /root/taps \\) -prune -o -type f -newer /run/begun -print0 2>/dev/null";
@@ -107,7 +106,8 @@ fn search(scene: &Scene<'_>, method: &str) -> Result<()> {
         .args([format!("@{}", secrets.display())])
         .run()?;
     for node in &nodes {
-        scene.sh(*node, STOP)?;
+        scene.sh(*node, "rm /run/ps-watch")?;
+        scene.until(*node, "test -e /run/ps-watch.over")?;
     }
     ensure!(run.is_success, "the join failed: {}", run.messages());
     scene.healthy(&nodes)?;

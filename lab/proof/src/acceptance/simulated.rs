@@ -1,7 +1,5 @@
 //! `site.yml` over simulated nodes: more of them than a machine carries, and each step failing in turn.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
@@ -35,7 +33,7 @@ fn releases_all(scene: &Scene<'_>) -> Result<()> {
     ] {
         simulation.fresh(3)?;
         simulation.fail(call)?;
-        refused(&simulation.site(call)?, &[call], Duration::MAX).context(call)?;
+        refused(&simulation.site(call)?, &[call]).context(call)?;
         same(call, &vec!["released".to_owned(); 3], &simulation.claims()?)?;
     }
     Ok(())
@@ -54,7 +52,7 @@ fn outgrows_no_watchdog(scene: &Scene<'_>) -> Result<()> {
     simulation.use_ha()?;
     simulation.grow(33)?;
     let words = ["pve33", "with 33 nodes corosync needs 50 s", "token_coefficient: 125"];
-    refused(&simulation.site("refused")?, &words, Duration::MAX)?;
+    refused(&simulation.site("refused")?, &words)?;
     same("members", &32, &simulation.members()?)?;
     simulation.edit("totem {\n", "totem {\n  token_coefficient: 125\n")?;
     simulation.grow(50)?;

@@ -119,7 +119,7 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
     let second = scene.sh(
         thief,
         &format!(
-            "timeout 20 {} true 2>&1; true",
+            "{} true 2>&1; true",
             ssh.replace(&member.address(LINKS[0]).to_string(), &member.address(LINKS[1]).to_string())
         ),
     )?;
@@ -275,7 +275,7 @@ fn doors(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
     // The key of another node, from an address that is not that node's.
     let copied = scene.sh(member, &format!("base64 -w0 {admin}/key"))?;
     let line = format!(
-        "umask 077; echo {copied} | base64 -d >/root/stolen; echo '{{}}' | timeout 20 {} 2>&1; rm /root/stolen; true",
+        "umask 077; echo {copied} | base64 -d >/root/stolen; echo '{{}}' | {} 2>&1; rm /root/stolen; true",
         ssh.replace(&format!("{admin}/key"), "/root/stolen")
     );
     let output = scene.sh(thief, &line)?;

@@ -31,11 +31,11 @@ use crate::lab::{LINKS, Node};
 use crate::second_opinion;
 
 const CLUSTER: &str = "sddc-cluster";
-const MEMBER: &str = "timeout 60 sh -c 'until corosync-quorumtool -s | grep -q \"Quorate:.*Yes\" && echo >/etc/pve/ready; do sleep 0.3; done'; \
-     rm /etc/pve/ready";
+const MEMBER: &str =
+    "corosync-quorumtool -s | grep -q 'Quorate:.*Yes' && echo >/etc/pve/ready && rm /etc/pve/ready";
 /// pmxcfs shows modes without the right to write a moment after corosync has lost quorum.
-const READ_ONLY: &str = "timeout 30 sh -c 'while corosync-quorumtool -s | grep -q \"Quorate:.*Yes\" || \
-     test $(stat -c %a /etc/pve/corosync.conf) != 440; do sleep 0.3; done'";
+const READ_ONLY: &str =
+    "! corosync-quorumtool -s | grep -q 'Quorate:.*Yes' && stat -c %a /etc/pve/corosync.conf | grep -x 440";
 
 /// Clusters of one that went wrong when they were made, or when their second node came.
 pub fn creations(scene: &Scene<'_>) -> Result<()> {
@@ -84,7 +84,8 @@ fn options(node: Node) -> String {
 
 /// By hand, as a person would.
 fn create(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, &format!("pvecm create {CLUSTER} {} && {MEMBER}", options(node))).map(drop)
+    scene.sh(node, &format!("pvecm create {CLUSTER} {}", options(node)))?;
+    scene.until(node, MEMBER)
 }
 
 /// `pvecm add` with root's password, as a person would; it says 0 whatever comes of it.
@@ -95,7 +96,7 @@ fn add(scene: &Scene<'_>, joiner: Node, member: Node, more: &str) -> Result<()> 
     let (address, links) = (member.address(LINKS[0]), options(joiner));
     scene.sh(
         joiner,
-        &format!("echo '{PASSWORD}' | timeout 100 pvecm add {address} --fingerprint {print} {links} {more}"),
+        &format!("echo '{PASSWORD}' | pvecm add {address} --fingerprint {print} {links} {more}"),
     )?;
     // Who was logged in would stay.
     scene.sh(joiner, "pkill sshd-session; true").map(drop)
@@ -143,17 +144,15 @@ fn waits(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     create(scene, first)?;
     let admit = format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", options(second));
     scene.sh(first, &admit)?;
-    scene.sh(first, READ_ONLY)?;
+    scene.until(first, READ_ONLY)?;
     named(&diagnose(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
     let run = scene.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a node was taken off a list that somebody else had put it on");
     named(&run, &["no record of this node shows that it was alone before", "pvecm delnode pve2"])?;
     let command = printed(&run, "partition: on pve1 ", "\"")?;
     // Once more where pmxcfs has not seen yet that corosync has quorum again.
-    scene
-        .sh(first, &format!("timeout 30 sh -c 'until {command}; do sleep 0.5; done'"))
-        .with_context(|| command.clone())?;
-    scene.sh(first, MEMBER)?;
+    scene.until(first, &command)?;
+    scene.until(first, MEMBER)?;
     scene.healthy(&nodes[..1])?;
     println!("  waits, admitted by hand: {command}");
 
@@ -167,7 +166,7 @@ fn waits(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ]);
     let run = scene.tasks("admit-and-forget", plays, &[])?;
     ensure!(run.is_success, "not admitted: {}", run.messages());
-    scene.sh(first, READ_ONLY)?;
+    scene.until(first, READ_ONLY)?;
     named(&diagnose(scene, "waits-for-us", nodes)?, &["[no-quorum]", "pve2 [half-member]", "safe to apply"])?;
     apply(scene, "waits-for-us", &nodes[..1])
 }
@@ -177,7 +176,7 @@ fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     add(scene, second, first, "--nodeid 1")?;
     scene.sh(first, "systemctl restart corosync; test $(systemctl is-active corosync) = failed")?;
-    scene.sh(first, READ_ONLY)?;
+    scene.until(first, READ_ONLY)?;
     by_console(scene, "both-broken-unreachable", second, nodes)?;
     let reported = diagnose(scene, "both-broken", nodes)?;
     named(&reported, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
@@ -192,7 +191,7 @@ fn taken_by_the_second(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     named(&run, &["pve1 [duplicate-nodeid]: corosync runs with config version"])?;
     await_members(scene, first, 1)?;
     scene.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
-    scene.sh(first, MEMBER)?;
+    scene.until(first, MEMBER)?;
     play_printed(scene, &reported, "rejoin.yml -e pve_rejoin=pve2")?;
     scene.healthy(nodes)?;
     println!("  both sides broken: repaired as printed");
@@ -283,10 +282,7 @@ fn hangs(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
         ),
     )?;
     // It ends a moment after it has seen the others' version.
-    scene.sh(
-        last,
-        "timeout 60 sh -c 'until test $(systemctl is-active corosync) = failed; do sleep 0.3; done'",
-    )?;
+    scene.until(last, "systemctl is-active corosync | grep -x failed")?;
     by_console(scene, "hangs-unreachable", last, all)?;
     named(&diagnose(scene, "hangs", all)?, &["pve4 [older-configuration]", "safe to apply"])?;
     apply(scene, "hangs", all)?;
@@ -300,9 +296,10 @@ fn separated(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
     scene.sh(
         all[3],
         "systemctl stop pve-cluster corosync; pmxcfs -l; rm /etc/pve/corosync.conf; rm -r /etc/corosync/*; \
-         killall pmxcfs; timeout 20 sh -c 'while pgrep -x pmxcfs >/dev/null; do sleep 0.2; done'; \
-         systemctl start pve-cluster; rm -f /var/lib/corosync/*",
+         killall pmxcfs; true",
     )?;
+    scene.until(all[3], "! pgrep -x pmxcfs")?;
+    scene.sh(all[3], "systemctl start pve-cluster; rm -f /var/lib/corosync/*")?;
     await_members(scene, all[0], 3)?;
     let reported = diagnose(scene, "separated", all)?;
     named(&reported, &["pve4 [half-member]", "pve4 [remnants]"])?;
@@ -340,7 +337,7 @@ fn alone(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
     named(&reported, &["[no-quorum]", "pve4 [unreachable]"])?;
     let command = printed(&reported, "partition: on pve1 ", "\"")?;
     scene.sh(first, &command).with_context(|| command.clone())?;
-    scene.sh(first, MEMBER)?;
+    scene.until(first, MEMBER)?;
     scene.healthy(&all[..1])?;
     println!("  alone: {command}");
     // For good: with their old configurations they would be a cluster of their own.

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -60,7 +59,7 @@ fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<
 
 /// One cluster over one link, in which nothing is left of a turn or a credential.
 fn formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    second_opinion::await_healthy(&scene.lab, nodes, 1, Duration::from_secs(120))?;
+    second_opinion::await_healthy(&scene.lab, nodes, 1)?;
     let left =
         "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
     same("turns and tokens", &String::new(), &scene.sh(nodes[0], left)?)

@@ -1,13 +1,12 @@
 //! By what members are trusted: each conflict is made, shown in check mode, repaired by trust.yml, proven with ssh and openssl,
 //! and not found again; lines and certificates of others stay byte for byte.
 
-use std::time::{Duration, Instant};
-
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::play::Run;
 use super::scene::{Scene, refused, same};
 use crate::lab::{LINKS, Node};
+use crate::wait;
 
 const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
 
@@ -221,17 +220,10 @@ fn certificate(scene: &Scene<'_>, nodes: &[Node], what: &str, reported: &str, li
         subject.address(LINKS[0])
     );
     // Workers from before the reload go on for some seconds.
-    let deadline = Instant::now() + Duration::from_secs(20);
-    loop {
+    wait::until(&format!("the API shows {wanted}"), || {
         let shown = scene.sh(here, &served)?;
-        if shown == wanted {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            bail!("the API shows {shown}, not {wanted}");
-        }
-        std::thread::sleep(Duration::from_millis(500));
-    }
+        Ok(if shown == wanted { Ok(()) } else { Err(shown) })
+    })
 }
 
 fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
@@ -268,15 +260,10 @@ fn without_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in &nodes[1..] {
         scene.sh(*node, "systemctl stop corosync")?;
     }
-    let limit = Duration::from_secs(30);
-    let deadline = Instant::now() + limit;
-    while scene.sh(nodes[0], "corosync-quorumtool -s | grep Quorate:; true")?.contains("Yes") {
-        ensure!(Instant::now() < deadline, "quorum is not lost");
-        std::thread::sleep(Duration::from_millis(500));
-    }
+    scene.until(nodes[0], "! corosync-quorumtool -s | grep 'Quorate:.*Yes'")?;
     let run = scene.play("trust.yml", "no-quorum").args(["--limit", "pve1"]).run();
     for node in &nodes[1..] {
         scene.sh(*node, "systemctl start corosync; systemctl restart pve-cluster")?;
     }
-    refused(&run?, &["no quorum", "bring its nodes up"], limit)
+    refused(&run?, &["no quorum", "bring its nodes up"])
 }

@@ -2,7 +2,6 @@
 //! Afterwards the node is what it was, byte for byte, and so is the cluster; the next method finds it fit for another try.
 
 use std::fs;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -52,8 +51,7 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
         ensure!(run.messages().contains("corosync"), "method {method} does not say why: {}", run.messages());
         scene.still(&before).with_context(what)?;
         same("database, corosync's state, password", &more, &scene.sh(joiner, MORE)?).with_context(what)?;
-        second_opinion::await_healthy(&scene.lab, &nodes[..1], 2, Duration::from_secs(60))
-            .with_context(what)?;
+        second_opinion::await_healthy(&scene.lab, &nodes[..1], 2).with_context(what)?;
         let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve2"), "method {method}: the cluster lists pve2: {conf}");
         let after = scene.sh(member, LISTED)?;

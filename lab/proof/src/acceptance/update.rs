@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, failed, refused, same};
 use crate::lab::Node;
+use crate::{stop_at_step, wait};
 
 /// Puts version `$1` of a package into the node's own repository. Updated, it asks for a reboot, and takes some seconds.
 const PUBLISH: &str = r#"
@@ -28,8 +29,6 @@ const PUBLISH: &str = r#"
 const STARTED: &str = "systemctl show --property=UserspaceTimestamp";
 const VERSION: &str = "dpkg-query --showformat='${Version}' --show lab-sample";
 const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
-/// A container is off while it moves, and no longer.
-const MOVE: Duration = Duration::from_secs(20);
 
 /// What was seen from outside at one moment.
 #[derive(Debug)]
@@ -79,7 +78,7 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.stays_off(nodes[1], true)?;
     let args = ["-e", "pve_update_boot_timeout=60"];
     let run = scene.play("update.yml", "stays-off").args(args).run()?;
-    refused(&run, &["pve2 did not come back"], Duration::from_secs(600))?;
+    failed(&run, &["pve2 did not come back"])?;
     scene.lab.stays_off(nodes[1], false)?;
     for node in [nodes[0], nodes[2]] {
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
@@ -102,15 +101,11 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// Kills the operation of a node, dpkg with it, while it updates.
 fn struck(scene: &Scene<'_>, node: Node) -> Result<Run> {
-    let unit = "sddc-pve-operation";
-    let line = format!(
-        "for i in $(seq 1200); do if pgrep -f '[l]ab-sample.postinst' >/dev/null; then systemctl kill \
-         --signal=KILL {unit}; exit; fi; sleep 0.1; done; exit 1"
-    );
+    let is_configuring = "pgrep -f '[l]ab-sample.postinst' >/dev/null";
+    let kill = format!("systemctl kill --signal=KILL {}", stop_at_step::UNIT);
     thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("update.yml", "struck").run());
-        let printed = scene.lab.exec_within(node, &["sh", "-c", &line], 180)?;
-        ensure!(printed.status.success(), "no package was being configured on {node}");
+        wait::catch(&scene.lab, node, is_configuring, &kill)?;
         play.join().map_err(|_| anyhow!("the play's thread panicked"))?
     })
 }
@@ -123,7 +118,7 @@ pub(super) fn guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let ct = "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve3/lxc/101.conf; pct start 101; \
               ha-manager add ct:101 --state started";
     scene.sh(nodes[2], ct)?;
-    awaited(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
+    scene.until(nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
 }
 
 fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
@@ -154,7 +149,10 @@ pub(super) fn undisturbed<T: Send>(
     ensure!(seen.iter().any(|view| view.quorate == 2), "nobody saw a node away");
     same("longest time that the VM was off", &Duration::ZERO, &longest_off(&seen, 0))?;
     let off = longest_off(&seen, 1);
-    ensure!(off < MOVE, "the container was off for {off:?}");
+    // A container is off while it moves. One that stays off until a node is back has not moved.
+    let has_waited =
+        |pair: &[View]| pair[0].quorate < pair[1].quorate && pair.iter().all(|view| !view.running[1]);
+    ensure!(!seen.windows(2).any(has_waited), "the container was off until a node was back: {seen:?}");
     println!("  {} looks; the container was off for at most {off:.1?}", seen.len());
     Ok(done)
 }
@@ -173,7 +171,7 @@ pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
         scene.play("maintenance.yml", label).args(own).args(args.iter().copied()).run()
     };
     let run = play("can-t-move", &[])?;
-    refused(&run, &["[guest-stays]", "VM 102", "hostpci0"], Duration::from_secs(60))?;
+    refused(&run, &["[guest-stays]", "VM 102", "hostpci0"])?;
     scene.still_but(&before, &["/etc/pve"])?;
     let run = play("shut-down", &["-e", "pve_maintenance_shutdown=102"])?;
     ensure!(run.is_success, "{}", run.messages());
@@ -183,12 +181,6 @@ pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
     ensure!(run.is_success, "{}", run.messages());
     scene.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;
     same("what is kept of it", &String::new(), &scene.sh(nodes[0], "ls /etc/pve/priv/sddc-pve/maintenance")?)
-}
-
-fn awaited(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
-    scene
-        .sh(node, &format!("for i in $(seq 60); do if {condition}; then exit; fi; sleep 1; done; exit 1"))
-        .map(drop)
 }
 
 /// Looks every second from outside who is quorate and whether the guests run, while something is done.

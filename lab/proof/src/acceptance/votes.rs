@@ -2,8 +2,7 @@
 //! member is off, which then comes back. Every node is watched, and the network is cut between each pair of parts.
 
 use std::path::PathBuf;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
@@ -12,10 +11,10 @@ use super::qdevice::inventory;
 use super::scene::{Scene, refused, same};
 use crate::lab::Node;
 use crate::quorum_watch::{OFTEN, proven, start};
+use crate::wait;
 
 /// What owners of two nodes write into `quorum { }`, so that one of them may be off.
 const ALONE: &str = "s/^  provider: .*/&\\n  two_node: 1\\n  wait_for_all: 0/";
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// A cluster of two with `two_node: 1` gets a device and loses it again, then a third node.
 pub fn two_node(scene: &Scene<'_>) -> Result<()> {
@@ -32,8 +31,7 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
     same("quorum of two_node", &"1".to_owned(), &quorum(scene, nodes[0])?)?;
 
     start(&scene.lab, pair, OFTEN)?;
-    let device = play("qdevice.yml", "device", &two, &[]).succeed()?;
-    ensure!(device.elapsed < LIMIT * 3, "the device took {:?}", device.elapsed);
+    play("qdevice.yml", "device", &two, &[]).succeed()?;
     let text = scene.sh(nodes[1], "cat /etc/corosync/corosync.conf; corosync-quorumtool -s")?;
     ensure!(text.contains("Qdevice") && !text.contains("two_node"), "no device alone: {text}");
     play("qdevice.yml", "no-device", &two, &["-e", "pve_qdevice_state=absent"]).succeed()?;
@@ -59,7 +57,7 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
 
     by_hand(scene, &nodes, ALONE)?;
     let sick = play("check.yml", "sick", &three, &[]).run()?;
-    refused(&sick, &["is not healthy: 1 problem"], LIMIT * 3)?;
+    refused(&sick, &["is not healthy: 1 problem"])?;
     let is_named = sick.output.contains("ERROR quorum has") && sick.output.contains("[config-current");
     ensure!(is_named, "two_node is not named:\n{}", sick.output);
     by_hand(scene, &nodes, "/two_node/d")?;
@@ -94,9 +92,7 @@ fn each_cut(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// A fifth node joins while the fourth is off; site.yml brings that one back, and recover.yml does the next time.
 pub fn absent(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(4)?;
-    scene.site("form", &[])?;
-    scene.healthy(&nodes)?;
+    let nodes = scene.formed(4)?;
     let off = nodes[3];
     scene.lab.kill(off)?;
     await_members(scene, nodes[0], 3)?;
@@ -133,8 +129,9 @@ pub fn absent(scene: &Scene<'_>) -> Result<()> {
 
 /// It is up long enough for corosync to have tried.
 fn stays_out(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, "until systemctl is-active pve-cluster >/dev/null; do sleep 1; done")?;
-    sleep(Duration::from_secs(15));
+    scene.until(node, "systemctl is-active pve-cluster")?;
+    // corosync ends once it has compared versions, which takes a membership with the others.
+    wait::at_most(&scene.lab, node, "systemctl is-failed corosync", Duration::from_secs(15))?;
     let output = scene
         .sh(node, "corosync-quorumtool -s 2>&1; journalctl -u corosync -b --no-pager | tail -5; true")?;
     println!("  {node} with the older corosync.conf: {}", output.trim().lines().last().unwrap_or_default());
@@ -157,19 +154,6 @@ fn by_hand(scene: &Scene<'_>, nodes: &[Node], edit: &str) -> Result<()> {
              cp /root/new /etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
         ),
     )?;
-    let deadline = Instant::now() + LIMIT;
-    for node in nodes {
-        let is_loaded = || {
-            let output = scene.sh(*node, "corosync-cmapctl -g totem.config_version; true")?;
-            anyhow::Ok(output.trim().ends_with(&format!("= {version}")))
-        };
-        while !is_loaded()? {
-            ensure!(
-                Instant::now() < deadline,
-                "corosync of {node} does not run with config version {version}"
-            );
-            sleep(Duration::from_millis(500));
-        }
-    }
-    Ok(())
+    let is_loaded = format!("corosync-cmapctl -g totem.config_version | grep '= {version}$'");
+    nodes.iter().try_for_each(|node| scene.until(*node, &is_loaded))
 }

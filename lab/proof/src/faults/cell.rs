@@ -16,6 +16,7 @@ use super::stage::{self, Group, PATIENCE};
 use crate::lab::{Lab, Node};
 use crate::quorum_watch;
 use crate::stop_at_step::{self, Struck};
+use crate::wait;
 
 /// Seconds that the operation has under the fault.
 const TIMEOUT: u64 = 30;
@@ -102,7 +103,7 @@ impl Cast<'_> {
         }
         self.column.prepare(lab, &self.live, self.on)?;
         if self.column == Column::DiskFull && operation.members().0 > 0 {
-            proof::settle(lab, self.nodes[0], Duration::from_secs(20))?;
+            wait::on(lab, self.nodes[0], proof::IS_WRITABLE)?;
         }
         // What a member had not heard yet before the fault, it can't be blamed for losing.
         for node in self.live.iter().take(operation.members().0) {
@@ -139,7 +140,7 @@ impl Cast<'_> {
     fn struck(&self) -> Result<(Attempt, Struck)> {
         let (lab, operation) = (self.lab, self.row.operation);
         let controller = Controller::new(lab, TIMEOUT);
-        let ahead = stop_at_step::ahead(self.on, operation.kind(), self.row.step, 150)?;
+        let ahead = stop_at_step::ahead(self.on, operation.kind(), self.row.step)?;
         thread::scope(|threads| {
             let first = threads.spawn(|| controller.perform(operation, &self.nodes));
             let befallen = ahead.struck().and_then(|struck| match struck {
@@ -193,7 +194,8 @@ impl Cast<'_> {
         if matches!(self.column, Column::NodeOff | Column::OtherOff | Column::LinkCut) {
             // A lone member that lists a second node gets no quorum by waiting.
             let is_lone = matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
-            proof::settle(lab, self.nodes[0], Duration::from_secs(if is_lone { 6 } else { 25 }))?;
+            let period = Duration::from_secs(if is_lone { 6 } else { 25 });
+            wait::at_most(lab, self.nodes[0], proof::IS_WRITABLE, period)?;
         }
         Ok(())
     }
@@ -228,8 +230,7 @@ impl Cast<'_> {
         );
         // Once more until corosync has noticed who is gone, pmxcfs the new votes, and PVE's lock of a pvecm that was cut off
         // is anybody's.
-        let line = format!("timeout 180 sh -c 'until {}; do sleep 0.5; done'", commands.join(" && "));
-        proof::sh(self.lab, self.nodes[0], &line)?;
+        wait::on(self.lab, self.nodes[0], &commands.join(" && "))?;
         Ok(commands.join("; "))
     }
 

@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use super::rows::Operation;
 use crate::lab::{Lab, Node};
+use crate::wait;
 
 /// A fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,10 +106,10 @@ impl Column {
                     "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; journalctl --quiet --rotate --vacuum-size=16M; mkdir -p {SMALL}; mount -t tmpfs -o size=96m,mode=755 tmpfs {SMALL}; \
                      for dir in {ON_SMALL}; do mkdir -p $dir {SMALL}$dir; chmod --reference=$dir {SMALL}$dir; \
                      cp -a $dir/. {SMALL}$dir/; mount --bind {SMALL}$dir $dir; done; \
-                     test \"$was\" != active || systemctl start corosync; systemctl start pve-cluster; \
-                     timeout 30 sh -c 'until test -e /etc/pve/.members; do sleep 0.1; done'"
+                     test \"$was\" != active || systemctl start corosync; systemctl start pve-cluster"
                 );
-                lab.succeed(on, &["sh", "-c", &lines]).map(drop)
+                lab.succeed(on, &["sh", "-c", &lines])?;
+                wait::on(lab, on, "test -e /etc/pve/.members")
             }
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
                 let lines = format!(

@@ -1,14 +1,13 @@
 //! Proofs that nothing was lost: files, quorum and access, looked at with cat, corosync's own tools and ssh.
 
-use std::time::{Duration, Instant};
-
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 
 use crate::lab::{Lab, Node};
-use crate::{quorum_watch, second_opinion};
+use crate::{quorum_watch, second_opinion, wait};
 
-/// What must come true by itself has so long: the machine is busy.
-const SETTLING: Duration = Duration::from_secs(60);
+/// Holds on a node that is quorate and can write to /etc/pve.
+pub const IS_WRITABLE: &str =
+    "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && touch /etc/pve/probe && rm /etc/pve/probe";
 const LINKS: u8 = 2;
 /// What may not be on a node on which everything has ended. PVE's own lock of a pvecm that was killed ends by itself.
 const ENDED: &str = "grep -l '\"state\":\"running\"' /var/lib/sddc-pve/operations/*.json 2>/dev/null; \
@@ -29,22 +28,15 @@ pub fn sh(lab: &Lab<'_>, node: Node, line: &str) -> Result<String> {
 
 /// Asks until the answer is empty.
 fn until_none(what: &str, mut look: impl FnMut() -> Result<String>) -> Result<()> {
-    let deadline = Instant::now() + SETTLING;
-    loop {
+    wait::until(what, || {
         let seen = look()?;
-        if seen.trim().is_empty() {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            bail!("{what}: {}", seen.trim().replace('\n', "; "));
-        }
-        std::thread::sleep(Duration::from_millis(300));
-    }
+        Ok(if seen.trim().is_empty() { Ok(()) } else { Err(seen.trim().replace('\n', "; ")) })
+    })
 }
 
 /// The nodes are one healthy cluster, which lists nobody else, and nothing goes on on any of them.
 pub fn are_members(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    second_opinion::await_healthy(lab, nodes, LINKS, SETTLING)?;
+    second_opinion::await_healthy(lab, nodes, LINKS)?;
     let mut names: Vec<String> = nodes.iter().map(|node| node.name()).collect();
     names.sort();
     for node in nodes {
@@ -64,17 +56,6 @@ pub fn is_alone(lab: &Lab<'_>, node: Node) -> Result<()> {
     until_none(&format!("left on {node}"), || {
         Ok(sh(lab, node, second_opinion::OF_A_CLUSTER)? + &sh(lab, node, ALONE)? + &sh(lab, node, ENDED)?)
     })
-}
-
-/// Waits until a node is quorate and /etc/pve writable, or until its time is up: what must be, others look at.
-pub fn settle(lab: &Lab<'_>, node: Node, limit: Duration) -> Result<()> {
-    let look =
-        "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && touch /etc/pve/probe && rm /etc/pve/probe";
-    let deadline = Instant::now() + limit;
-    while Instant::now() < deadline && !lab.exec(node, &["sh", "-c", look])?.status.success() {
-        std::thread::sleep(Duration::from_millis(400));
-    }
-    Ok(())
 }
 
 /// Waits until corosync of each node has so many members, and quorum.

@@ -6,7 +6,6 @@ use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -19,7 +18,6 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::tool;
 
-const BOOT: Duration = Duration::from_secs(900);
 /// For a system of 1 GiB with its logs, and for each disk; files that take no more than was written.
 const SIZE: u64 = 8 << 30;
 /// Gives it the addresses that Docker gives a container, before the node's own start.
@@ -53,7 +51,7 @@ impl Machine {
         say(&format!("starting {node} as a virtual machine"));
         let process = command(&dir, node, disks, port)?.spawn().context("can't start qemu-system-x86_64")?;
         let machine = Machine { dir, process, port, key: access.key() };
-        ready::wait("the virtual machine has booted", BOOT, || {
+        ready::until("the virtual machine has booted", || {
             let output = machine.ssh("systemctl is-system-running --wait").output()?;
             let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             let noise = String::from_utf8_lossy(&output.stderr).trim().to_owned();

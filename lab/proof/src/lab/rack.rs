@@ -7,7 +7,6 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -20,7 +19,6 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{lab_number, tool};
 
-const BOOT: Duration = Duration::from_secs(900);
 /// Slots of the cards, which udev names `ens3` to `ens6`.
 const SLOTS: [u8; 4] = [3, 4, 5, 6];
 
@@ -62,11 +60,13 @@ impl Rack {
 
     /// Waits until a new connection gets in.
     fn until_reachable(&self, node: Node) -> Result<()> {
-        ready::listening(node, 22, BOOT)?;
-        ready::wait(&format!("{node} lets root in"), BOOT, || {
-            Ok(self.sh(node, "true").map_err(|error| format!("{error:#}")))
-        })
-        .map(drop)
+        ready::listening(node, 22, ready::HANG)?;
+        self.until(node, "true")
+    }
+
+    /// Waits until a shell line succeeds on a machine.
+    pub fn until(&self, node: Node, condition: &str) -> Result<()> {
+        crate::wait::until_ok(&format!("a condition on {node}"), || self.sh(node, condition).map(drop))
     }
 
     /// A shell line on a machine; its standard output.

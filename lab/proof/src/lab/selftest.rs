@@ -3,18 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::process::Output;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
 use lab_nodes::layout::{LINKS, Link, Node};
 use lab_nodes::nodes::Lab;
-use lab_nodes::ready::wait;
-
-/// What corosync may take to notice and to settle.
-const SETTLE: Duration = Duration::from_secs(40);
-/// What recreating a node may take on a machine that does a lot besides: 5 s where it does not.
-const RESET: Duration = Duration::from_secs(60);
+use lab_nodes::ready::until;
 
 type Check = (&'static str, fn(&Lab<'_>, &[Node]) -> Result<()>);
 
@@ -30,7 +25,7 @@ const CHECKS: &[Check] = &[
     ("a node without network loses quorum, the others keep it", lonely_node_loses_quorum),
     ("a node that lost its power comes back by itself", power_loss_heals),
     ("a node that was shut down comes back by itself", shutdown_heals),
-    ("a node recreated is fresh, in time", reset_is_fresh),
+    ("a node recreated is fresh", reset_is_fresh),
 ];
 
 /// Runs all checks, on a lab of three fresh nodes.
@@ -187,19 +182,16 @@ fn shutdown_heals(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 
 fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let before = lab.succeed(nodes[2], &["cat", "/etc/machine-id"])?;
-    let begin = Instant::now();
     lab.reset(&nodes[2..3])?;
-    let took = begin.elapsed();
     ensure!(before != lab.succeed(nodes[2], &["cat", "/etc/machine-id"])?, "it is the same machine");
     ensure!(!lab.exec(nodes[2], &["test", "-e", "/etc/corosync/corosync.conf"])?.status.success());
-    ensure!(took < RESET, "it took {:.1} s", took.as_secs_f32());
     Ok(())
 }
 
 /// Until a node sees so many members and is quorate or not.
 fn members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> Result<()> {
     let what = format!("{node} has {count} members and quorum: {is_quorate}");
-    wait(&what, SETTLE, || {
+    until(&what, || {
         // Exit status 2 is its word for "not quorate".
         let printed = text(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
         let has = |key: &str, value: &str| {
@@ -214,7 +206,7 @@ fn members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> Result<
 
 /// Until a node's links 0 and 1 are connected to so many others.
 fn links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
-    wait(&format!("{node} has {connected:?} connections on its links"), SETTLE, || {
+    until(&format!("{node} has {connected:?} connections on its links"), || {
         let printed = text(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
         let of = |link: &str| {
             let section = printed.split("LINK ID ").find(|section| section.starts_with(link))?;
@@ -228,7 +220,7 @@ fn links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
 /// Until the services of a member run.
 fn services(lab: &Lab<'_>, node: Node) -> Result<()> {
     let units = ["corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh", "chrony"];
-    wait(&format!("the services of {node} run"), SETTLE, || {
+    until(&format!("the services of {node} run"), || {
         let printed = text(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
         let running = printed.lines().filter(|line| *line == "active").count();
         Ok(if running == units.len() { Ok(()) } else { Err(printed.replace('\n', " ")) })

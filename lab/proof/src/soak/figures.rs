@@ -2,12 +2,11 @@
 //! figure may behave, not what a round does.
 
 use std::collections::BTreeMap;
-use std::thread;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
 use crate::lab::{Lab, Node};
+use crate::wait;
 
 /// Counts by name, one `name=number` a line. Whoever looks is not counted.
 const LOOK: &str = r#"export LC_ALL=C
@@ -50,8 +49,6 @@ const PASSERS_BY: &[&str] = &[
     "processes sshd-session",
     "processes apt.systemd.dai",
 ];
-/// What ends by itself a moment after a round is looked for so long: workers of the API, connections.
-const SETTLING: Duration = Duration::from_secs(30);
 /// Rounds whose figures are the measure: the first makes what stays, the second and third show what comes and goes.
 pub const MEASURE: usize = 3;
 
@@ -60,21 +57,26 @@ pub type Figures = BTreeMap<String, u64>;
 /// Figures of every node by its name.
 pub type All = BTreeMap<String, Figures>;
 
-/// Looks at every node until no figure is above what the first rounds allow, or for long enough.
+/// Looks at every node until no figure is above what the first rounds allow: workers of the API and connections end by themselves
+/// a moment after a round. What is still above when the wait runs out is returned as leaks.
 pub fn take(lab: &Lab<'_>, nodes: &[Node], earlier: &[&All]) -> Result<(All, Vec<String>)> {
-    let deadline = Instant::now() + SETTLING;
-    loop {
+    let mut leaking = None;
+    let settled = wait::until("the figures settle", || {
+        leaking = None;
         let mut all = All::new();
         for node in nodes {
             let output = lab.succeed(*node, &["sh", "-c", LOOK])?;
             all.insert(node.name(), parse(&output).with_context(|| format!("figures of {node}"))?);
         }
         let leaks = leaks(earlier, &all);
-        if leaks.is_empty() || Instant::now() >= deadline {
-            return Ok((all, leaks));
+        if leaks.is_empty() {
+            return Ok(Ok((all, leaks)));
         }
-        thread::sleep(Duration::from_secs(2));
-    }
+        let seen = leaks.join("; ");
+        leaking = Some((all, leaks));
+        Ok(Err(seen))
+    });
+    leaking.map_or(settled, Ok)
 }
 
 fn parse(output: &str) -> Result<Figures> {

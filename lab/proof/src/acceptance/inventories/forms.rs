@@ -1,8 +1,6 @@
 //! The ordinary forms of an inventory. site.yml with each ends with three quorate members under their own names, its second
 //! run changes nothing, and the way in that the inventory describes works still.
 
-use std::time::Duration;
-
 use anyhow::{Result, bail, ensure};
 
 use super::controller::{Controller, shown};
@@ -254,7 +252,7 @@ pub fn filled(text: &str) -> String {
 
 /// The nodes are one cluster in which each has its own name and address, and each knows all of them.
 pub fn are_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()> {
-    second_opinion::await_healthy(&scene.lab, nodes, links, Duration::from_secs(60))?;
+    second_opinion::await_healthy(&scene.lab, nodes, links)?;
     let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
     let expected: Vec<String> =
         nodes.iter().zip(&addresses).map(|(node, at)| format!("{node} {at}")).collect();

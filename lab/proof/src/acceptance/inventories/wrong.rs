@@ -1,24 +1,21 @@
 //! Runs site.yml with inventories that are wrong in one host, generated from a seed, over nodes that are in no cluster.
-//! Each must be refused soon, on one screen that names the host and what helps, and leave every node as it was but for the
+//! Each must be refused before any time-out, on one screen that names the host and what helps, and leave every node as it was but for the
 //! kept binary and a line of the audit trail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
-use std::time::Duration;
 
 use anyhow::{Result, bail};
 
 use super::book::Book;
 use super::controller::{Controller, shown};
 use super::faults::{self, Fault};
-use crate::acceptance::scene::{Scene, Untouched};
+use crate::acceptance::scene::{Scene, Untouched, has_timed_out};
 use crate::lab::Node;
 use crate::second_opinion;
 
 /// The inventories are the same in every run; another seed puts the faults into other hosts.
 const SEED: usize = 2;
-/// Against waiting for something that can't come: the plays share the machine, and the first brings the binary to the nodes.
-const SOON: Duration = Duration::from_secs(180);
 /// Runs beside each other.
 const AT_ONCE: usize = 4;
 /// Files beyond /etc and /root/.ssh that nothing but a play changes.
@@ -92,12 +89,9 @@ impl<'s, 'a> Bench<'s, 'a> {
         let nodes = scene.fresh(4)?;
         scene.sh(faults::stranger(), "pvecm create other")?;
         // PVE goes on writing for a while: certificates, keys, its database.
-        second_opinion::await_healthy(&scene.lab, &[faults::stranger()], 0, Duration::from_secs(60))?;
+        second_opinion::await_healthy(&scene.lab, &[faults::stranger()], 0)?;
         // Files of /etc/pve have other modes until pmxcfs knows of the quorum, a moment after corosync.
-        scene.sh(
-            faults::stranger(),
-            "timeout 60 sh -c 'until touch /etc/pve/try 2>/dev/null; do sleep 0.2; done'; rm /etc/pve/try",
-        )?;
+        scene.until(faults::stranger(), "touch /etc/pve/try && rm /etc/pve/try")?;
         let beyond = nodes.iter().map(|node| Ok((*node, scene.sh(*node, BEYOND)?))).collect::<Result<_>>()?;
         Ok(Bench { scene, untouched: scene.untouched(&nodes)?, nodes, beyond })
     }
@@ -158,8 +152,8 @@ fn played(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Re
             wrong.push(format!("the last screen does not say {words:?}"));
         }
     }
-    if run.elapsed > SOON {
-        wrong.push(format!("it took {} s", run.elapsed.as_secs()));
+    if has_timed_out(&run.output) {
+        wrong.push("it was refused only when its time was over".to_owned());
     }
     if !wrong.is_empty() {
         wrong.push(format!("it showed:\n{output}"));

@@ -103,6 +103,8 @@ fn own_certificate(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (scene, node) = (home.scene, nodes[1]);
     scene.lab.write(node, "/root/api.py", SERVER)?;
     scene.sh(node, SERVE)?;
+    scene
+        .until(node, "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1")?;
     let run = home.succeed("own-certificate", HOSTS, "sddc.pve.check", &[]);
     scene.sh(node, SERVE_NO_MORE)?;
     run.map(drop)
@@ -125,8 +127,7 @@ const SERVE: &str = "cd /etc/pve/local && openssl req -x509 -newkey ec -pkeyopt 
     && cat /root/api.key >pveproxy-ssl.key && cat /root/api.pem >pveproxy-ssl.pem \
     && mkdir -p /run/systemd/system/pveproxy.service.d && cd /run/systemd/system/pveproxy.service.d \
     && printf '[Service]\\nType=simple\\nExecStartPre=\\nExecStart=\\nExecStart=/usr/bin/python3 /root/api.py\\n' >api.conf \
-    && systemctl daemon-reload && systemctl restart pveproxy \
-    && timeout 20 sh -c 'until openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1; do sleep 0.2; done'";
+    && systemctl daemon-reload && systemctl restart pveproxy";
 const SERVE_NO_MORE: &str = "rm -r /run/systemd/system/pveproxy.service.d /etc/pve/local/pveproxy-ssl.*; systemctl daemon-reload; \
     systemctl restart pveproxy";
 

@@ -79,7 +79,7 @@ fn struck(home: &Home<'_, '_>, nodes: &[Node], number: usize, strike: &Strike) -
     let mark = format!("controller={}", home.scene.dir().display());
     let args = [strike.args, &["-e", &mark]].concat();
     home.go_back()?;
-    let ahead = stop_at_step::ahead(on, strike.kind, strike.step, 400)?;
+    let ahead = stop_at_step::ahead(on, strike.kind, strike.step)?;
     thread::scope(|threads| {
         let label = format!("{number}-{}", strike.kind);
         let play = threads.spawn(move || home.play(&label, "hosts-three.ini", strike.playbook, &args));
