@@ -159,6 +159,13 @@ fn exited(scene: &Scene<'_>) -> Result<()> {
         }
         let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve3"), "{method}: the cluster lists pve3: {conf}");
+        // The credential of a failed join stays usable, and the play issues another one.
+        let ids = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | cut -d- -f4";
+        for id in scene.sh(nodes[0], ids)?.lines() {
+            let revoke =
+                ["-e", "pve_token=revoke", "-e", &format!("pve_token_id={id}"), "-e", "cluster_name=prod"];
+            scene.play("token.yml", &format!("{method}-revoke")).args(revoke).succeed()?;
+        }
         scene.sh(nodes[2], &format!("rm {OLD_CONF}; systemctl daemon-reload"))?;
         ensure!(run("joins", "pve1,pve3")?.is_success, "{method}: pve3 did not join afterwards");
         formed(scene, &nodes)?;
