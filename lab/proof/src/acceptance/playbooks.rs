@@ -1,9 +1,136 @@
-//! Each playbook at least once, on one cluster: what every run of the tests has.
+//! Each playbook at least once, on one cluster: what every run of the tests has. This file owns the order of the stops. A stop is one
+//! run of one playbook and a look at what it did; second runs, refusals and faults belong to the scenarios on the rota.
+
+mod controller;
+mod pair;
+mod three;
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
+use super::play::Play;
+use super::scene::{Scene, same};
+use crate::lab::Node;
 
-pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
-    name: "playbooks",
-    what: "each playbook does its plainest job on one cluster",
-    run: super::form::fresh,
-}];
+pub(super) const SCENARIOS: &[Scenario] =
+    &[Scenario { name: "playbooks", what: "each playbook does its plainest job on one cluster", run: tour }];
+
+/// A playbook's name, and the function that runs and judges it.
+type Stop = (&'static str, fn(&Visit<'_>) -> Result<()>);
+
+/// `site` waits to see that the cluster stays healthy, and measures its links. The playbooks after it need not do so again.
+const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
+
+/// Each stop finds the nodes as the one before left them.
+const STOPS: &[Stop] = &[
+    ("inventory", controller::inventory),
+    ("scenario", controller::scenario),
+    ("library", controller::library),
+    ("site", three::site),
+    ("check", three::check),
+    ("report", three::report),
+    ("token", three::token),
+    ("audit", three::audit),
+    ("access", three::access),
+    ("datacenter", three::datacenter),
+    ("trust", three::trust),
+    ("recover", three::recover),
+    ("rejoin", three::rejoin),
+    ("maintenance", three::maintenance),
+    // From here on pve3 is the host outside of the cluster that some playbooks need, and each task costs a third less.
+    ("remove", three::remove),
+    ("deploy", pair::deploy),
+    ("ceph", pair::ceph),
+    ("upgrade", pair::upgrade),
+    ("update", pair::update),
+    ("monitoring", pair::monitoring),
+    ("provision", pair::provision),
+    ("cluster_admin", pair::cluster_admin),
+    ("network", pair::network),
+    ("qdevice", pair::qdevice),
+    // Late, since no node leaves or joins while high availability is active.
+    ("ha", pair::ha),
+    ("reset", pair::reset),
+    ("lab", controller::lab),
+];
+
+/// What a stop works with. It can play no other playbook than its own.
+struct Visit<'a> {
+    scene: &'a Scene<'a>,
+    playbook: &'static str,
+    nodes: [Node; 3],
+}
+
+impl<'a> Visit<'a> {
+    /// The playbook over all three nodes.
+    fn play(&self) -> Play<'a> {
+        self.scene.play(&format!("{}.yml", self.playbook), self.playbook)
+    }
+
+    /// Where the user stands, and has their home.
+    fn home(&self) -> PathBuf {
+        self.scene.dir().join("home")
+    }
+
+    /// A shell line succeeds on the node, and prints this.
+    fn prints(&self, node: Node, line: &str, wanted: &str) -> Result<()> {
+        has(&self.scene.sh(node, line)?, wanted).with_context(|| format!("{line:?} on {node}"))
+    }
+
+    /// The node has no corosync, and an /etc/pve that knows no other node.
+    fn finds_standalone(&self, node: Node) -> Result<()> {
+        let line = "ls /etc/pve/nodes; find /etc/pve /etc/corosync -maxdepth 1 -name corosync.conf; pgrep -lx corosync; true";
+        same(&format!("what {node} has of a cluster"), &format!("{node}\n"), &self.scene.sh(node, line)?)
+    }
+}
+
+fn tour(scene: &Scene<'_>) -> Result<()> {
+    let nodes = scene.fresh(3)?;
+    scene.lab.delays(false)?;
+    for &(playbook, judge) in STOPS {
+        let start = Instant::now();
+        judge(&Visit { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] })
+            .with_context(|| format!("playbook {playbook:?}"))?;
+        println!("  {playbook:14} {:3.0} s", start.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+fn has(text: &str, wanted: &str) -> Result<()> {
+    ensure!(text.contains(wanted), "no {wanted:?} in:\n{text}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+    use std::path::Path;
+
+    use super::*;
+
+    /// It does nothing for a user by itself.
+    const IMPORTED: &str = "nodes";
+
+    #[test]
+    fn each_playbook_is_a_stop_or_imported_by_one() {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../playbooks");
+        let files =
+            fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let playbooks: BTreeSet<String> =
+            files.filter_map(|file| file.strip_suffix(".yml").map(str::to_owned)).collect();
+        let mut played: BTreeSet<String> = STOPS.iter().map(|(name, _)| (*name).to_owned()).collect();
+        let import = format!("import_playbook: {IMPORTED}.yml");
+        if played
+            .iter()
+            .any(|name| fs::read_to_string(dir.join(format!("{name}.yml"))).unwrap().contains(&import))
+        {
+            played.insert(IMPORTED.to_owned());
+        }
+        let missing = Vec::from_iter(playbooks.difference(&played));
+        assert!(missing.is_empty(), "no stop runs {missing:?}: add one to STOPS in {}", file!());
+    }
+}

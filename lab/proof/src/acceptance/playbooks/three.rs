@@ -1,0 +1,112 @@
+//! The stops that form the cluster of three, work on it, and take its third node away.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+
+use super::super::scene::same;
+use super::super::{ha, operator};
+use super::{AT_ONCE, Visit, has};
+use crate::lab::{CLUSTER, LINKS};
+use xtask::command::Cmd;
+
+pub(super) fn site(visit: &Visit<'_>) -> Result<()> {
+    visit.play().succeed()?;
+    visit.scene.healthy(&visit.nodes)
+}
+
+/// Each member has written the file by which the others see that /etc/pve replicates.
+pub(super) fn check(visit: &Visit<'_>) -> Result<()> {
+    let seen = "/etc/pve/priv/sddc-pve-seen";
+    visit.scene.sh(visit.nodes[0], &format!("rm -rf {seen}"))?;
+    has(&visit.play().succeed()?.output, "is healthy")?;
+    visit.prints(visit.nodes[0], &format!("ls {seen}"), "pve1\npve2\npve3\n")
+}
+
+pub(super) fn report(visit: &Visit<'_>) -> Result<()> {
+    let file = visit.home().join("report.html");
+    visit.play().args(["-e", &serde_json::json!({"pve_report_file": file}).to_string()]).succeed()?;
+    let page = fs::read_to_string(&file).context("no report is written")?;
+    has(&page, "<strong>Healthy</strong>")?;
+    has(&page, &format!("pve3<small>{}</small><small>member", visit.nodes[2].address(LINKS[0])))
+}
+
+pub(super) fn token(visit: &Visit<'_>) -> Result<()> {
+    let id = operator::issued(&visit.play().args(["-e", "pve_token=issue"]).succeed()?)?;
+    visit.prints(visit.nodes[1], "cat /etc/pve/priv/authorized_keys", &format!("sddc-pve-token-{id}"))
+}
+
+/// The table has what `site` and `token` did.
+pub(super) fn audit(visit: &Visit<'_>) -> Result<()> {
+    let table = visit.play().succeed()?.output;
+    for wanted in [["pve1", "create"], ["pve3", "join"], ["pve1", "issue_token"]] {
+        let is_shown = table.lines().any(|row| row.split_whitespace().skip(1).take(2).eq(wanted));
+        ensure!(is_shown, "no row has {wanted:?}:\n{table}");
+    }
+    Ok(())
+}
+
+/// The API takes the secret, and shows a certificate of the authority, that were written to the controller.
+pub(super) fn access(visit: &Visit<'_>) -> Result<()> {
+    let home = visit.home();
+    visit.play().env("HOME", &home.display().to_string()).succeed()?;
+    let files = home.join(".config/sddc-pve").join(CLUSTER);
+    let secret = fs::read_to_string(files.join("ansible.token")).context("no secret is written")?;
+    let status = Cmd::new("curl")
+        .args(["--silent", "--show-error", "--fail", "--noproxy", "*"])
+        .args(["--header", &format!("Authorization: PVEAPIToken=ansible@pve!api={secret}"), "--cacert"])
+        .arg(files.join("authority.pem"))
+        .arg(format!("https://{}:8006/api2/json/cluster/status", visit.nodes[1].address(LINKS[0])));
+    has(&status.read()?, CLUSTER)
+}
+
+pub(super) fn datacenter(visit: &Visit<'_>) -> Result<()> {
+    let network = LINKS[1].subnet();
+    visit.play().args(["-e", &format!("pve_migration_network={network}")]).succeed()?;
+    visit.prints(visit.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
+}
+
+pub(super) fn trust(visit: &Visit<'_>) -> Result<()> {
+    let certificate = "/etc/pve/nodes/pve2/pve-ssl.pem";
+    visit.scene.sh(visit.nodes[1], &format!("rm {certificate}"))?;
+    visit.play().succeed()?;
+    visit.prints(
+        visit.nodes[1],
+        &format!("openssl verify -CAfile /etc/pve/pve-root-ca.pem {certificate}"),
+        "OK",
+    )
+}
+
+pub(super) fn recover(visit: &Visit<'_>) -> Result<()> {
+    visit.scene.sh(visit.nodes[1], "systemctl stop pveproxy")?;
+    visit.play().args(["-e", "pve_recover=apply"]).succeed()?;
+    visit.scene.sh(visit.nodes[1], "systemctl is-active pveproxy").map(drop)
+}
+
+/// corosync.conf has changed twice: for the node that left, and for the node that joined.
+pub(super) fn rejoin(visit: &Visit<'_>) -> Result<()> {
+    let (scene, node) = (visit.scene, visit.nodes[2]);
+    let version = scene.config_version(node)?;
+    visit.play().args(AT_ONCE).args(["-e", &format!("pve_rejoin={node}")]).succeed()?;
+    scene.healthy(&visit.nodes)?;
+    same("config_version", &(version + 2), &scene.config_version(node)?)
+}
+
+/// The container that runs on the node runs on another afterwards.
+pub(super) fn maintenance(visit: &Visit<'_>) -> Result<()> {
+    let [first, second, leaver] = visit.nodes;
+    visit.scene.sh(first, ha::STORAGE)?;
+    visit
+        .scene
+        .sh(leaver, &format!("{} && pct start 101", ha::CT.replace("/pve1/", &format!("/{leaver}/"))))?;
+    visit.play().args(["-e", &format!("pve_maintenance={leaver}")]).succeed()?;
+    let status = |node| visit.scene.sh(node, "pct status 101 2>&1; true");
+    has(&(status(first)? + &status(second)?), "status: running")
+}
+
+pub(super) fn remove(visit: &Visit<'_>) -> Result<()> {
+    let leaver = visit.nodes[2];
+    visit.play().args(["-e", &format!("pve_remove={leaver}")]).succeed()?;
+    visit.scene.healthy(&visit.nodes[..2])?;
+    visit.finds_standalone(leaver)
+}
