@@ -216,5 +216,9 @@ pub fn await_members(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> 
     let look = format!(
         "said=$(corosync-quorumtool -s); echo \"$said\"; echo \"$said\" | grep -q '^Nodes: *{count}$'"
     );
-    scene.until(node, &look)
+    scene.until(node, &look)?;
+    // pmxcfs hears of it a moment later, and shows by the modes in /etc/pve whether there is quorum.
+    let modes = "corosync-quorumtool -s | grep -q '^Quorate: *Yes' && mode=755 || mode=555; \
+                 ! pgrep -x pmxcfs || [ $(stat -c %a /etc/pve/nodes) = $mode ]";
+    scene.until(node, modes)
 }
