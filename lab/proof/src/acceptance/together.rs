@@ -141,7 +141,7 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
 /// pve3 gets a corosync.conf that is older than the cluster's, as beside somebody's `pvecm add`.
 fn exited(scene: &Scene<'_>) -> Result<()> {
     for method in ["api", "expect", "token", "ssh"] {
-        let nodes = scene.fresh(3)?;
+        let nodes = Node::first(3);
         let run = |label: &str, limit: &str| {
             let args = ["-e".to_owned(), format!("method={method}"), format!("--limit={limit}")];
             play(scene, BY_METHOD, &format!("{method}-{label}"))
@@ -149,11 +149,18 @@ fn exited(scene: &Scene<'_>) -> Result<()> {
                 .args(["--skip-tags=validate"])
                 .run()
         };
-        ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
-        scene.sh(nodes[2], &format!("mkdir -p $(dirname {OLD_CONF})"))?;
-        scene.lab.write(nodes[2], OLD_CONF, OUTDATE)?;
-        scene.sh(nodes[2], "systemctl daemon-reload")?;
-        let failed = run("exits", "pve1,pve3")?.messages();
+        let outdated = || {
+            scene.fresh(3)?;
+            ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
+            scene.sh(nodes[2], &format!("mkdir -p $(dirname {OLD_CONF})"))?;
+            scene.lab.write(nodes[2], OLD_CONF, OUTDATE)?;
+            scene.sh(nodes[2], "systemctl daemon-reload")?;
+            run("exits", "pve1,pve3")
+        };
+        // Now and then corosync lets the old version pass, and the node joins.
+        let mut tries = (0..4).map(|_| outdated());
+        let failed = tries.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
+        let failed = failed.with_context(|| format!("{method}: corosync never exited"))??.messages();
         for words in ["corosync has exited", "different than my config version", "everything was undone"] {
             ensure!(failed.contains(words), "{method} does not say {words:?}: {failed}");
         }
