@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, refused, same};
 use crate::lab::{LINKS, Node};
 
 /// The lab's networks as the links of no inventory that names addresses.
@@ -22,10 +22,7 @@ pub fn chosen(scene: &Scene<'_>) -> Result<()> {
 
     let elsewhere = networks.replace(&LINKS[1].subnet(), "192.0.2.0/24");
     let run = play("no-address", "site.yml", &elsewhere)?;
-    ensure!(!run.is_success, "nodes without an address in a link's network were taken");
-    for word in ["192.0.2.0/24", "link 0", "pve1"] {
-        ensure!(run.messages().contains(word), "the refusal does not say {word:?}: {}", run.messages());
-    }
+    refused(&run, &["pve1: it has no address in 192.0.2.0/24, the network of link 0"])?;
     for node in &nodes {
         let made = scene.sh(*node, "find /etc/corosync /etc/pve -name corosync.conf")?;
         same("configurations after the refusal", &String::new(), &made)?;
