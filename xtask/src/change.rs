@@ -10,6 +10,9 @@ const BASE: &str = "SDDC_PVE_BASE";
 /// Numbers the runs of CI, where a service does that.
 const RUN: &str = "SDDC_PVE_RUN";
 
+/// Seconds before the last commit in which commits count as one change.
+const WORK: u64 = 3 * 60 * 60;
+
 fn git(project: &Project, args: &[&str]) -> Result<String> {
     Ok(Cmd::new("git").args(args).dir(project.root()).read()?.trim_end().to_owned())
 }
@@ -21,12 +24,14 @@ pub fn since(project: &Project, commit: &str) -> Result<Vec<String>> {
     Ok([changed, new].concat().split_terminator('\0').map(str::to_owned).collect())
 }
 
-/// The commit before the change: the one that is named, else the last one that is pushed, else the last but one. A shallow clone
-/// may have none.
+/// The commit before the change: the one that is named, else the last one that is pushed. A fresh clone knows neither, and takes
+/// the last hours of work; a shallow one may have nothing.
 pub fn base(project: &Project) -> Result<Option<String>> {
     let head = git(project, &["rev-parse", "HEAD"])?;
     let named = std::env::var(BASE).ok().filter(|name| !name.is_empty());
-    let candidates = named.iter().map(String::as_str).chain(["@{upstream}", "HEAD~"]);
+    let time: u64 = git(project, &["log", "-1", "--format=%ct"])?.parse().context("the time of HEAD")?;
+    let earlier = git(project, &["rev-list", "-1", &format!("--min-age={}", time - WORK), "HEAD"])?;
+    let candidates = named.iter().map(String::as_str).chain(["@{upstream}", &earlier, "HEAD~"]);
     let common = |name| git(project, &["merge-base", "--end-of-options", name, "HEAD"]).ok();
     Ok(candidates.filter_map(common).find(|base| *base != head))
 }
@@ -58,22 +63,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_the_last_commit_and_what_is_not_committed() {
+    fn a_change_is_the_last_commits_and_what_is_not_committed() {
         let dir = tempfile::tempdir().unwrap();
         let project = Project::at(dir.path().to_owned());
         git(&project, &["init", "--quiet"]).unwrap();
-        let commit = |file: &str| {
+        let commit = |file: &str, hour: u8| {
             fs::write(project.path(file), file).unwrap();
             git(&project, &["add", "--all"]).unwrap();
             let who =
                 ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"];
-            git(&project, &[&who[..], &["commit", "--quiet", "--message", file]].concat()).unwrap();
+            let commit = Cmd::new("git").args(who).args(["commit", "--quiet", "--message", file]);
+            commit
+                .env("GIT_COMMITTER_DATE", format!("2026-01-01T{hour}:00:00Z"))
+                .dir(dir.path())
+                .read()
+                .unwrap();
         };
-        commit("first");
+        commit("first", 10);
         assert_eq!(base(&project).unwrap(), None);
-        commit("zwö");
+        commit("zwö", 20);
+        commit("third", 22);
         fs::write(project.path("new file"), "").unwrap();
-        assert_eq!(since(&project, &base(&project).unwrap().unwrap()).unwrap(), ["zwö", "new file"]);
+        assert_eq!(since(&project, &base(&project).unwrap().unwrap()).unwrap(), ["third", "zwö", "new file"]);
         assert_eq!(since(&project, "HEAD").unwrap(), ["new file"]);
     }
 }

@@ -17,7 +17,7 @@ const COLLECTION: &str = "sddc.pve.";
 /// By this name examples take facts from other nodes.
 const FACTS: &str = "node";
 /// Words with which the argument check refuses: an example that meets one is wrong, whatever the node is like.
-const ARGUMENTS: [&str; 12] = [
+const ARGUMENTS: [&str; 13] = [
     "Unsupported parameters",
     "missing required arguments",
     "must be one of",
@@ -30,6 +30,7 @@ const ARGUMENTS: [&str; 12] = [
     "missing parameter(s) required by",
     "no module",
     "is undefined",
+    "Finalization of task args",
 ];
 /// Examples that the lab's cluster must refuse, and in what words: it is healthy, and every node is a member.
 const REFUSED: [(&str, &str); 2] = [
@@ -151,7 +152,10 @@ fn recorded(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec<Value
         all.push(Value::Object(task));
     }
     let kept = (format!("of_{module}"), Value::from(format!("{{{{ [{}] }}}}", names.join(", "))));
-    let hidden = names.into_iter().filter(|name| name != FACTS).map(|name| (name, Value::Null));
+    let hidden = names
+        .into_iter()
+        .filter(|name| ![FACTS, "request"].contains(&name.as_str()))
+        .map(|name| (name, Value::Null));
     all.push(json!({ "name": "Keep the results", "ansible.builtin.set_fact": hidden.chain([kept]).collect::<Map<_, _>>() }));
     Ok(all)
 }
@@ -207,7 +211,9 @@ fn play(
     let plays = json!([
         { "hosts": "proxmox_nodes", "gather_facts": false, "tasks": [
             { "name": "Facts that examples take from other nodes",
-              if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": FACTS }
+              if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": FACTS },
+            { "name": "What they see",
+              if is_library { "pve_cluster_validate" } else { "sddc.pve.pve_cluster_validate" }: {}, "register": "look" }
         ]},
         // The example that compares views has only this node's, and would wait a minute for the others.
         { "hosts": "pve1", "gather_facts": false, "vars": variables, "roles": ["mine"], "module_defaults": {

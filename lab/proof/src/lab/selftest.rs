@@ -2,6 +2,7 @@
 //! they break. Looks with the system's own tools. Recreates pve1 to pve3.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::process::Output;
 use std::time::Instant;
 
@@ -10,6 +11,7 @@ use anyhow::{Result, ensure};
 use lab_nodes::layout::{LINKS, Link, Node};
 use lab_nodes::nodes::Lab;
 use lab_nodes::ready::until;
+use xtask::command::Cmd;
 
 type Check = (&'static str, fn(&Lab<'_>, &[Node]) -> Result<()>);
 
@@ -25,6 +27,7 @@ const CHECKS: &[Check] = &[
     ("a node without network loses quorum, the others keep it", lonely_node_loses_quorum),
     ("a node that lost its power comes back by itself", power_loss_heals),
     ("a node that was shut down comes back by itself", shutdown_heals),
+    ("a node that is removed leaves the network, whoever holds its namespace", no_ghost_stays),
     ("a node recreated is fresh", reset_is_fresh),
 ];
 
@@ -185,6 +188,19 @@ fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.reset(&nodes[2..3])?;
     ensure!(before != lab.succeed(nodes[2], &["cat", "/etc/machine-id"])?, "it is the same machine");
     ensure!(!lab.exec(nodes[2], &["test", "-e", "/etc/corosync/corosync.conf"])?.status.success());
+    Ok(())
+}
+
+fn no_ghost_stays(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+    let inspect = ["inspect", "--format", "{{.NetworkSettings.SandboxKey}}", &nodes[2].container()];
+    let _held = File::open(Cmd::new("docker").args(inspect).read()?.trim())?;
+    let filter = format!("/sys/class/net/{}/brif/*/state", LINKS[0].bridge());
+    // 3: the port forwards.
+    let ports = || Cmd::new("sh").args(["-c", &format!("cat {filter} | grep -c 3")]).read();
+    let before = ports()?;
+    lab.reset(&nodes[2..3])?;
+    let after = ports()?;
+    ensure!(before == after, "the network had {} ports, and has {}", before.trim(), after.trim());
     Ok(())
 }
 
