@@ -313,7 +313,10 @@ pub fn equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<
 /// A result without what no two runs have in common.
 pub fn settled(value: &Value) -> Value {
     // A key for a join or for a probe is recreated for each; what a link took is of that moment.
-    const PASSING: [&str; 11] = [
+    const PASSING: [&str; 13] = [
+        // The action plugin prints this one and takes it out; without the plugin, Ansible adds the other to a failure.
+        "shown",
+        "exception",
         "elapsed",
         "looks",
         "ansible_job_id",

@@ -213,7 +213,8 @@ fn play(
             { "name": "Facts that examples take from other nodes",
               if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": FACTS },
             { "name": "What they see",
-              if is_library { "pve_cluster_validate" } else { "sddc.pve.pve_cluster_validate" }: {}, "register": "look" }
+              if is_library { "pve_cluster_validate" } else { "sddc.pve.pve_cluster_validate" }: { "report_only": true },
+              "register": "look" }
         ]},
         // The example that compares views has only this node's, and would wait a minute for the others.
         { "hosts": "pve1", "gather_facts": false, "vars": variables, "roles": ["mine"], "module_defaults": {
