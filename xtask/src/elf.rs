@@ -76,8 +76,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_dynamic_test_binary_is_distinguished_from_a_static_one() {
-        let bytes = std::fs::read("/proc/self/exe").unwrap();
+    fn a_dynamic_program_is_distinguished_from_a_static_one() {
+        let bytes = std::fs::read("/bin/ls").unwrap();
         let elf = Elf::parse(&bytes).unwrap();
         assert!(elf.has_interpreter && elf.needed > 0 && !elf.is_static(), "{elf:?}");
     }

@@ -49,7 +49,10 @@ impl Rota {
                 }
                 [name, seconds] => {
                     ensure!(rota.find(name).is_none(), "{name} has two lines");
-                    let seconds = seconds.parse().with_context(|| format!("the seconds of {name}"))?;
+                    let seconds = seconds
+                        .trim_end_matches('?')
+                        .parse()
+                        .with_context(|| format!("the seconds of {name}"))?;
                     let group = rota.0.last_mut().with_context(|| format!("{name} covers nothing"))?;
                     let follows = group.entries.last().map(|entry| entry.name);
                     group.entries.push(Entry { name, seconds, follows });
@@ -126,7 +129,7 @@ mod tests {
     use crate::project::Project;
     use crate::tree;
 
-    const SMALL: &str = "# Two groups\ncovers a/\ncovers b/one\na1 200\na2 200\na3 50\nendless 2000\n\ncovers c\nc1 200\nlong 600\n";
+    const SMALL: &str = "# Two groups\ncovers a/\ncovers b/one\na1 200\na2 200\na3 50?\nendless 2000\n\ncovers c\nc1 200\nlong 600\n";
 
     fn names(entries: &[Entry]) -> Vec<&str> {
         entries.iter().map(|entry| entry.name).collect()
@@ -178,8 +181,15 @@ mod tests {
             |start: &str| project.path(start).exists() || all.iter().any(|path| path.starts_with(start));
         assert_eq!(Vec::from_iter(rota.covered().filter(|start| !is_there(start))), [""; 0]);
         // What serves unit tests alone, or every test.
-        let common =
-            ["/fake/", "/Cargo.toml", "/lib.rs", "cluster/mod.rs", "/scene.rs", "/play.rs", "/playbooks.rs"];
+        let common = [
+            "/fake/",
+            "/Cargo.toml",
+            "/lib.rs",
+            "cluster/mod.rs",
+            "/scene.rs",
+            "/play.rs",
+            "acceptance/playbooks",
+        ];
         let bare = product.iter().filter(|path| {
             !common.iter().any(|part| path.contains(part))
                 && !rota.covered().any(|start| path.starts_with(start))

@@ -98,7 +98,8 @@ fn apt_get(args: &[&str]) -> Cmd {
         .env("DEBIAN_FRONTEND", "noninteractive")
 }
 
-fn is_root() -> bool {
+/// Whether we are root.
+pub fn is_root() -> bool {
     Cmd::new("id").arg("-u").read().is_ok_and(|id| id.trim() == "0")
 }
 

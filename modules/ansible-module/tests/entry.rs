@@ -13,8 +13,13 @@ fn probe() -> &'static Path {
     PROBE.get_or_init(|| {
         // With the features of the whole workspace, its dependencies are built already.
         let command = ["build", "--quiet", "--workspace", "--example", "probe"];
+        // A static build names its target, and has this test in TARGET/PROFILE/deps.
+        let test = std::env::current_exe().expect("the test has a path");
+        let target =
+            test.ancestors().nth(3).and_then(Path::file_name).filter(|_| cfg!(target_feature = "crt-static"));
         let built = Command::new(env!("CARGO"))
             .args(command)
+            .args(target.into_iter().flat_map(|target| ["--target".as_ref(), target]))
             .args(["--message-format", "json"])
             .stderr(Stdio::inherit())
             .output()

@@ -12,6 +12,8 @@ const USAGE: &str = "usage: cargo xtask test [--ci | --full | --slice NUMBER | N
 /// Against hangs: no test fails for being slow.
 const LEAST_DEADLINE: Duration = Duration::from_secs(45 * 60);
 const SLOWER: u32 = 6;
+/// Of the tests that a change does not get, so many are named.
+const NAMED: usize = 12;
 
 /// One test of a run.
 #[derive(Clone, Debug)]
@@ -102,7 +104,9 @@ impl Choice {
             false => format!("for the change: {}", names(&taken)),
         });
         if !left.is_empty() {
-            self.notes.push(format!("these cover it too, and wait for their slices: {}", names(&left)));
+            let (count, first) = (left.len(), names(&left[..left.len().min(NAMED)]));
+            self.notes
+                .push(format!("{count} more cover it, and wait for their slices; first of all {first}"));
         }
         self.add(&taken, Lane::Lab);
     }

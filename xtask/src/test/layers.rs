@@ -196,6 +196,7 @@ fn unit(project: &Project, _: bool) -> Result<()> {
         .args(["--no-fail-fast", "--lib", "--bins"])
         .args(tests.iter().flat_map(|name| ["--test", name.as_str()]))
         .args(["--", "--quiet"])
+        .args(tool::is_root().then_some("--include-ignored"))
         // The tests look at the names and addresses of the first lab.
         .env_remove("SDDC_PVE_LAB")
         .env("TMPDIR", memory_or_disk())

@@ -72,6 +72,7 @@ fn errno<T: std::fmt::Debug>(result: std::io::Result<T>) -> Errno {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn mode_and_owner_are_fixed() {
     let pve = Mounted::standalone();
     let file = pve.at("f");
@@ -90,6 +91,7 @@ fn mode_and_owner_are_fixed() {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn links_and_pipes_are_refused() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), "x").unwrap();
@@ -103,6 +105,7 @@ fn links_and_pipes_are_refused() {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn a_large_file_is_refused_at_one_mebibyte() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), vec![0; 1024 * 1024]).unwrap();
@@ -112,6 +115,7 @@ fn a_large_file_is_refused_at_one_mebibyte() {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn the_tree_survives_a_remount() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), "kept").unwrap();
@@ -122,6 +126,7 @@ fn the_tree_survives_a_remount() {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn after_a_write_of_the_database_that_failed_nothing_can_be_changed_until_a_new_start() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), "kept").unwrap();
@@ -137,6 +142,7 @@ fn after_a_write_of_the_database_that_failed_nothing_can_be_changed_until_a_new_
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn a_full_disk_is_such_a_failure() {
     let pve = Mounted::standalone();
     let full = pve.directory.path().join("run/pve-lab/full/-");
@@ -147,6 +153,7 @@ fn a_full_disk_is_such_a_failure() {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn without_quorum_everything_is_refused_and_the_old_view_stays() {
     let shared = tempfile::tempdir().unwrap();
     let pve = Mounted::member(shared.path());
@@ -164,6 +171,7 @@ fn without_quorum_everything_is_refused_and_the_old_view_stays() {
 }
 
 #[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn members_of_one_cluster_see_each_write_when_it_returns() {
     let shared = tempfile::tempdir().unwrap();
     let (one, two) = (Mounted::member(shared.path()), Mounted::member(shared.path()));

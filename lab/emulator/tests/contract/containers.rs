@@ -21,6 +21,8 @@ impl Containers {
         let status = Command::new(env!("CARGO"))
             .args(["xtask", "lab"])
             .args(args)
+            // The flags of the static build that this test comes from.
+            .env_remove("CARGO_ENCODED_RUSTFLAGS")
             .current_dir(&self.repository)
             .status()
             .expect("cargo starts");

@@ -337,7 +337,10 @@ pub fn settled(value: &Value) -> Value {
                 .collect(),
         ),
         Value::Array(items) => items.iter().map(settled).collect(),
-        Value::String(text) => settled_text(text).map_or_else(|| value.clone(), Value::from),
+        Value::String(text) => match serde_json::from_str(text) {
+            Ok(inner @ Value::Object(_)) => settled(&inner),
+            _ => settled_text(text).map_or_else(|| value.clone(), Value::from),
+        },
         other => other.clone(),
     }
 }
