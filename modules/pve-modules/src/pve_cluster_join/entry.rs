@@ -150,7 +150,7 @@ fn over_api(
         ApiSecret::Ticket => ("check the ticket with the peer", "ticket"),
     };
     let api = session.look(step, |_| Peer::login(node, address, fingerprint, &password, words))?;
-    let cluster = session.look("read the peer's cluster", |_| api.cluster())?;
+    let cluster = session.look("read the peer's cluster", |node| check::settled_cluster(node, &api))?;
     if is_check && cluster.is_none() {
         // A task before this one would have created it.
         session

@@ -347,6 +347,34 @@ fn a_member_lets_a_token_wait_for_a_turn_at_its_api_but_not_for_a_join_long_ago(
 }
 
 #[test]
+fn a_ring_that_forms_again_after_the_join_before_ends_no_join() {
+    for (back, is_let_in) in [(10, true), (u64::MAX, false)] {
+        let (fake, _) = beside(&[1, 3], &[], move |cluster, now, _| {
+            cluster.list(&[1, 3], if now < back { &[3] } else { &[] });
+            cluster.uncertified = None;
+        });
+        let mut results = vec![call(&fake, api())];
+        for method in ["token", "ssh"] {
+            let (member, joiner) = (member(), joiner());
+            let args = over_ssh(method, &joiner, &member);
+            admit_third(&member, 0);
+            member.write("/etc/pve/nodes/pve3/pve-ssl.pem", "its certificate");
+            member.on(move |machine, _| {
+                if machine.clock.as_secs() >= back {
+                    machine.online = Some(["pve1".to_owned(), "pve3".to_owned()].into());
+                }
+                None
+            });
+            results.push(call(&joiner, args));
+        }
+        for result in results {
+            assert_eq!(result.get("changed") == Some(&json!(true)), is_let_in, "{}", msg(&result));
+            assert_eq!(msg(&result).contains("the cluster has no quorum"), !is_let_in, "{}", msg(&result));
+        }
+    }
+}
+
+#[test]
 fn a_connection_that_sshd_drops_in_a_crowd_is_made_again() {
     let (member, joiner) = (member(), joiner());
     let args = over_ssh("token", &joiner, &member);

@@ -21,6 +21,7 @@ pub use standing::Standing;
 
 /// Lock of whoever changes the list of nodes.
 pub const LOCK: &str = "sddc-pve-nodelist";
+const NO_QUORUM: &str = "the cluster has no quorum: bring its nodes up first";
 
 /// Nodes to admit.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -185,7 +186,7 @@ pub fn newcomer_faults(taken: &[ConfNode], cluster: &[ConfNode], newcomer: &Newc
 fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
     let mut faults = Vec::new();
     if !standing.is_quorate {
-        faults.push("the cluster has no quorum: bring its nodes up first".to_owned());
+        faults.push(NO_QUORUM.to_owned());
     }
     if standing.has_qdevice {
         faults.push("a quorum device is configured: remove it (sddc.pve.qdevice -e pve_qdevice_state=absent), admit the nodes, set \

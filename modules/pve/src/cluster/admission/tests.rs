@@ -150,3 +150,19 @@ fn what_is_sealed_is_the_list_that_every_corosync_runs_with() {
     let opened = Material::open(&joiner.node(), "pve3", &sealed).unwrap();
     assert_eq!(opened.config_version, 4);
 }
+
+#[test]
+fn a_write_that_pmxcfs_refuses_is_tried_again_for_a_while_and_no_other() {
+    use nix::errno::Errno;
+    for (errno, until, is_written, seconds) in
+        [(Errno::EACCES, 5, true, 5), (Errno::EACCES, 99, false, 20), (Errno::EIO, 5, false, 0)]
+    {
+        let fake = crate::fake::Fake::standalone("pve1", "10.88.0.11");
+        let now = || fake.machine().clock.as_secs();
+        let written = turn::once_settled(&fake.node(), || match now() < until {
+            true => Err(anyhow::Error::new(std::io::Error::from(errno)).context("the token can't be spent")),
+            false => Ok(()),
+        });
+        assert_eq!((written.is_ok(), now()), (is_written, seconds), "{errno}");
+    }
+}

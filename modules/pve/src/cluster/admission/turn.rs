@@ -1,9 +1,10 @@
 //! Joins that are in progress, as a member sees them. One more node has to wait for them: a node whose corosync.conf is older than
 //! the cluster's does not come up, and each node that is listed and not up costs quorum a vote.
 
+use std::io;
 use std::time::Duration;
 
-use super::Standing;
+use super::{NO_QUORUM, Standing};
 use crate::formats::corosync_conf::SHARED_CONF;
 use crate::formats::join_turn::JoinTurn;
 use crate::formats::pmxcfs::certificate;
@@ -13,6 +14,25 @@ use crate::{Cmd, Deadline, Node};
 /// A node that has no certificate this long after the last admission is not joining any more: a join with the default time-out
 /// has been undone by then.
 const JOIN_TIME: Duration = Duration::from_secs(240);
+/// A ring that has just got a node may fall apart and form again, and pmxcfs learns of quorum after corosync.
+pub(crate) const SETTLING: Duration = Duration::from_secs(20);
+
+/// Tries again for a short while what fails for want of quorum, or because pmxcfs refuses a write, as it does without.
+pub(crate) fn once_settled<T>(node: &Node, attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Deadline::after(node, SETTLING);
+    let is_unsettled = |cause: &(dyn std::error::Error + 'static)| {
+        cause.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+            || cause.to_string().contains(NO_QUORUM)
+    };
+    loop {
+        match attempt() {
+            Err(error) if error.chain().any(is_unsettled) && !deadline.is_over(node) => {
+                node.sleep(Duration::from_secs(1));
+            }
+            outcome => return outcome,
+        }
+    }
+}
 
 /// Nodes other than this one that are joining now.
 pub fn ahead_of(node: &Node, standing: &Standing, name: &str) -> anyhow::Result<Vec<String>> {

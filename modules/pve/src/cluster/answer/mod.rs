@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
+use crate::cluster::admission::turn::once_settled;
 use crate::cluster::admission::{self, Decision, Newcomer};
 use crate::cluster::withdrawal;
 use crate::cluster::work::Work;
@@ -148,7 +149,7 @@ fn spender<'a>(token: &'a Registered, question: &'a Question) -> &'a str {
 /// A node that will have to wait for its turn is let in.
 fn look(node: &Node, question: &Question) -> anyhow::Result<Reply> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let looked = decide(node, &newcomer(question)).and_then(|(decision, _)| {
+    let looked = once_settled(node, || decide(node, &newcomer(question))).and_then(|(decision, _)| {
         ensure!(decision.online.is_empty(), "node {:?} is a member already", question.node);
         Ok(())
     });
@@ -235,9 +236,11 @@ pub(super) fn admit(
     let _alone = node
         .lock(ADMITTING, Deadline::after(node, ADMISSION_TIME))
         .map_err(|error| Busy(format!("{error:#}")))?;
-    admit_alone(node, cluster_name, newcomer.clone(), asked_by, spender).map_err(|error| {
-        // Another member may have listed somebody meanwhile.
-        decide(node, &newcomer).err().filter(|now| now.is::<Busy>()).unwrap_or(error)
+    once_settled(node, || {
+        admit_alone(node, cluster_name, newcomer.clone(), asked_by, spender).map_err(|error| {
+            // Another member may have listed somebody meanwhile.
+            decide(node, &newcomer).err().filter(|now| now.is::<Busy>()).unwrap_or(error)
+        })
     })
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 
@@ -11,7 +12,8 @@ use crate::credential::seal::Material;
 use crate::formats::corosync_conf::{self, CorosyncConf, LinkAddress};
 use crate::formats::facts::{Address, FORMER_NAME, NodeFacts};
 use crate::formats::network::{self, Network};
-use crate::tools::api::PeerCluster;
+use crate::tools::api::{Peer, PeerCluster};
+use crate::{Deadline, Node, Progress};
 
 /// Every reason why this node can't join a cluster or be made into one; empty when it may.
 /// `ignores_guests`: the first node of a cluster keeps its guests.
@@ -119,6 +121,20 @@ pub enum Opening {
     Behind(Vec<String>),
     /// Once the entry is removed that an earlier join of this node has left.
     ListedBefore,
+}
+
+/// The peer's cluster. One that is without quorum although nobody joins has a short while to get it back.
+pub fn settled_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<PeerCluster>> {
+    let deadline = Deadline::after(node, admission::turn::SETTLING);
+    deadline.wait(node, "the peer's quorum", Duration::from_secs(1), || {
+        let cluster = peer.cluster()?;
+        let is_unsettled =
+            cluster.as_ref().is_some_and(|cluster| !cluster.is_quorate && !cluster.has_pending);
+        Ok(match is_unsettled && !deadline.is_over(node) {
+            true => Progress::Pending("there is none".to_owned()),
+            false => Progress::Done(cluster),
+        })
+    })
 }
 
 /// How a node can get into the cluster that a peer's API shows; the error is what prevents it.

@@ -7,11 +7,11 @@ use anyhow::{Context, bail};
 
 use super::check::{self, Opening};
 use super::{Request, ensure_no_guests};
-use crate::Progress;
 use crate::cluster::admission::Newcomer;
 use crate::formats::join_turn::JoinTurn;
 use crate::operation::Run;
 use crate::tools::api::{Peer, PeerCluster};
+use crate::{Node, Progress};
 
 /// Note that this node may have a turn.
 pub(super) const TAKEN: &str = "turn";
@@ -76,7 +76,7 @@ impl Queue<'_> {
             return Ok(behind(std::slice::from_ref(&turn.node)));
         }
         self.looked_closer = now;
-        let (opening, cluster) = self.opening()?;
+        let (opening, cluster) = self.opening(run.node)?;
         if let Opening::Behind(ahead) = opening {
             self.ensure_moving(&cluster, &ahead, now)?;
             return Ok(behind(&ahead));
@@ -88,7 +88,7 @@ impl Queue<'_> {
             return self.not_added(error);
         }
         // Of two that added different groups, at least one sees the other's now.
-        let (opening, cluster) = self.opening()?;
+        let (opening, cluster) = self.opening(run.node)?;
         if let Opening::Behind(ahead) = opening {
             // Without quorum it stays, and is this node's to take up again.
             let _ = peer.remove_turn(&own);
@@ -102,9 +102,9 @@ impl Queue<'_> {
         Ok(Progress::Done((opening, cluster.nodes.len())))
     }
 
-    fn opening(&self) -> anyhow::Result<(Opening, PeerCluster)> {
+    fn opening(&self, node: &Node) -> anyhow::Result<(Opening, PeerCluster)> {
         let address = self.peer.address();
-        let cluster = self.peer.cluster()?;
+        let cluster = check::settled_cluster(node, self.peer)?;
         let opening = check::opening(address, cluster.as_ref(), self.cluster_name, self.newcomer)?;
         Ok((opening, cluster.context("the peer has left its cluster")?))
     }
