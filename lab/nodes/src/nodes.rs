@@ -402,11 +402,12 @@ impl<'a> Lab<'a> {
         for node in nodes {
             self.access.close_connections(*node)?;
         }
-        // The engine does not find the card that a node has renamed. While some process of this machine has a copy of the engine's
-        // mounts, that card would stay on the network, and answer for the next node at its address.
+        // The engine does not find the cards that a node has renamed. While some process of this machine has a copy of the engine's
+        // mounts, they would stay on the network, and answer for the next node at its address.
         let running: Vec<Node> = Lab::running()?.into_iter().filter(|node| nodes.contains(node)).collect();
-        if let Err(error) = each(&running, |node| cable::set(node, LINKS[0], false).map(drop)) {
-            say(&format!("a node goes with its cable plugged in: {error:#}"));
+        let unplug = |node| LINKS.into_iter().try_for_each(|link| cable::set(node, link, false).map(drop));
+        if let Err(error) = each(&running, unplug) {
+            say(&format!("a node goes with a cable plugged in: {error:#}"));
         }
         engine::remove(&containers)?;
         engine::names("network")?.iter().try_for_each(|network| engine::let_go(network))

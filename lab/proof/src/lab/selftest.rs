@@ -194,13 +194,13 @@ fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 fn no_ghost_stays(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let inspect = ["inspect", "--format", "{{.NetworkSettings.SandboxKey}}", &nodes[2].container()];
     let _held = File::open(Cmd::new("docker").args(inspect).read()?.trim())?;
-    let filter = format!("/sys/class/net/{}/brif/*/state", LINKS[0].bridge());
+    let filter = LINKS.map(|link| format!("/sys/class/net/{}/brif/*/state", link.bridge())).join(" ");
     // 3: the port forwards.
     let ports = || Cmd::new("sh").args(["-c", &format!("cat {filter} | grep -c 3")]).read();
     let before = ports()?;
     lab.reset(&nodes[2..3])?;
     let after = ports()?;
-    ensure!(before == after, "the network had {} ports, and has {}", before.trim(), after.trim());
+    ensure!(before == after, "the networks had {} ports, and have {}", before.trim(), after.trim());
     Ok(())
 }
 
