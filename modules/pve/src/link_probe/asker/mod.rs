@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::datagram::{Datagram, Key, Kind};
 use super::responder::LONGEST;
-use super::{Path, figures};
+use super::{Limits, Path, figures};
 
 /// Between one question of the train and the next.
 pub const INTERVAL: Duration = Duration::from_millis(10);
@@ -13,7 +13,7 @@ pub const INTERVAL: Duration = Duration::from_millis(10);
 const PATIENCE: Duration = Duration::from_millis(500);
 /// The same for a guess at the length, at least.
 const GUESS: Duration = Duration::from_millis(150);
-/// Trains that follow one that was slow altogether, and the rest before each.
+/// Trains that follow one beyond the limits, and the rest before each.
 const MORE_TRAINS: u32 = 5;
 const REST: Duration = Duration::from_millis(400);
 /// Questions of one length: one or two of them may be lost for another reason.
@@ -33,8 +33,8 @@ pub struct Asker {
     next: Duration,
     /// When its last one was sent.
     train_end: Option<Duration>,
-    /// A train of which every answer took longer than this is followed by so many more of so many questions.
-    slow: Duration,
+    /// A train beyond these is followed by so many more of so many questions.
+    limits: Option<Limits>,
     trains_left: u32,
     questions: u32,
 }
@@ -92,16 +92,16 @@ impl Asker {
             lengths,
             train_end: None,
             next: now,
-            slow: Duration::MAX,
-            trains_left: 0,
+            limits: None,
+            trains_left: MORE_TRAINS,
             questions: count,
         }
     }
 
-    /// Has it ask again for a while where even the fastest answer takes longer than this: it means a refusal, and one of the
-    /// machines may just have been busy.
-    pub fn again_above(self, slow: Duration) -> Self {
-        Self { slow, trains_left: MORE_TRAINS, ..self }
+    /// Has it ask again for a while where even the fastest answer is too slow, or too many are missing: it means a refusal, and one
+    /// of the machines may just have been busy, or a switch may not have known the way yet.
+    pub fn again_beyond(self, limits: Limits) -> Self {
+        Self { limits: Some(limits), ..self }
     }
 
     /// The question that is due, if any.
@@ -163,7 +163,7 @@ impl Asker {
         self.train().all(|asked| asked.answered.is_some())
     }
 
-    /// The train is over, its lengths are known, and all that was answered was slow.
+    /// The train is over, its lengths are known, and what was answered was all slow, or too little.
     fn is_to_ask_again(&self, now: Duration) -> bool {
         let is_over = self.train_end.is_some_and(|end| self.is_complete() || now >= end + PATIENCE);
         let fastest = self.train().filter_map(|asked| asked.answered?.checked_sub(asked.at)).min();
@@ -171,7 +171,10 @@ impl Asker {
             && is_over
             && self.lengths.trial.is_none()
             && self.next_length().is_none()
-            && fastest.is_some_and(|fastest| fastest > self.slow)
+            && fastest.zip(self.limits).is_some_and(|(fastest, limits)| {
+                let loss = self.path().loss;
+                fastest.as_secs_f64() * 1000.0 > limits.latency || (loss > 0.0 && loss >= limits.loss)
+            })
     }
 
     /// What came of it.

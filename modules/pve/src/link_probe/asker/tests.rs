@@ -45,6 +45,10 @@ fn ask(mut asker: Asker, network: &Network<'_>) -> (Path, Duration) {
     }
 }
 
+fn asker(count: u32) -> Asker {
+    Asker::new(about(), false, None, count, Duration::ZERO).again_beyond(Limits { latency: 10.0, loss: 10.0 })
+}
+
 fn millis(count: u64) -> Option<Duration> {
     Some(Duration::from_millis(count))
 }
@@ -62,10 +66,6 @@ fn a_good_path_is_measured_in_no_more_than_the_train() {
 /// The busy moment of a machine is no slow network, which stays one.
 #[test]
 fn a_slow_train_is_asked_again_until_one_answer_was_fast() {
-    let asker = |count| {
-        let asker = Asker::new(about(), false, None, count, Duration::ZERO);
-        asker.again_above(Duration::from_millis(10))
-    };
     let (path, took) = ask(asker(20), &|nth, _| millis(if nth < 30 { 60 } else { 1 }));
     assert_eq!((path.sent, path.answered, path.round_trip.unwrap().fastest), (40, 40, 1.0));
     assert!(took > REST && took < Duration::from_millis(1200), "{took:?}");
@@ -74,6 +74,16 @@ fn a_slow_train_is_asked_again_until_one_answer_was_fast() {
     assert!(took < Duration::from_millis(4500), "{took:?}");
     // Who does not answer at all is not asked again.
     assert_eq!(ask(asker(20), &|_, _| None).0.sent, 20);
+}
+
+#[test]
+fn a_bad_moment_is_no_lossy_path_which_stays_one() {
+    let stalled = |nth, _| millis(if (10..20).contains(&nth) { 700 } else { 1 });
+    assert_eq!(ask(asker(20), &stalled).0.loss, 0.0);
+    let (path, _) = ask(asker(20), &|nth, _| millis(1).filter(|_| nth >= 7));
+    assert_eq!((path.sent, path.loss), (80, 8.8));
+    let (path, _) = ask(asker(20), &|nth, _| millis(1).filter(|_| nth % 5 > 0));
+    assert_eq!((path.sent, path.loss), (20 + 20 * MORE_TRAINS, 20.0));
 }
 
 #[test]
