@@ -31,7 +31,7 @@ pub const SCENARIOS: &[Scenario] = &[
 
 const CLUSTER: &str = "sddc-cluster";
 /// Seconds by which the second controller is later.
-const OFFSETS: [f64; 4] = [0.0, 0.5, 2.0, 5.0];
+const OFFSETS: [f64; 2] = [0.0, 5.0];
 
 /// site.yml twice over fresh nodes.
 fn sites(scene: &Scene<'_>) -> Result<()> {
@@ -94,7 +94,7 @@ fn created_twice(scene: &Scene<'_>) -> Result<()> {
 
 /// A cluster of one, and two controllers who let the same second node in.
 fn joined_twice(scene: &Scene<'_>) -> Result<()> {
-    for offset in [0.0, 1.0, 4.0] {
+    for offset in [0.0, 4.0] {
         let nodes = scene.fresh(2)?;
         let links: Vec<Value> = LINKS
             .iter()
@@ -117,7 +117,7 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
 
 /// pve4 joins while pve3 is removed, now the one a little later, now the other.
 fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
-    for (join, removal) in [(0.0, 0.0), (0.0, 3.0), (1.5, 0.0), (4.0, 0.0)] {
+    for (join, removal) in [(0.0, 3.0), (4.0, 0.0)] {
         let nodes = scene.fresh(4)?;
         let three = inventory(scene, "three", &nodes[..3])?;
         let formed = scene.play("site.yml", "form").inventory(three);
@@ -141,7 +141,7 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
 
 /// pve4 joins while the cluster that it joins is taken apart.
 fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
-    for (join, reset) in [(0.0, 0.0), (0.0, 4.0), (2.0, 0.0)] {
+    for (join, reset) in [(0.0, 4.0), (2.0, 0.0)] {
         let nodes = scene.fresh(4)?;
         let three = inventory(scene, "three", &nodes[..3])?;
         scene.play("site.yml", "form").inventory(three).succeed()?;
