@@ -8,7 +8,7 @@
   gather_facts: false
   become: false
   vars:
-    __pve_file: "{{ [lookup('ansible.builtin.env', 'PWD'), 'hosts.ini'] | ansible.builtin.path_join }}"
+    __pve_file: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'hosts.ini'] | ansible.builtin.path_join }}"
   tasks:
     - name: Write hosts.ini
       ansible.builtin.copy:

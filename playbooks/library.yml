@@ -9,7 +9,8 @@
   become: false
   vars:
     __pve_plugins: "{{ playbook_dir }}/../plugins"
-    __pve_directory: "{{ [lookup('ansible.builtin.env', 'PWD'), pve_library | default('library') | expanduser] | ansible.builtin.path_join }}"
+    __pve_directory: >-
+      {{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), pve_library | default('library') | expanduser] | ansible.builtin.path_join }}
     __pve_given: "{{ pve_modules | default([]) }}"
     __pve_modules: "{{ (__pve_given.split(',') if __pve_given is string else __pve_given) | map('trim') | map('replace', 'sddc.pve.', '') }}"
     __pve_known: "{{ query('ansible.builtin.fileglob', __pve_plugins ~ '/modules/*.py') | map('basename') | map('splitext') | map('first') }}"

@@ -9,7 +9,7 @@
   become: false
   vars:
     __pve_name: "{{ pve_scenario | default('default') }}"
-    __pve_folder: "{{ [lookup('ansible.builtin.env', 'PWD'), 'molecule', __pve_name] | ansible.builtin.path_join }}"
+    __pve_folder: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'molecule', __pve_name] | ansible.builtin.path_join }}"
     __pve_is_there: "{{ (__pve_folder ~ '/molecule.yml') is exists }}"
   tasks:
     - name: Check the names of the variables

@@ -4,7 +4,7 @@
 __pve_groups: >-
   {%- set limit = [] -%}
   {%- for part in (ansible_limit | default('all', true)).split(',') -%}
-  {%-   set path = [lookup('ansible.builtin.env', 'PWD'), part[1:]] | path_join -%}
+  {%-   set path = [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), part[1:]] | path_join -%}
   {%-   set _ = limit.extend(lookup('ansible.builtin.file', path).splitlines() if part[:1] == '@' else [part]) -%}
   {%- endfor -%}
   {%- set limited = lookup('ansible.builtin.inventory_hostnames', limit | join(','), wantlist=true) -%}

@@ -69,5 +69,5 @@ __pve_report_peers: >-
 
 # Below the directory that ansible-playbook was started in, unless it is an absolute path.
 __pve_report_file: >-
-  {{ [lookup('ansible.builtin.env', 'PWD'), pve_report_file | default(cluster_name ~ '-report.html')]
+  {{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), pve_report_file | default(cluster_name ~ '-report.html')]
   | ansible.builtin.path_join }}

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ansible_module::{Kind, Opt, Ret};
 use anyhow::{Context, Result, ensure};
+use lab_nodes::access::Access;
 use lab_nodes::engine::{self, Engine};
 use lab_nodes::image::Recipe;
 use lab_nodes::layout;
@@ -29,7 +30,8 @@ pub const DIRECTORY: Opt = Opt::new(
     "directory",
     Kind::Str,
     &[
-        "Where the lab keeps its ssh key and the nodes' disks. By default C(~/.ansible/sddc-pve-lab) with O(number) behind it.",
+        "Where the lab keeps its ssh key and the nodes' disks. By default C(~/.ansible/sddc-pve-lab) with O(number) behind it. \
+         One with other files in it is refused.",
     ],
 );
 pub const MSG: Ret = Ret::new("msg", Kind::Str, &["What was found or done."]);
@@ -70,6 +72,7 @@ impl Place {
         let usual = format!("~/.ansible/sddc-pve-lab{number}");
         let directory = absolute(self.directory.as_deref().unwrap_or(&usual))?;
         check_for_ssh(&directory)?;
+        Access::at(&directory).check_ours()?;
         Ok(directory)
     }
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::layout::{CLUSTER, LINKS, Node};
 use super::{engine, rights};
@@ -13,6 +13,8 @@ use command::Cmd;
 
 /// How the inventory begins.
 pub const HEADING: &str = "# The nodes of the lab of sddc.pve. Written whenever it starts.\n";
+/// The comment of the lab's key, by which its directory is known.
+const COMMENT: &str = "sddc-pve-lab";
 
 /// The lab's state on this machine.
 pub struct Access {
@@ -31,6 +33,21 @@ impl Access {
         &self.inventory
     }
 
+    /// Refuses a folder that has files of somebody else: the lab overwrites and removes some of the commonest names.
+    pub fn check_ours(&self) -> Result<()> {
+        let key = fs::read_to_string(self.key().with_extension("pub")).unwrap_or_default();
+        let mut entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        let is_unused = entries.all(|entry| entry.file_name() == super::lock::FILE);
+        let is_of_lab = key.split_whitespace().nth(2) == Some(COMMENT)
+            && (!self.inventory.exists() || fs::read_to_string(&self.inventory)?.starts_with(HEADING));
+        ensure!(
+            is_unused || is_of_lab,
+            "{} has files that the lab did not make: set \"directory\" to one that is new or empty",
+            self.dir.display()
+        );
+        Ok(())
+    }
+
     /// Makes the lab's key unless it is there.
     pub fn prepare(dir: &Path) -> Result<Access> {
         let access = Access::at(dir);
@@ -38,8 +55,7 @@ impl Access {
         rights::need("ssh", "openssh-client")?;
         let key = access.key();
         if !key.exists() {
-            let mut making =
-                Cmd::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", "sddc-pve-lab"]);
+            let mut making = Cmd::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", COMMENT]);
             making = making.arg("-f").arg(&key);
             making.read()?;
         }
@@ -190,6 +206,24 @@ mod tests {
             host_lines("10.88.0.11,pve1", keys),
             "10.88.0.11,pve1 ssh-ed25519 AAAA\n10.88.0.11,pve1 ssh-rsa BBBB\n"
         );
+    }
+
+    #[test]
+    fn only_an_empty_folder_or_one_with_the_labs_key_is_taken() {
+        let own = ("id_ed25519.pub", "ssh-ed25519 AAAA sddc-pve-lab\n");
+        for (files, is_taken) in [
+            (&[][..], true),
+            (&[("lock", "")], true),
+            (&[own, ("inventory.ini", HEADING)], true),
+            (&[own, ("inventory.ini", "[proxmox_nodes]")], false),
+            (&[("id_ed25519.pub", "ssh-ed25519 AAAA jane@work\n"), ("authorized_keys", "")], false),
+            (&[("disks", "")], false),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
+            assert_eq!(Access::at(dir.path()).check_ours().is_ok(), is_taken, "{files:?}");
+        }
+        assert!(Access::at(Path::new("/no/such/lab")).check_ours().is_ok());
     }
 
     #[test]

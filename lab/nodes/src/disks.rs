@@ -86,15 +86,21 @@ impl Disks {
                 unplug(&Path::new("/dev").join(name))?;
             }
         }
-        for file in fs::read_dir(&self.folder).into_iter().flatten() {
-            set_frozen(&file?.path(), false)?;
+        for file in self.files() {
+            set_frozen(&file, false)?;
+            fs::remove_file(&file).with_context(|| format!("can't remove {}", file.display()))?;
         }
-        match fs::remove_dir_all(&self.folder) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(error).with_context(|| format!("can't remove {}", self.folder.display()))
-            }
-            _ => Ok(()),
+        if fs::read_dir(&self.folder).is_ok_and(|mut left| left.next().is_none()) {
+            fs::remove_dir(&self.folder)
+                .with_context(|| format!("can't remove {}", self.folder.display()))?;
         }
+        Ok(())
+    }
+
+    /// The files of all disks, and no others.
+    fn files(&self) -> Vec<PathBuf> {
+        let of = |node| (1..=MOST).map(move |number| self.file(node, number));
+        Node::first(99).into_iter().flat_map(of).filter(|file| file.exists()).collect()
     }
 
     /// Whether a disk answers with I/O errors.
@@ -199,5 +205,16 @@ mod tests {
         let last = device("pve99".parse().unwrap(), MOST);
         assert_eq!(last, PathBuf::from(format!("/dev/loop{}", first() + 999)));
         assert_ne!(device("pve1".parse().unwrap(), 9), device("pve2".parse().unwrap(), 1));
+    }
+
+    #[test]
+    fn a_file_of_somebody_else_is_no_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let disks = Disks::of(dir.path());
+        fs::create_dir(&disks.folder).unwrap();
+        for name in ["win.qcow2", "pve1-disk1.copy", "pve12-disk3"] {
+            File::create(disks.folder.join(name)).unwrap();
+        }
+        assert_eq!(disks.files(), [disks.folder.join("pve12-disk3")]);
     }
 }

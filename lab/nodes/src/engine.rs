@@ -139,7 +139,9 @@ fn bare(image: &str) -> String {
 
 /// The names that a listing command (`network ls`, `volume ls`) gives for the lab.
 pub fn names(kind: &str) -> Result<Vec<String>> {
-    listed(&[kind, "ls", "--format", "{{.Name}}"])
+    let mut names = listed(&[kind, "ls", "--format", "{{.Name}}"])?;
+    names.retain(|name| super::layout::is_made(name));
+    Ok(names)
 }
 
 /// The lab's images, as `repository:tag`.

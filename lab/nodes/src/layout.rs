@@ -41,6 +41,16 @@ pub fn prefix() -> String {
     }
 }
 
+/// The volume with the store of pmxcfs.
+pub(crate) fn shared_volume() -> String {
+    format!("{}shared", prefix())
+}
+
+/// Whether the lab makes a network or volume of that name. Others may begin like them, as Compose names its own.
+pub(crate) fn is_made(name: &str) -> bool {
+    name == shared_volume() || LINKS.iter().any(|link| link.network() == name)
+}
+
 /// What the nodes know of their networks, as a shell reads it.
 pub fn environment() -> String {
     let of = |link: Link| format!("LINK{}={}\n", link.0, link.range());
@@ -163,6 +173,12 @@ impl FromStr for Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_only_begins_like_the_labs_is_not_the_labs() {
+        let names = ["sddc-pve-shared", "sddc-pve-net1", "sddc-pve-shop_db", "sddc-pve-net10"];
+        assert_eq!(names.map(is_made), [true, true, false, false]);
+    }
 
     #[test]
     fn names_and_addresses_are_those_of_the_recorded_nodes() {

@@ -9,9 +9,11 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::say;
 
+pub(crate) const FILE: &str = "lock";
+
 /// Waits until no other command changes the lab.
 pub fn take(dir: &Path) -> Result<Flock<File>> {
-    let path = dir.join("lock");
+    let path = dir.join(FILE);
     fs::create_dir_all(dir).with_context(|| format!("can't make {}", dir.display()))?;
     let file = File::create(&path).with_context(|| format!("can't write {}", path.display()))?;
     match Flock::lock(file, FlockArg::LockExclusiveNonblock) {

@@ -14,7 +14,7 @@ use super::access::Access;
 use super::disks::Disks;
 use super::engine::{self, Container, client};
 use super::image::{Kind, Recipe};
-use super::layout::{DELAYS_FILE, LINKS, Link, Node, SHARED_MOUNT, prefix};
+use super::layout::{DELAYS_FILE, LINKS, Link, Node, SHARED_MOUNT, shared_volume};
 use super::{cable, image, ipv6, limits, ready, say};
 
 /// What a node may take to boot and to start its services, on a machine that has much else to do.
@@ -329,7 +329,8 @@ impl<'a> Lab<'a> {
             |found: &Container| Node::of_container(&found.name).is_some() && Some(&found.key) != key.as_ref();
         match engine::containers()?.into_iter().find(is_foreign) {
             Some(Container { name, .. }) => bail!(
-                "{name} was started by another user or checkout: take that lab down, or use a lab with another number"
+                "{name} was started by another user or checkout: use a lab with another number, or take that one down \
+                 there or with \"force\""
             ),
             None => Ok(()),
         }
@@ -447,10 +448,6 @@ pub fn make_network(link: Link) -> Result<()> {
     engine::make_network(link).with_context(|| {
         format!("the lab needs {}: remove what else uses it, or use a lab with another number", link.subnet())
     })
-}
-
-fn shared_volume() -> String {
-    format!("{}shared", prefix())
 }
 
 fn listed(nodes: &[Node]) -> String {

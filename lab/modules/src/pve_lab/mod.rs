@@ -28,7 +28,7 @@ fn run(call: &Invocation, args: &Args) -> Result<Outcome> {
     let _lock = (!call.check_mode).then(|| lock::take(&directory)).transpose()?;
     match args.state.as_str() {
         "present" => start(call, args, &directory, inventory.as_deref(), written),
-        _ => remove(call, &directory, inventory.as_deref().filter(|_| written.is_some())),
+        _ => remove(call, args.force, &directory, inventory.as_deref().filter(|_| written.is_some())),
     }
 }
 
@@ -99,14 +99,19 @@ fn gather(lab: &Lab<'_>) -> Result<Vec<Found>> {
     Lab::nodes()?.into_iter().map(found).collect()
 }
 
-fn remove(call: &Invocation, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
+fn remove(call: &Invocation, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
+    let lab = Lab::at(directory, place::recipe());
+    if !is_forced {
+        lab.check_ours()?;
+    }
     let mut things: Vec<String> = Lab::nodes()?.into_iter().map(Node::name).collect();
     things.extend(engine::names("network")?);
+    things.extend(engine::names("volume")?);
     things.extend(inventory.map(|path| path.display().to_string()));
     if !call.check_mode {
         // First: it may be the lab's own, which goes with it.
         inventory.map(fs::remove_file).transpose().context("can't remove the inventory")?;
-        Lab::at(directory, place::recipe()).down(false)?;
+        lab.down(false)?;
     }
     let lines =
         Vec::from_iter((!things.is_empty()).then(|| Change(["remove", "removed"], things.join(", "))));

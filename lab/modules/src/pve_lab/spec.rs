@@ -17,6 +17,7 @@ pub(super) struct Args {
     pub(super) inventory: Option<String>,
     pub(super) cache: Option<String>,
     pub(super) debian_image: Option<String>,
+    pub(super) force: bool,
     #[serde(flatten)]
     pub(super) place: Place,
 }
@@ -47,6 +48,8 @@ const TABLE: Spec = Spec {
             "An image of Debian 13 in which the nodes' image is made, with the mirror of its apt. By default C(debian:trixie), \
              or none where root runs this on Debian with mmdebstrap.",
         ]),
+        Opt::new("force", Kind::Bool, &["Whether V(absent) also removes a lab that another user or O(directory) has started."])
+            .default("false"),
         NUMBER,
         ENGINE,
         DIRECTORY,

@@ -130,6 +130,12 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
             fault(&format!("fault={name} state=absent"))?;
             ensure!(user.types(read)?.contains("1+0 records in"), "{name} does not end");
         }
+        let foreign =
+            user.types(&format!("! {DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
+        ensure!(
+            foreign.contains("started by another user"),
+            "{engine}: another's lab is not refused: {foreign}"
+        );
         let base = user.types("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
         user.types(&format!("{DOWN} -e pve_lab_engine={engine}"))?;
         nothing_is_left(engine)?;
