@@ -1,5 +1,6 @@
 ---
 pve_mirror: http://download.proxmox.com/debian
+pve_convert: []
 pve_debian_ignore: []
 pve_debian_timeout: 3600
 pve_debian_undo_after: 300

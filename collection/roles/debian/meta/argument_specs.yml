@@ -23,6 +23,11 @@ argument_specs:
       pve_install_domain:
         type: str
         description: Domain of the nodes. Default is that of a node's name in the inventory.
+      pve_convert:
+        type: list
+        elements: str
+        default: []
+        description: Hosts that get Proxmox VE although they have services or data. One without either gets it unnamed.
       pve_debian_ignore:
         type: list
         elements: str

@@ -10,10 +10,14 @@
   ignore_unreachable: "{{ __pve_may_be_off }}"
   any_errors_fatal: true
 
-- name: Show the services and data that stay
+- name: Show which machines get Proxmox VE
   ansible.builtin.debug:
-    msg: "these stay as they are: {{ (__pve_debian.services + __pve_debian.data) | join(', ') }}"
-  when: (__pve_debian.services | default([]) + __pve_debian.data | default([])) | length > 0
+    msg: >-
+      {{ inventory_hostname }} runs Debian, gets Proxmox VE and reboots twice at most{{
+      '. These stay as they are: ' ~ __pve_in_use | join(', ') if __pve_in_use else '' }}
+  vars:
+    __pve_in_use: "{{ __pve_debian.services | default([]) + __pve_debian.data | default([]) }}"
+  when: __pve_lacks_pve
 
 - name: Check that Ansible does not run on a machine that must reboot
   ansible.builtin.assert:

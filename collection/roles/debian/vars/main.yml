@@ -9,11 +9,12 @@ __pve_debian_arguments:
   key_checksum: "{{ pve_mirror_key_checksum | default(omit) }}"
   interfaces: "{{ pve_networks }}"
   first_bridge: "{{ __pve_bridge or omit }}"
-  ignore: "{{ pve_debian_ignore }}"
+  ignore: "{{ [pve_debian_ignore, ['debian-unused'] if inventory_hostname in __pve_convert else []] | flatten }}"
   undo_after: "{{ pve_debian_undo_after }}"
   timeout: "{{ pve_debian_timeout }}"
   audit: "{{ pve_audit }}"
 
 # A list may be a text with commas.
 __pve_bridge: "{{ [pve_bridges] | flatten | join(',') | split(',') | first | trim }}"
+__pve_convert: "{{ [pve_convert] | flatten | join(',') | split(',') | map('trim') | list }}"
 __pve_lacks_pve: "{{ not __pve_debian.is_installed | default(true) }}"

@@ -80,7 +80,7 @@
 
 - name: Report that no node is named
   ansible.builtin.debug:
-    msg: nothing is installed, and no disk is wiped, without names. Give them as in -e pve_reinstall=node1,node2
+    msg: no bare machine is installed, and no disk is wiped, without names. Give them as in -e pve_reinstall=node1,node2
   run_once: true
   when: __pve_reinstall | length == 0
 

@@ -52,7 +52,8 @@ fn rented(scene: &Scene<'_>) -> Result<()> {
         "pve_mirror": MIRROR,
         "pve_mirror_key_checksum": scene.sh(hoster, KEY_SUM)?.trim(),
         "pve_install_domain": "example.com",
-        "pve_debian_ignore": ["debian-machine", "debian-unused"],
+        "pve_debian_ignore": ["debian-machine"],
+        "pve_convert": nodes.iter().map(|node| node.name()).collect::<Vec<_>>().join(","),
         "pve_debian_undo_after": 60,
         "pve_networks": [{"name": "nic1", "address": "{{ pve_link1 }}/24"}],
     });
@@ -134,7 +135,7 @@ fn as_hosters_leave_them(scene: &Scene<'_>, nodes: &[Node], hoster: Node) -> Res
 
 fn refusals(servers: &Servers<'_>) -> Result<()> {
     let before = servers.scene.untouched(servers.nodes)?;
-    let wrong = json!({"pve_debian_ignore": [], "pve_mirror_key_checksum": "0".repeat(64), "pve_networks": [{"name": "vmbr0", "ports": ["eno1"]}]});
+    let wrong = json!({"pve_debian_ignore": [], "pve_convert": [], "pve_mirror_key_checksum": "0".repeat(64), "pve_networks": [{"name": "vmbr0", "ports": ["eno1"]}]});
     let run = servers.play("provision.yml", "refused", &["-e", &wrong.to_string()])?;
     let reasons = [
         "this is a container",

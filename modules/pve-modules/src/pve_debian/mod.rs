@@ -42,6 +42,10 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
     session.about(&args.request.cluster_name, None, vec![session.facts.node.clone()]);
     let mut is_reboot_due = !is_check && session.look("look at the last reboot", boot::settle)?;
     let stage = session.look("look how far it is", debian::next_stage)?;
+    if stage != Some(Stage::Done) {
+        let guests = session.facts.guests.len();
+        session.look("look for guests and a cluster", |node| debian::ensure_idle(node, guests))?;
+    }
     let mut found = Outcome::changed("");
     if stage == Some(Stage::Kernel) && !is_reboot_due {
         found = look(&mut session, &args, is_check)?;

@@ -47,7 +47,10 @@ fn debian() -> Fake {
             "dpkg" => "amd64",
             "systemd-detect-virt" => "none",
             "df" => "Avail Mounted on\n9000 /\n9000 /\n400 /boot\n",
-            "ss" => "tcp LISTEN 0 128 *:22 *:* users:((\"sshd\",pid=7,fd=5))\n",
+            "ss" => {
+                "tcp LISTEN 0 128 *:22 *:* users:((\"sshd\",pid=7,fd=5))\n\
+                     tcp LISTEN 0 20 [::1]:25 *:* users:((\"exim4\",pid=8,fd=5))\n"
+            }
             "findmnt" | "hostname" | "update-grub" | "grub-editenv" | "debconf-set-selections" => "",
             "systemctl" if line.contains("networking") || line.ends_with("reboot") => "",
             "env" if line.contains("apt-helper") => {
@@ -146,8 +149,10 @@ fn a_kernel_that_does_not_start_or_lets_nobody_in_is_reported_and_tried_again() 
 fn check_mode_shows_the_bridge_and_changes_nothing() {
     let fake = debian();
     fake.write("/srv/shop", "");
+    fake.write("/home/debian/.bashrc", "");
     let before = state(&fake);
-    let foreseen = run(&fake.node(), &checked(arguments(), true)).unwrap();
+    let named = json!({"cluster_name": "oracle", "name": "pve1.example.com", "first_bridge": "vmbr0", "ignore": ["debian-unused"]});
+    let foreseen = run(&fake.node(), &checked(invocation(&MODULE, named), true)).unwrap();
     assert!(foreseen.changed && format!("{:?}", foreseen.diff).contains("bridge-ports eno1"));
     assert_eq!(foreseen.data["data"], json!(["/srv"]));
     assert_unchanged(&fake, &before);
@@ -160,7 +165,17 @@ fn what_can_t_end_well_is_refused_before_the_first_change() {
         let output = Output { code: Some(code), stdout: text.to_owned(), stderr: text.to_owned() };
         fake.on(move |_, cmd| cmd.line().contains(word).then(|| Ok(output.clone())));
     }
-    let cases: [(Spoil, &str); 15] = [
+    let cases: [(Spoil, &str); 19] = [
+        (|fake| fake.write("/var/lib/mysql/ibdata1", ""), "has data in /var/lib/mysql"),
+        (|fake| fake.write("/home/jane/thesis.tex", ""), "has data in /home"),
+        (
+            |fake| says(fake, "--listening", 0, "udp UNCONN 0 0 0.0.0.0:51820 0.0.0.0:*"),
+            "serves the kernel (51820)",
+        ),
+        (
+            |fake| says(fake, "--listening", 0, "tcp LISTEN 0 1 0.0.0.0:25 *:* users:((\"master\",pid=7))"),
+            "serves master (25)",
+        ),
         (
             |fake| fake.write("/etc/os-release", "ID=ubuntu\nPRETTY_NAME=\"Ubuntu\"\n"),
             "debian-release] the machine runs Ubuntu",
@@ -216,6 +231,27 @@ fn what_can_t_end_well_is_refused_before_the_first_change() {
         );
         assert_unchanged(&fake, &before);
     }
+}
+
+#[test]
+fn a_machine_that_has_become_a_node_meanwhile_is_not_rebooted() {
+    let guest = r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
+    let member = [("/etc/corosync/corosync.conf", ""), ("/etc/corosync/authkey", "")];
+    for (files, reason) in
+        [(&member[..], "is a member of a cluster"), (&[("/etc/pve/.vmlist", guest)], "has guests")]
+    {
+        let fake = debian();
+        fake.write("/var/lib/sddc-pve/debian.json", r#"{"version": 1, "stage": "packages"}"#);
+        installed(&fake.machine(), &["pve-manager"]);
+        files.iter().for_each(|(path, text)| fake.write(path, text));
+        let result = call(&fake);
+        assert!(result.contains_key("failed") && result["msg"].to_string().contains(reason), "{result:?}");
+        assert!(!fake.calls().iter().any(|line| line.contains("apt-get")));
+    }
+    let fake = debian();
+    member.iter().for_each(|(path, text)| fake.write(path, text));
+    fake.write(STATUS, "Package: pve-manager\nStatus: install ok half-configured\nVersion: 9.1\n");
+    assert_eq!(call(&fake)["msg"], "Proxmox VE is installed");
 }
 
 #[test]

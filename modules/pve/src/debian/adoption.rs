@@ -97,9 +97,7 @@ impl Adoption {
         }
         record.save(node)?;
         node.create_public_dir("/etc/network/interfaces.d")?;
-        self.texts
-            .iter()
-            .try_for_each(|(path, text)| node.write(path, text.as_bytes(), FileMode::Public).map(drop))
+        self.texts.iter().try_for_each(|(path, text)| node.rewrite(path, text.as_bytes()).map(drop))
     }
 }
 
@@ -115,7 +113,7 @@ pub(super) fn hand_over(node: &Node, record: &Record) -> anyhow::Result<()> {
 /// The former manager; without one, a file of nothing but what the kernel had.
 pub(super) fn go_back(node: &Node, record: &Record) -> anyhow::Result<()> {
     let original = record.originals.get(FILE).filter(|_| !record.managers.is_empty());
-    node.write(FILE, original.unwrap_or(&record.plain).as_bytes(), FileMode::Public)?;
+    node.rewrite(FILE, original.unwrap_or(&record.plain).as_bytes())?;
     managers(node, record, "unmask")
 }
 

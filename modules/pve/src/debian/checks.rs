@@ -35,7 +35,11 @@ pub const CHECKS: &[Check<Look>] = &[
     Check::error("debian-links", "No interface goes with the program that manages the network now.", links),
     Check::warning("debian-lease", "No address is from DHCP: Proxmox VE needs fixed ones.", lease),
     Check::guard("debian-ports", "Proxmox VE's ports are free.", ports),
-    Check::error("debian-unused", "No service would be interrupted by the two reboots.", unused),
+    Check::error(
+        "debian-unused",
+        "The machine is not in use: it has no services that listen, and no data.",
+        unused,
+    ),
     Check::guard(
         "debian-sources",
         "apt can read all sources, and can install Proxmox VE from them.",
@@ -272,11 +276,16 @@ fn ports(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match subject.usage.services().join(", ").as_str() {
+    let signs = [("serves", subject.usage.services()), ("has data in", subject.usage.data.clone())];
+    let signs = signs
+        .iter()
+        .filter(|(_, all)| !all.is_empty())
+        .map(|(verb, all)| format!("{verb} {}", all.join(", ")));
+    match Vec::from_iter(signs).join(" and ").as_str() {
         "" => Finding::passed(""),
-        services => Finding::failed(
-            format!("the machine serves {services}"),
-            "these stay, but it reboots twice: if that is right, ignore this check",
+        signs => Finding::failed(
+            format!("the machine {signs}"),
+            "these stay, but it is renamed and reboots twice: if that is right, name it in pve_convert, or ignore this check",
         ),
     }
 }

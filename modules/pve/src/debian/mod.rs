@@ -13,6 +13,7 @@ mod usage;
 use anyhow::Context;
 
 use crate::Node;
+use crate::formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
 use crate::tools::packages;
 pub use record::{Record, Stage};
 pub use stages::{Request, TARGET};
@@ -22,8 +23,28 @@ pub use usage::Usage;
 pub fn next_stage(node: &Node) -> anyhow::Result<Option<Stage>> {
     match Record::read(node)? {
         Some(record) => Ok(Some(record.stage)),
+        None if is_member(node) && packages::pve_version_of_member(node)?.is_some() => Ok(None),
         None => Ok(packages::pve_version(node)?.is_none().then_some(Stage::Kernel)),
     }
+}
+
+/// Refuses to go on with an installation that has not ended, on a machine that is in use as a node by now.
+pub fn ensure_idle(node: &Node, guests: usize) -> anyhow::Result<()> {
+    let why = match guests {
+        _ if is_member(node) => "is a member of a cluster",
+        0 => return Ok(()),
+        _ => "has guests",
+    };
+    anyhow::bail!(
+        "this machine {why}, and its installation from Debian has not ended: going on would reboot it or remove kernels. If it \
+         works as it is, remove {}; else move its guests away, take it out of its cluster, and run this again",
+        record::FILE
+    )
+}
+
+/// Debian's own corosync comes with an example of the configuration, and without a key.
+fn is_member(node: &Node) -> bool {
+    node.exists(LOCAL_CONF) && node.exists(AUTHKEY)
 }
 
 fn running_kernel(node: &Node) -> anyhow::Result<String> {

@@ -48,11 +48,7 @@ impl Name {
         if cloud_init::read(node)?.is_some() {
             node.write("/etc/cloud/cloud-init.disabled", b"", FileMode::Public)?;
         }
-        node.write(
-            HOSTS,
-            self.hosts(&node.read(HOSTS)?.unwrap_or_default(), cluster).as_bytes(),
-            FileMode::Public,
-        )?;
+        node.rewrite(HOSTS, self.hosts(&node.read(HOSTS)?.unwrap_or_default(), cluster).as_bytes())?;
         node.write("/etc/hostname", format!("{}\n", self.short).as_bytes(), FileMode::Public)?;
         node.run_ok(&Cmd::new("hostname", [&self.short], Duration::from_secs(10))).map(drop)
     }

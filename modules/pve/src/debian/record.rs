@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::host::paths::STATE_DIR;
 use crate::{FileMode, Node};
 
-const FILE: &str = "/var/lib/sddc-pve/debian.json";
+pub(super) const FILE: &str = "/var/lib/sddc-pve/debian.json";
 
 /// A part of the installation.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]

@@ -6,8 +6,14 @@ use std::time::Duration;
 use crate::{Cmd, Node};
 
 /// Programs of any Debian.
-const USUAL: &str = "sshd systemd systemd-resolve systemd-network NetworkManager dhclient dhcpcd chronyd ntpd exim4 master \
-                     rpcbind rpc.statd avahi-daemon";
+const USUAL: &str =
+    "sshd systemd-resolve systemd-network NetworkManager dhclient dhcpcd rpcbind rpc.statd avahi-daemon";
+/// These too, as long as only the machine itself reaches them.
+const USUAL_ON_LOOPBACK: [&str; 6] = ["chronyd", "ntpd", "exim4", "master", "systemd", KERNEL];
+/// Sockets without a program, as those of WireGuard and of an NFS server.
+const KERNEL: &str = "the kernel";
+/// systemd listens there for sshd and rpcbind.
+const USUAL_PORTS: [u16; 2] = [22, 111];
 const PLACES: [&str; 9] = [
     "/home",
     "/opt",
@@ -25,7 +31,7 @@ const PLACES: [&str; 9] = [
 pub struct Usage {
     /// Ports of each program that is not one of any Debian.
     pub(super) ports: BTreeMap<String, BTreeSet<u16>>,
-    /// Folders that are not empty.
+    /// Folders with data.
     pub data: Vec<String>,
 }
 
@@ -37,16 +43,21 @@ impl Usage {
         let mut usage = Self::default();
         // `tcp LISTEN 0 511 0.0.0.0:80 0.0.0.0:* users:(("nginx",pid=7,fd=5))`
         for line in listed.lines() {
-            let port =
-                line.split_whitespace().nth(4).and_then(|local| local.rsplit(':').next()?.parse().ok());
-            let program =
-                line.split('"').nth(1).filter(|program| !USUAL.split(' ').any(|usual| usual == *program));
-            if let Some((program, port)) = program.zip(port) {
+            let local = line.split_whitespace().nth(4).and_then(|local| local.rsplit_once(':'));
+            let Some((address, Ok(port))) = local.map(|(address, port)| (address, port.parse())) else {
+                continue;
+            };
+            let program = line.split('"').nth(1).unwrap_or(KERNEL);
+            let is_loopback = address.starts_with("127.") || address.starts_with("[::1]");
+            let is_usual = USUAL.split(' ').any(|usual| usual == program)
+                || (is_loopback && USUAL_ON_LOOPBACK.contains(&program))
+                || (program == "systemd" && USUAL_PORTS.contains(&port));
+            if !is_usual {
                 usage.ports.entry(program.to_owned()).or_default().insert(port);
             }
         }
         for place in PLACES {
-            usage.data.extend((!node.list(place)?.is_empty()).then(|| place.to_owned()));
+            usage.data.extend(has_data(node, place)?.then(|| place.to_owned()));
         }
         Ok(usage)
     }
@@ -58,4 +69,16 @@ impl Usage {
         };
         self.ports.iter().map(line).collect()
     }
+}
+
+/// A new account has only hidden files, as has the one that a hoster's image comes with.
+fn has_data(node: &Node, place: &str) -> anyhow::Result<bool> {
+    for name in node.list(place)?.iter().filter(|name| *name != "lost+found") {
+        if place != "/home"
+            || node.list(&format!("{place}/{name}"))?.iter().any(|name| !name.starts_with('.'))
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

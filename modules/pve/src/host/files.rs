@@ -3,7 +3,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
 use anyhow::Context;
@@ -158,6 +158,38 @@ impl Node {
         Ok(Replaced::Changed)
     }
 
+    /// Replaces a file that is not ours alone: it keeps its owner and mode. A new one is public.
+    pub fn rewrite(&self, path: &str, content: &[u8]) -> anyhow::Result<Replaced> {
+        self.write_like(path, content, path)
+    }
+
+    /// Writes a file with the owner and mode of another one, where that exists.
+    pub fn write_like(&self, path: &str, content: &[u8], model: &str) -> anyhow::Result<Replaced> {
+        let model = match fs::metadata(self.path(model)) {
+            Ok(model) => model,
+            Err(error) if is_absent(&error) => return self.write(path, content, FileMode::Public),
+            Err(error) => return Err(error).with_context(|| format!("cannot access {model:?}")),
+        };
+        self.ensure_mounted(path)?;
+        let rights = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
+        let (target, (owner, group, bits)) = (self.path(path), rights(&model));
+        let is_alike = fs::metadata(&target).is_ok_and(|meta| rights(&meta) == rights(&model));
+        if is_alike && self.read_bytes(path)?.as_deref() == Some(content) {
+            return Ok(Replaced::Same);
+        }
+        let settle = |file: &fs::File| {
+            let new = file.metadata()?;
+            if (new.uid(), new.gid()) != (owner, group) {
+                fchown(file, Some(owner), Some(group))?;
+            }
+            set_mode(file, bits)
+        };
+        replace(&target, content, 0o600, settle)
+            .map_err(|error| unwritten(error, path))
+            .with_context(|| format!("cannot write {path:?}"))?;
+        Ok(Replaced::Changed)
+    }
+
     /// pmxcfs starts over an empty folder only: what was written while it is down would keep the node out of its cluster.
     fn ensure_mounted(&self, path: &str) -> anyhow::Result<()> {
         let is_below = Path::new(path).starts_with(CLUSTER) && path != CLUSTER;
@@ -287,6 +319,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let node = Node::new(Box::new(RealHost::default()), dir.path().to_owned());
         (dir, node)
+    }
+
+    #[test]
+    fn a_file_that_is_rewritten_keeps_its_owner_and_mode() {
+        let (_dir, node) = node();
+        let rights =
+            |path| fs::metadata(node.path(path)).map(|meta| (meta.gid(), meta.mode() & 0o777)).unwrap();
+        node.rewrite("/own.list", b"first").unwrap();
+        assert_eq!(rights("/own.list").1, 0o644);
+        fs::set_permissions(node.path("/own.list"), fs::Permissions::from_mode(0o640)).unwrap();
+        // Only root may give a file to any group.
+        let group = if rights("/own.list").0 == 0 { 42 } else { rights("/own.list").0 };
+        std::os::unix::fs::chown(node.path("/own.list"), None, Some(group)).unwrap();
+        assert_eq!(node.rewrite("/own.list", b"first").unwrap(), Replaced::Same);
+        assert_eq!(node.rewrite("/own.list", b"second").unwrap(), Replaced::Changed);
+        node.write_like("/own.list.old", b"first", "/own.list").unwrap();
+        assert_eq!([rights("/own.list"), rights("/own.list.old")], [(group, 0o640); 2]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use anyhow::Context;
 use crate::formats::interfaces::{FILE, Interface, Interfaces, Kind, STAGED};
 use crate::tools::links::{self, Link, Route};
 use crate::tools::pvesh::Change;
-use crate::{Cmd, Deadline, FileMode, Node, Progress};
+use crate::{Cmd, Deadline, Node, Progress};
 
 const RELOAD: Duration = Duration::from_secs(120);
 const SETTLE: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ pub(super) fn former(node: &Node, text: &str, tried: &str, had: &[String]) -> an
     if node.read(FILE)?.as_deref() == Some(text) && tried.is_empty() {
         return Ok(Vec::new());
     }
-    node.write(FILE, text.as_bytes(), FileMode::Public)?;
+    node.rewrite(FILE, text.as_bytes())?;
     let (file, tried) = (Interfaces::parse(text)?, Interfaces::parse(tried)?);
     let mut left = Vec::new();
     // A card that leaves a bond goes down after ifreload has set it up, and loses its routes.

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
+use crate::Node;
 use crate::formats::interfaces::{FILE, Interfaces, STAGED};
 use crate::tools::{links, names, pvesh};
-use crate::{FileMode, Node};
 use trial::Trial;
 pub use wanted::Wanted;
 
@@ -98,7 +98,7 @@ impl Change {
         let (_, staged) = files::read(node, STAGED)?;
         // The API has no field for some lines, and drops a second address of any interface.
         if staged.all != self.after.all {
-            node.write(STAGED, self.after.to_string().as_bytes(), FileMode::Public)
+            node.write_like(STAGED, self.after.to_string().as_bytes(), FILE)
                 .context("cannot complete the staged file")?;
         }
         Ok(())

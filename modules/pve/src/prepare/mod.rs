@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crate::formats::inventory::{self, WantedNode};
 use crate::tools::names;
-use crate::{Deadline, FileMode, Node};
+use crate::{Deadline, Node};
 pub use repositories::Repository;
 
 /// A file that is to be written, as it is and as it will be.
@@ -150,7 +150,7 @@ fn write(node: &Node, changes: &[Change]) -> anyhow::Result<()> {
         }
         let dir = file.path.rsplit_once('/').map_or("", |(dir, _)| dir);
         node.create_public_dir(dir)?;
-        node.write(&file.path, &files::encode(&file.after), FileMode::Public)?;
+        node.rewrite(&file.path, &files::encode(&file.after))?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 
 use super::TOOL_TIMEOUT;
 use super::releases::{Conffile, Release};
-use crate::{Cmd, FileMode, Node};
+use crate::{Cmd, Node};
 
 /// Endings of the maintainer's version, and of the former file once that is taken: dpkg(1), ucf(1).
 const ENDINGS: [(&str, &str); 2] = [(".dpkg-dist", ".dpkg-old"), (".ucf-dist", ".ucf-old")];
@@ -23,15 +23,15 @@ pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String
             node.remove_drafts(file.path)?;
             node.remove_drafts(&former_at)?;
             if text != own {
-                node.write(&former_at, own.as_bytes(), FileMode::Public)?;
-                node.write(file.path, text.as_bytes(), FileMode::Public)?;
+                node.write_like(&former_at, own.as_bytes(), file.path)?;
+                node.rewrite(file.path, text.as_bytes())?;
             }
             let test = Cmd::new(file.test[0], file.test[1..].iter().copied(), TOOL_TIMEOUT);
             if node.run(&test).is_ok_and(|output| output.is_success()) {
                 node.remove(&offered_at)?;
                 taken.push(file.path.to_owned());
             } else if let Some(former) = node.read(&former_at)? {
-                node.write(file.path, former.as_bytes(), FileMode::Public)?;
+                node.rewrite(file.path, former.as_bytes())?;
             }
         }
     }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::releases::Release;
+use crate::Node;
 use crate::ceph::release;
 use crate::formats::apt_sources::{self, Source, place_of};
 use crate::tools::apt::{self, Change};
 use crate::tools::apt_rehearsal::Rehearsal;
-use crate::{FileMode, Node};
 
 /// Texts by their paths.
 pub(super) type Files = BTreeMap<String, String>;
@@ -30,10 +30,8 @@ pub(super) fn write(node: &Node, files: &Files) -> anyhow::Result<Vec<String>> {
     let mut changed = Vec::new();
     for (path, text) in files {
         if node.read(path)?.as_ref() != Some(text) {
-            // An address may have a password.
-            let is_private = node.exists(path) && node.is_private(path)?;
             node.remove_drafts(path)?;
-            node.write(path, text.as_bytes(), if is_private { FileMode::Private } else { FileMode::Public })?;
+            node.rewrite(path, text.as_bytes())?;
             changed.push(path.clone());
         }
     }
