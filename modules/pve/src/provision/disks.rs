@@ -38,6 +38,17 @@ pub enum Choice {
     Filter(Filter, Option<usize>),
 }
 
+/// Refuses a name or pattern of an eMMC or SD card.
+pub(super) fn ensure_no_card(name: &str) -> Result<(), String> {
+    match name.contains("mmcblk") || name.contains("by-id/mmc-") {
+        true => Err(format!(
+            "disk {name:?} is an eMMC or SD card, which Proxmox's installer wipes and then fails on: name another disk, or install \
+             Debian on it and let sddc.pve.provision add Proxmox VE"
+        )),
+        false => Ok(()),
+    }
+}
+
 /// Of `sda`, `sda,sdb`, `["sda", "sdb"]`, `/dev/disk/by-id/…`, or properties as in `ID_SERIAL_SHORT=S4XX01`. What the kernel calls `sda`
 /// is named by what lasts where somebody has looked at the node.
 pub fn choose(wanted: &Value, seen: &[Disk]) -> Result<Choice, String> {
@@ -57,6 +68,7 @@ pub fn choose(wanted: &Value, seen: &[Disk]) -> Result<Choice, String> {
         disk.names.first().cloned()
     };
     let known: Vec<String> = names.iter().map(|name| lasting(name).unwrap_or_else(|| name.clone())).collect();
+    names.iter().chain(&known).try_for_each(|name| ensure_no_card(name))?;
     if known.iter().all(|name| !name.contains('=') && !name.starts_with("/dev/disk/")) {
         let bare = names.iter().map(|name| name.trim_start_matches("/dev/").to_owned());
         return Ok(Choice::Names(bare.collect()));
@@ -165,6 +177,9 @@ mod tests {
         assert_eq!(places.unwrap(), Choice::Filter(filter(&properties), Some(2)));
         let many: Vec<String> = (1..4).map(|number| format!("ID_SERIAL_SHORT=S{number}")).collect();
         assert!(choose(&json!(many), &[]).unwrap_err().contains("one pattern"));
+        for card in ["mmcblk0", "/dev/disk/by-id/mmc-DG4064_0x1", "DEVNAME=/dev/mmcblk*"] {
+            assert!(choose(&json!(card), &[]).unwrap_err().contains("eMMC"), "{card}");
+        }
         assert!(choose(&json!(["sda", "ID_SERIAL_SHORT=S1"]), &[]).unwrap_err().contains("others are not"));
     }
 

@@ -37,6 +37,8 @@ pub fn faults(disks: &Disks, count: Option<usize>, faults: &mut Vec<String>) {
         }
         _ => {}
     }
+    let names = disks.disk_list.iter().chain(disks.filter.values());
+    faults.extend(names.filter_map(|name| crate::provision::disks::ensure_no_card(name).err()));
     for name in &disks.disk_list {
         if !is_disk(name) {
             faults.push(format!(

@@ -40,6 +40,7 @@ fn fixed(network: &Network, faults: &mut Vec<String>) {
         (Some(text), Some(address), Some(own)) if address == own.addr() => {
             faults.push(format!("gateway {text:?} is the node's own address"));
         }
+        (_, Some(IpAddr::V6(address)), Some(IpNet::V6(_))) if address.is_unicast_link_local() => {}
         (Some(text), Some(address), Some(own)) if !own.contains(&address) => {
             faults.push(format!("gateway {text:?} is outside of the node's network {}", own.trunc()));
         }

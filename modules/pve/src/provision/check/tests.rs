@@ -63,6 +63,21 @@ fn what_the_validator_accepts_and_can_not_work_is_refused() {
 }
 
 #[test]
+fn a_link_local_gateway_is_one_of_any_ipv6_network() {
+    for (cidr, gateway, count) in [
+        ("2001:db8::11/64", "fe80::1", 0),
+        ("2001:db8::11/64", "2001:db9::1", 1),
+        ("192.0.2.11/24", "fe80::1", 1),
+    ] {
+        let mut network = answer("gateway-outside").unwrap().network;
+        (network.cidr, network.gateway) = (Some(cidr.to_owned()), Some(gateway.to_owned()));
+        let mut faults = Vec::new();
+        network::faults(&network, &mut faults);
+        assert_eq!(faults.len(), count, "{cidr} {gateway}: {faults:?}");
+    }
+}
+
+#[test]
 fn a_disk_is_meant_by_its_whole_name_or_one_property_that_identifies_it() {
     for name in ["sda", "sdaa", "vdb", "nvme0n1", "mmcblk0"] {
         assert!(is_disk(name), "{name}");
@@ -107,9 +122,14 @@ fn whoever_names_a_disk_that_may_be_another_is_warned() {
             "{setup}"
         );
     }
-    for setup in
-        ["filter.id_serial = \"S1\"", "filter.ID_MODEL = \"x[\"", "disk-list = [\"sda\", \"sda\"]", ""]
-    {
+    for setup in [
+        "filter.id_serial = \"S1\"",
+        "filter.ID_MODEL = \"x[\"",
+        "disk-list = [\"sda\", \"sda\"]",
+        "disk-list = [\"mmcblk0\"]",
+        "filter.DEVNAME = \"/dev/mmcblk0\"",
+        "",
+    ] {
         assert_eq!(found(setup).0.len(), 1, "{setup}");
     }
 }
