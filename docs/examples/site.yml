@@ -24,6 +24,7 @@
       api_user: ansible@pve
       api_token_id: api
       api_token_secret: "{{ lookup('ansible.builtin.file', files ~ '/ansible.token') }}"
+      validate_certs: true
       ca_path: "{{ files }}/authority.pem"
   tasks:
     # A disk of each node. For NFS, write: type: nfs, nfs_options: {server: 10.10.1.5, export: /srv/backup}

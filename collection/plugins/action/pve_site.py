@@ -26,6 +26,8 @@ _inventory.our_variables()
 IGNORED = "pve_spelling_ignore"
 # The groups of hosts beside the nodes that our roles run on, as they are called by default.
 OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
+# Files of the role `cluster`, one of which a plan names.
+PHASES = ("resume", "ready", "form", "sources", "keep")
 
 
 def results(name: str, task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, Any]:
@@ -40,6 +42,16 @@ def results(name: str, task_vars: dict[str, Any], *, of_all: bool = False) -> di
         if host not in left:
             found[host]["has_left"] = True
     return found
+
+
+def overreach(result: dict[str, Any], task_vars: dict[str, Any]) -> str | None:
+    """Return what a node's answer names on the controller that no plan may: another file, or another host."""
+    if result.get("phase", PHASES[0]) not in PHASES:
+        return f"the phase {result['phase']!r}"
+    for key in ("first", "primary"):
+        if result.get(key) is not None and result[key] not in task_vars["ansible_play_hosts_all"]:
+            return f"the host {result[key]!r}, which is not in this play"
+    return None
 
 
 class ActionModule(BinaryAction):
@@ -58,6 +70,8 @@ class ActionModule(BinaryAction):
         if args.get("reconnect"):
             self._connection.reset()
         first = latest = super()._run_module(task_vars)
+        if named := overreach(first, task_vars):
+            return {"failed": True, "msg": f"the answer of a node names {named}: do not trust that node"}
         while failure := latest.pop("unless_reconnected", None):
             args["connection"] = args.get("connection", 0) + 1
             self._connection.reset()

@@ -18,6 +18,27 @@
   run_once: true
   any_errors_fatal: true
 
+- name: Look for encrypted secrets
+  ansible.builtin.find:
+    paths: "{{ __pve_access_path }}"
+    patterns: "{{ __pve_access_names | difference(__pve_access_revoked) | map('regex_replace', '$', '.token') | list or ['.'] }}"
+    contains: '\$ANSIBLE_VAULT;'
+  delegate_to: localhost
+  vars: *controller
+  register: __pve_access_vaulted
+  when: pve_access_vault_password | string | length == 0
+  run_once: true
+  any_errors_fatal: true
+
+- name: Refuse without the password of the encrypted secrets
+  ansible.builtin.fail:
+    msg: >-
+      {{ __pve_access_vaulted.files | map(attribute='path') | join(', ') }} would be replaced by plain text. Nothing has changed.
+      Set pve_access_vault_password, or remove the file if the secret may be stored unencrypted
+  when: __pve_access_vaulted.matched | default(0) > 0
+  run_once: true
+  any_errors_fatal: true
+
 - name: Make, rotate and revoke logins
   sddc.pve.pve_access:
     cluster_name: "{{ cluster_name }}"
@@ -65,7 +86,8 @@
         decrypt: false
         dest: "{{ __pve_access_path }}/{{ item }}.token"
         mode: "0600"
-      loop: "{{ __pve_access.names }}"
+      # Only you name files of the controller, not a node.
+      loop: "{{ __pve_access.names | select('in', __pve_access_names) | list }}"
       delegate_to: localhost
       vars: *controller
       diff: false
@@ -75,7 +97,7 @@
       ansible.builtin.file:
         path: "{{ __pve_access_path }}/{{ item }}.token"
         state: absent
-      loop: "{{ __pve_access.revoked }}"
+      loop: "{{ __pve_access.revoked | select('in', __pve_access_revoked) | list }}"
       delegate_to: localhost
       vars: *controller
 

@@ -134,6 +134,12 @@ fn logins(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
     )?;
     same("changes of the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
 
+    let encrypted = fs::read(&file)?;
+    let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"]).err().context("no refusal")?;
+    ensure!(format!("{refusal:#}").contains("would be replaced by plain text"), "{refusal:#}");
+    same("the encrypted file", &encrypted, &fs::read(&file)?)?;
+    same("the secret that was not rotated", &"200", &status(&second, "GET", "/version")?.trim())?;
+
     play("revoke", &["-e", "pve_access_revoke=ansible"])?;
     same("the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
     ensure!(!file.exists(), "the file of a revoked token is left");

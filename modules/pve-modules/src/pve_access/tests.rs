@@ -193,6 +193,7 @@ module_defaults:
     api_user: ansible@pve
     api_token_id: api
     api_token_secret: "{{ lookup('ansible.builtin.file', \"/home/o'neil/ansible.token\") }}"
+    validate_certs: true
     ca_path: "/home/o'neil/authority.pem"
 
 # opentofu: into the shell that runs OpenTofu or Terraform with the provider bpg/proxmox

@@ -49,6 +49,8 @@ pub(super) fn of(wanted: &ToolLogin, place: &Place<'_>) -> String {
                 format!("    api_user: {}", access::user(name)),
                 format!("    api_token_id: {TOKEN}"),
                 format!("    api_token_secret: {}", json!(lookup)),
+                // Before community.proxmox 2.0 it is off by default, and `ca_path` is then ignored.
+                "    validate_certs: true".to_owned(),
             ];
             (lines, format!("    ca_path: {}", json!(authority)))
         }

@@ -122,6 +122,7 @@ fn an_address_that_could_do_harm_changes_nothing() {
             file("/etc/pve/ceph.conf", "[global]\n\tfsid = 1\n\tpublic_network = 10.88.0.11/24\n"),
             "[ERROR address-ceph]",
         ),
+        (json!({}), file("/etc/pve/local/pveproxy-ssl.key", "for a request"), "has no certificate yet"),
         (
             json!({}),
             file("/etc/default/pveproxy", "LISTEN_IP=10.88.0.11\n"),

@@ -206,6 +206,27 @@ fn backups_that_exist_are_pruned_only_as_named() {
 }
 
 #[test]
+fn what_another_job_or_the_storage_would_keep_is_pruned_only_as_named() {
+    for (file, text, reason) in [
+        (backup::JOBS, "vzdump: monthly\n\tstorage local\n", "gets the backups of the job monthly"),
+        (
+            "/etc/pve/storage.cfg",
+            "dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-monthly=12\n",
+            "is set to keep-monthly=12",
+        ),
+    ] {
+        let fake = member();
+        fake.write(file, text);
+        let refused = call(&fake, json!({"backup_storage": "local"}));
+        assert!(refused.contains_key("failed") && refused["msg"].to_string().contains(reason), "{refused:?}");
+        assert_eq!(
+            call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"],
+            true
+        );
+    }
+}
+
+#[test]
 fn what_was_disabled_by_hand_is_enabled_and_what_was_added_stays() {
     let fake = member();
     call(&fake, json!({}));

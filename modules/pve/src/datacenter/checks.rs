@@ -60,8 +60,8 @@ pub const CHECKS: &[Check<Look>] = &[
     ),
     Check::guard(
         "backup-kept",
-        "The node can read a storage that is new to the job. If that has backups already, what is kept is named, since the job \
-         deletes the rest.",
+        "The node can read a storage that is new to the job. If that has backups, another job or a retention of its own, what is \
+         kept is named, since the job deletes the rest.",
         backup_kept,
     ),
 ];
@@ -170,11 +170,19 @@ fn backup_kept(
     if there.backup.uses(&job.storage) || backup_storage(subject)?.is_unmet() {
         return Finding::skipped("the job does not begin to use a storage");
     }
-    if backup::stored(node, name, &job.storage)?.is_empty() || job.keep.is_some() {
+    let (id, has_backups) = (&job.storage, !backup::stored(node, name, &job.storage)?.is_empty());
+    if job.keep.is_some() {
         return Finding::passed("");
     }
-    let text =
-        format!("the storage {} has backups already, and the job would delete the older ones", job.storage);
+    // Proxmox VE prunes by guest, whichever job made the backup, and a job's own retention goes before the storage's.
+    let other = backup::jobs(node)?.into_iter().find(|other| other.value("storage").unwrap_or("local") == id);
+    let reason = match (other, storages::retention(&storage_list(node)?, id)) {
+        _ if has_backups => "has backups already".to_owned(),
+        (Some(other), _) => format!("gets the backups of the job {}", other.id),
+        (None, Some(kept)) => format!("is set to {kept}"),
+        (None, None) => return Finding::passed(""),
+    };
+    let text = format!("the storage {id} {reason}, and the job would delete the older ones");
     Finding::failed(
         text,
         "name what is kept, as in pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1",

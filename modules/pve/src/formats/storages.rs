@@ -71,6 +71,11 @@ pub fn has(text: &str, id: &str) -> bool {
     sections(text).any(|section| section.id == id)
 }
 
+/// Which backups a storage keeps for jobs that do not say, if it says.
+pub fn retention<'t>(text: &'t str, id: &str) -> Option<&'t str> {
+    sections(text).find(|section| section.id == id)?.value("prune-backups")
+}
+
 /// Whether a storage takes something of a kind, as `rootdir`.
 pub fn takes(text: &str, id: &str, content: &str) -> bool {
     let section = sections(text).find(|section| section.id == id);

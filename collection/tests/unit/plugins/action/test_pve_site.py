@@ -52,6 +52,15 @@ def test_variables_are_converted_and_a_secret_stays_here(step):
     assert "hush" not in str(sent)
 
 
+@pytest.mark.parametrize("wrong", [{"phase": "../../x"}, {"first": "localhost"}, {"primary": ["a"]}])
+def test_a_node_chooses_no_file_and_no_host_of_its_own(step, wrong):
+    plan = {"phase": "form", "first": "a", "primary": None}
+    assert step({}, [plan], ansible_play_hosts_all=["a"])[0] == plan
+    result, _events = step({}, [plan | wrong], ansible_play_hosts_all=["a"])
+    assert result.keys() == {"failed", "msg"}
+    assert repr(*wrong.values()) in result["msg"]
+
+
 def test_every_wrong_variable_is_named(step):
     _result, [sent] = step(
         {"roles": ["inventory", "cluster"]}, pve_join_method="mail", cluster_name="{{ missing }}"

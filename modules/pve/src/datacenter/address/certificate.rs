@@ -14,7 +14,7 @@ use crate::{Cmd, Deadline, FileMode, Node, observe};
 
 /// What the API shows in place of the node's own, where its key is there too (PVE/Service/pveproxy.pm).
 pub const SERVED: &str = "/etc/pve/local/pveproxy-ssl.pem";
-const SERVED_KEY: &str = "/etc/pve/local/pveproxy-ssl.key";
+pub(super) const SERVED_KEY: &str = "/etc/pve/local/pveproxy-ssl.key";
 const OWN: &str = "/etc/pve/local/pve-ssl.pem";
 const OWN_KEY: &str = "/etc/pve/local/pve-ssl.key";
 const AUTHORITY_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
@@ -25,6 +25,12 @@ const MARK: &str = "sddc.pve API address";
 /// Whether the API shows a certificate of the administrator's, which the cluster's authority has not signed.
 pub fn is_foreign(node: &Node) -> anyhow::Result<bool> {
     Ok(node.exists(SERVED) && !has(node, MARK)?)
+}
+
+/// Whether the administrator has put a key there whose certificate is yet to come.
+pub(super) fn has_lone_key(node: &Node) -> anyhow::Result<bool> {
+    let read = |path| node.read(path).map(zeroize::Zeroizing::new);
+    Ok(!node.exists(SERVED) && node.exists(SERVED_KEY) && read(SERVED_KEY)? != read(OWN_KEY)?)
 }
 
 /// Whether the API shows what it should: one for this address, or without an address none of ours.

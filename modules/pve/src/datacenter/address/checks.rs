@@ -163,6 +163,10 @@ fn outside(
 }
 
 fn api_fits(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    if certificate::has_lone_key(node)? {
+        let text = format!("{} has no certificate yet, and would be overwritten", certificate::SERVED_KEY);
+        return Finding::failed(text, "add its certificate, or move the key away");
+    }
     let text = node.read(pveproxy::FILE)?.unwrap_or_default();
     let access = pveproxy::parse(&text);
     let has_key =
