@@ -177,6 +177,35 @@ fn a_disk_with_data_is_refused_and_keeps_it() {
 }
 
 #[test]
+fn a_failed_attempt_names_its_cause_and_the_next_run_takes_the_disk() {
+    let (fake, _) = node();
+    let mut is_first = true;
+    fake.on(move |machine, cmd| {
+        if cmd.line() == "ceph-volume lvm zap --destroy /dev/sdb" {
+            return Some(Ok(Output { code: Some(0), ..Output::default() }));
+        }
+        (cmd.line().starts_with("pveceph osd create") && std::mem::take(&mut is_first)).then(|| {
+            machine.write("/dev/sdb", vec![7; 1 << 20]);
+            let stdout = "Running command: ceph-authtool --add-key AQ==\n stderr: mkfs failed: (5) Input/output error\n\
+                          --> Was unable to complete a new OSD, will rollback changes\n stderr: purged osd.0\n";
+            let stderr = "command 'ceph-volume lvm create' failed: exit code 1\n";
+            Ok(Output { code: Some(255), stdout: stdout.to_owned(), stderr: stderr.to_owned() })
+        })
+    });
+    let msg = call(&fake, all())["msg"].to_string();
+    assert!(
+        msg.contains("fails: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
+        "{msg}"
+    );
+    let again = call(&fake, all());
+    assert_eq!(
+        again.get("did"),
+        Some(&json!([format!("make an OSD of {DISK}"), "make pool vm"])),
+        "{again:?}"
+    );
+}
+
+#[test]
 fn who_takes_over_the_data_of_an_osd_has_its_class() {
     let (fake, ceph) = node();
     let mut args = all();

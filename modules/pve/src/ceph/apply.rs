@@ -11,7 +11,8 @@ use super::look::{conf, installed, status};
 use super::missing::{LISTS, STAGES, Step, has, pools};
 use super::place::Place;
 use super::{
-    Request, Service, ceph_json, firewall, last_lines, place, plan, pveceph, release, run_ceph, succession,
+    Request, Service, attempt, ceph_json, firewall, last_lines, place, plan, pveceph, release, run_ceph,
+    succession,
 };
 use crate::formats::ceph::{Disk, Status, WantedOsd, WantedPool};
 use crate::formats::storages::OwnCeph;
@@ -197,7 +198,7 @@ fn inherited(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<String>> {
 }
 
 fn create_osd(
-    run: &Run<'_>,
+    run: &mut Run<'_>,
     own: &str,
     osd: &WantedOsd,
     disk: &Disk,
@@ -225,8 +226,14 @@ fn create_osd(
         add("osds-per-device", count.to_string());
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    run.mark(attempt::MARK, &disk.path)?;
     let output = pveceph(run, &args)?;
-    ensure!(output.is_success(), "pveceph osd create fails: {}", last_lines(&output));
+    if !output.is_success() {
+        let left = attempt::take_back(run, own, true).err();
+        let left = left.map(|error| format!("; {} could not be emptied again: {error:#}", osd.device));
+        anyhow::bail!("pveceph osd create fails: {}{}", attempt::cause(&output), left.unwrap_or_default());
+    }
+    run.mark(attempt::MARK, "")?;
     let what = format!("{count} more OSD on {own} ({})", last_lines(&output));
     let is_new = |id: &&u32| !before.contains(id);
     wait(run, &what, |status| {

@@ -22,11 +22,14 @@ pub fn keep(run: &Run<'_>, folder: &str, directory: &str) -> anyhow::Result<Stri
     node.create_private_dir(folder)?;
     forget_partial(node, folder)?;
     let partial = format!("{path}{PARTIAL}");
+    // tar keeps the mode of a file that is there.
+    node.write(&partial, b"", crate::FileMode::Private)?;
     let args =
         ["--create", "--gzip", "--file", &partial, "--directory", "/", directory.trim_start_matches('/')];
     let output = node.run(&Cmd::new("tar", args, run.deadline.left(node)))?;
     // 1: a file changed while it was read, as pmxcfs' own logs do.
-    let is_made = matches!(output.code, Some(0 | 1)) && node.exists(&partial);
+    let is_made = matches!(output.code, Some(0 | 1))
+        && std::fs::metadata(node.path(&partial)).is_ok_and(|file| file.len() > 0);
     if !is_made {
         // Why there is none counts, not that this fails for the same reason.
         let _ = forget_partial(node, folder);

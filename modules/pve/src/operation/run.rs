@@ -213,7 +213,7 @@ impl<'a> Run<'a> {
         // Whoever tells it to end wants just this.
         self.node.hear_end();
         let mut text = format!("{error:#}");
-        if is_time_out(error)
+        if is_time_out_of_corosync(error)
             && let Some(tail) = corosync_tail(self.node)
         {
             text.push_str(&format!("; last log lines of corosync: {tail}"));
@@ -284,10 +284,18 @@ impl<'a> Run<'a> {
     }
 }
 
-fn is_time_out(error: &anyhow::Error) -> bool {
-    error
-        .chain()
-        .any(|cause| cause.is::<Expired>() || matches!(cause.downcast_ref(), Some(RunError::TimedOut { .. })))
+/// Whether corosync's log may say why time ran out: guests and Ceph's monitors have their own.
+fn is_time_out_of_corosync(error: &anyhow::Error) -> bool {
+    let awaited =
+        error.chain().find_map(|cause| match (cause.downcast_ref::<Expired>(), cause.downcast_ref()) {
+            (Some(expired), _) => Some(expired.what.to_lowercase()),
+            (_, Some(RunError::TimedOut { line, .. })) => Some(line.clone()),
+            _ => None,
+        });
+    awaited.is_some_and(|awaited| {
+        let has = |words: &[&str]| words.iter().any(|word| awaited.contains(word));
+        has(&["corosync", "quor", "votes", "pvecm add", "pvecm create"]) && !has(&["ceph", "monitor"])
+    })
 }
 
 fn is_shutting_down(node: &Node) -> bool {
@@ -306,4 +314,20 @@ pub(super) fn tail(node: &Node, unit: &str, lines: &str) -> Option<String> {
     let output = node.run(&Cmd::new("journalctl", args, Duration::from_secs(5))).ok()?;
     let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     (!lines.is_empty()).then(|| lines.join(" | "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_wait_for_corosync_gets_its_log() {
+        let waited = |what: &str| {
+            let expired =
+                Expired { what: what.to_owned(), last: "no quorum".to_owned(), waited: Duration::ZERO };
+            is_time_out_of_corosync(&anyhow::Error::new(expired).context("a step"))
+        };
+        assert!(waited("this node to have quorum"));
+        assert!(!waited("guest 100 to stop") && !waited("the monitor of pve1 to be in quorum"));
+    }
 }

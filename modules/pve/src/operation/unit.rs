@@ -62,7 +62,8 @@ pub(super) fn start<T: Task>(
         // Told to end, it lets what it has started come to its end, and undoes what it has done.
         "--property=KillMode=mixed".to_owned(),
         format!("--property=TimeoutStopSec={}", UNDO_TIME.as_secs() + 30),
-        "--property=UMask=0077".to_owned(),
+        // As in a shell, for Proxmox VE's tools. Our own files name their modes.
+        "--property=UMask=0022".to_owned(),
         "--".to_owned(),
         program,
         COMMAND.to_owned(),

@@ -76,9 +76,7 @@ pub fn ensure_distinct(disks: &[Disk]) -> anyhow::Result<()> {
 /// Ceph's packages; without it nothing of an encrypted OSD is open.
 pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
     let fault = disk.fault.as_deref().unwrap_or_default();
-    let is_idle =
-        ["there is", "it has partitions", "it is used by"].iter().any(|start| fault.starts_with(start));
-    if !is_idle && disk.osds.is_empty() {
+    if !is_idle(disk) && disk.osds.is_empty() {
         return "name another one".to_owned();
     }
     // Those of OSDs that run look no other than those of a Ceph that is gone.
@@ -103,6 +101,12 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
         "{first}, \"{wipe} && dd if=/dev/zero of={name} bs=1M count={head} && dd if=/dev/zero of={name} count={tail} \
          seek=$(($(blockdev --getsz {name})-{tail}))\" on the node wipes it"
     )
+}
+
+/// Whether something is on a disk that nobody uses at this moment.
+pub fn is_idle(disk: &Disk) -> bool {
+    let fault = disk.fault.as_deref().unwrap_or_default();
+    ["there is", "it has partitions", "it is used by"].iter().any(|start| fault.starts_with(start))
 }
 
 /// Whether two nodes see the same disk, as one of a SAN. A whole series of cheap disks may have the same `eui`, and virtual machines the same

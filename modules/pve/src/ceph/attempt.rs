@@ -1,0 +1,55 @@
+//! What a failed attempt at an OSD leaves: its cause, and a disk that is no OSD and not empty any more.
+
+use super::look::status;
+use super::missing::LISTS;
+use crate::operation::Run;
+use crate::tools::disks;
+use crate::{Cmd, Node, Output};
+
+/// Mark with the lasting name of the disk that was empty, while an OSD is made of it.
+pub(super) const MARK: &str = "ceph-disk";
+/// What ceph-volume prints behind this is about its way back (`objectstore/lvmbluestore.py`, `safe_prepare`).
+const ROLLBACK: &str = "Was unable to complete a new OSD";
+const LINES: usize = 4;
+
+/// What ceph-volume and its programs complained of. Its other lines may have keys.
+pub(super) fn cause(output: &Output) -> String {
+    let text = format!("{}\n{}", output.stdout, output.stderr);
+    let failed = text.split(ROLLBACK).next().unwrap_or_default();
+    let is_complaint = |line: &&str| line.starts_with("stderr: ") || line.starts_with("--> ");
+    let mut lines: Vec<&str> = failed.lines().map(str::trim).filter(is_complaint).collect();
+    lines.drain(..lines.len().saturating_sub(LINES));
+    lines
+        .extend(text.lines().map(str::trim).rfind(|line| line.starts_with("--> ") && line.contains("Error")));
+    lines.dedup();
+    let last = super::last_lines(output);
+    lines.retain(|line| !last.contains(line));
+    [lines, vec![&last]].concat().join(" | ")
+}
+
+/// Empties the marked disk again, unless Ceph has an OSD on it or somebody uses it. After a crash somebody may have had time to put
+/// something there: then it goes only if it is Ceph's.
+pub(super) fn take_back(run: &mut Run<'_>, own: &str, is_at_once: bool) -> anyhow::Result<()> {
+    let Some(path) = run.marked(MARK).filter(|path| !path.is_empty()).map(str::to_owned) else {
+        return Ok(());
+    };
+    // The kernel's name may be another disk's after a boot.
+    if is_at_once || path.starts_with("/dev/disk/by-id/") {
+        empty(run.node, own, &path, is_at_once)?;
+    }
+    run.mark(MARK, "")
+}
+
+fn empty(node: &Node, own: &str, path: &str, is_at_once: bool) -> anyhow::Result<()> {
+    let all = disks::list(node, own, LISTS)?;
+    let Ok(disk) = disks::find(&all, path) else { return Ok(()) };
+    let is_known = status(node)?.osds.values().flatten().any(|id| disk.osds.contains(id));
+    let is_of_ceph =
+        !disk.osds.is_empty() || disk.fault.as_ref().is_some_and(|fault| fault.contains("ceph_bluestore"));
+    let is_ours = is_of_ceph || is_at_once && disks::is_idle(disk);
+    if is_known || !is_ours || disk.databases + disk.logs > 0 {
+        return Ok(());
+    }
+    node.run_ok(&Cmd::new("ceph-volume", ["lvm", "zap", "--destroy", &disk.device], LISTS))?;
+    disks::clear(node, disk)
+}
