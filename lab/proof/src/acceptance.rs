@@ -2,6 +2,7 @@
 //! other tools than our own modules. This file owns the list and its running.
 
 mod access;
+mod announced;
 mod api_address;
 mod broken;
 mod ceph;
@@ -361,6 +362,7 @@ const LISTS: &[&[Scenario]] = &[
     interfaces::SCENARIOS,
     machines::SCENARIOS,
     day_after::SCENARIOS,
+    announced::SCENARIOS,
     api_address::SCENARIOS,
     deploy::SCENARIOS,
     own_role::SCENARIOS,

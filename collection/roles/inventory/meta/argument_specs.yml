@@ -34,14 +34,16 @@ argument_specs:
         type: str
         description:
           - IP address under which the other nodes reach this one, for C(/etc/hosts) and the API. A host variable.
-          - Default is C(ansible_host), or the inventory name, where that is an IP address of the node; else O(pve_link0); else the
-            address that the node's own name has there.
+          - By default a member keeps the address that its name has, and a new node takes its address in the members' network.
+          - Otherwise it is C(ansible_host), or the inventory name, where that is an IP address of the node; else O(pve_link0); else
+            the address that the node's own name has there.
       pve_link0:
         type: str
         description:
           - Address of this node on corosync's link 0, with an optional priority as in V(10.10.2.21,priority=20).
             The highest priority carries the traffic. A host variable.
-          - Default is O(pve_address). A cluster that was formed without link 0 stays so, and its new nodes join without.
+          - By default a member keeps its link, and a new node takes its address in that network; else O(pve_address).
+            A cluster that was formed without link 0 stays so, and its new nodes join without.
       pve_link1: &link
         type: str
         description: As O(pve_link0), for another link. All nodes have the same links.

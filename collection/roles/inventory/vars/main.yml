@@ -62,5 +62,5 @@ __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type
 # they are.
 __pve_ceph_checks: [ceph-monitors, ceph-osds, ceph-data, ceph-copies, ceph-space, ceph-health]
 __pve_ha_checks:
-  [ha-manager, ha-votes, ha-links, ha-networks, ha-services, ha-rules, ha-guests, ha-memory, ha-mail]
+  [ha-manager, ha-votes, ha-links, ha-networks, ha-timeouts, ha-services, ha-rules, ha-guests, ha-memory, ha-mail]
 __pve_upper_checks: "{{ __pve_ceph_checks + __pve_ha_checks }}"

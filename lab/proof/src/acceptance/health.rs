@@ -1,6 +1,6 @@
 //! Validation: a cluster that is broken in one way is found broken in that way, and found whole once it is repaired.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::form::await_members;
 use super::play::Run;
@@ -66,6 +66,26 @@ const FAULTS: &[Fault] = &[
     },
 ];
 
+/// Shell lines that break the last node and repair it, the one finding, and words of it.
+const UNUSABLE: [(&str, &str, &str, &str); 9] = [
+    ("harden 'HostKey /etc/ssh/ssh_host_ed25519_key'", "harden", "migration-login", "ssh_host_rsa_key"),
+    ("harden 'AllowTcpForwarding no'", "harden", "migration-login", "AllowTcpForwarding no"),
+    ("sed -i '1i echo Welcome' /root/.bashrc", "sed -i 1d /root/.bashrc", "migration-login", ".bashrc"),
+    ("systemctl stop pve-cluster", "systemctl start pve-cluster", "services-enabled", "sddc.pve.recover"),
+    (
+        "systemctl stop pve-cluster; touch /etc/pve/restored.cfg",
+        "rm /etc/pve/restored.cfg; systemctl start pve-cluster",
+        "services-enabled",
+        "move restored.cfg out",
+    ),
+    ("systemctl stop pveproxy", "systemctl start pveproxy", "services-enabled", "--now pveproxy"),
+    ("systemctl stop pvedaemon", "systemctl start pvedaemon", "services-enabled", "--now pvedaemon"),
+    ("systemctl stop pvestatd", "systemctl start pvestatd", "services-enabled", "--now pvestatd"),
+    ("systemctl stop corosync", "systemctl start corosync", "services-enabled", "--now corosync"),
+];
+const HARDEN: &str =
+    "harden() { echo \"$1\" >/etc/ssh/sshd_config.d/00-hardened.conf; systemctl reload ssh; }";
+
 /// What check.yml may print on a terminal, all lines of Ansible among them.
 const MOST_LINES: usize = 25;
 
@@ -115,5 +135,12 @@ pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
         println!("  {}: {}", fault.what, fault.id);
         whole(&format!("repaired-{}", fault.id))?;
     }
-    Ok(())
+    for (number, (break_it, repair_it, id, words)) in UNUSABLE.into_iter().enumerate() {
+        scene.sh(patient, &format!("{HARDEN}; {break_it}"))?;
+        let run = scene.play("check.yml", &format!("unusable-{number}")).run();
+        scene.sh(patient, &format!("{HARDEN}; {repair_it}"))?;
+        one_cause(&run?, id, &[&patient.name(), words]).with_context(|| break_it)?;
+        scene.healthy(&nodes)?;
+    }
+    whole("usable")
 }

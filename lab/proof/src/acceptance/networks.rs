@@ -52,7 +52,7 @@ fn ring_addresses(scene: &Scene<'_>, node: Node, link: u8) -> Result<Vec<String>
 }
 
 /// The lab's inventory without a word of links.
-fn without_links(scene: &Scene<'_>) -> Result<PathBuf> {
+pub(super) fn without_links(scene: &Scene<'_>) -> Result<PathBuf> {
     let own = scene.project.lab_inventory();
     let text = fs::read_to_string(&own).with_context(|| format!("can't read {}", own.display()))?;
     let words = |line: &str| {

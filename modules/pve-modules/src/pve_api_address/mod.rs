@@ -12,7 +12,7 @@ use pve::formats::check::Selection;
 use pve::formats::facts::NodeFacts;
 use pve::formats::finding::{fatal_lines, warning_lines};
 use pve::prepare::packages;
-use pve::tools::{keepalived, names};
+use pve::tools::names;
 use pve::{Deadline, Node, observe};
 
 use crate::audit::Entry;
@@ -52,11 +52,38 @@ fn remove(
     if !address::is_there(node) {
         return Ok(Outcome::unchanged("the API has no address of the cluster here"));
     }
-    let diff = Diff::text(keepalived::CONF, node.read(keepalived::CONF)?.unwrap_or_default(), "");
+    let gone = address::paths().into_iter().map(|path| (path, String::new())).collect();
+    let outcome = with_diffs(
+        node,
+        Outcome::changed("the cluster's address is removed from this node"),
+        gone,
+        "removed",
+    )?;
     if !call.check_mode {
         audited(node, args, steps, || address::remove(node, deadline))?;
     }
-    Ok(Outcome::changed("the cluster's address is removed from this node").diff(diff))
+    Ok(outcome)
+}
+
+/// Shows the files that change, and what becomes of the API's certificate.
+fn with_diffs(
+    node: &Node,
+    mut outcome: Outcome,
+    files: Vec<(String, String)>,
+    certificate: &str,
+) -> anyhow::Result<Outcome> {
+    for (path, text) in files {
+        let before = node.read(&path)?.unwrap_or_default();
+        if before != text {
+            outcome = outcome.diff(Diff::text(&path, before, text));
+        }
+    }
+    if address::certificate::is_foreign(node)? {
+        return Ok(outcome);
+    }
+    let folder = format!("/etc/pve/nodes/{}", names::own_name(node)?);
+    let line = format!("{folder}/pveproxy-ssl.pem, {folder}/pveproxy-ssl.key: {certificate}\n");
+    Ok(outcome.diff(Diff::text("the API's certificate", "", line)))
 }
 
 fn set_up(
@@ -88,22 +115,19 @@ fn set_up(
     let is_changed = !address::is_set_up(node, cluster, &instance)?;
     let mut outcome =
         Outcome::new(is_changed, format!("this node takes part in {address}")).with("checks", found);
-    for (path, text) in address::files(cluster, &instance)
-        .into_iter()
-        .filter(|(path, _)| is_changed && path == keepalived::CONF)
-    {
-        outcome = outcome.diff(Diff::text(&path, node.read(&path)?.unwrap_or_default(), text));
+    let missing = pve::tools::packages::missing(node, &["keepalived".to_owned()])?;
+    if is_changed {
+        outcome = with_diffs(node, outcome, address::files(cluster, &instance), "made for the address")?;
+        if !missing.is_empty() {
+            outcome = outcome.diff(Diff::text("packages", "", missing.join("\n") + "\n"));
+        }
     }
     if call.check_mode {
         return Ok(outcome);
     }
     if is_changed {
         audited(node, args, steps, || {
-            packages::install(
-                node,
-                &pve::tools::packages::missing(node, &["keepalived".to_owned()])?,
-                deadline,
-            )?;
+            packages::install(node, &missing, deadline)?;
             address::set_up(node, cluster, &instance, deadline)
         })?;
     }

@@ -4,6 +4,7 @@ use pve::fake::{Fake, golden};
 use pve::formats::base64;
 use pve::formats::certificate::fingerprint_of_pem;
 use pve::host::https::Reply;
+use pve::tools::keepalived;
 use pve::{Output, observe::gather::gather};
 use serde_json::{Map, Value, json};
 

@@ -5,9 +5,9 @@ mod spec;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::Node;
-use pve::cluster::claim;
 use pve::cluster::create::Request;
 use pve::cluster::work::Work;
+use pve::cluster::{claim, effects};
 use pve::operation::Operation;
 use pve::tools::names;
 use serde_json::{Value, json};
@@ -62,7 +62,12 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
             Ok(with_cluster(outcome, &result))
         }
     };
-    Ok(outcome?.with("address", address))
+    let outcome = outcome?.with("address", address);
+    Ok(if outcome.diff.is_empty() {
+        outcome
+    } else {
+        outcome.diff(Diff::text(effects::HEADING, "", effects::OF_CREATION))
+    })
 }
 
 /// Keeps the node for one who is about to form a cluster, or gives it free. Lies below /run: no change of the node.

@@ -125,6 +125,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
                                                          where it is not in the membership."]),
                 Ret::new("has_certificate", Kind::Bool, &["Whether the cluster has a certificate of it: without one \
                                                            its join is unfinished."]),
+                Ret::new("address", Kind::Str, &["The address of its name: as its pmxcfs announces it, else as C(/etc/hosts) has it."]),
             ]),
             Ret::new("qdevice", Kind::Bool, &["Whether a quorum device is configured."]),
             Ret::new("qdevice_host", Kind::Str, &["The QNetd host that it asks; C(null) without one."]),
@@ -142,9 +143,9 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
                      "peers": [{"nodeid": 2, "connected": true, "status": "connected", "latency": 412}]}]"#,
             ),
         Ret::new("pmxcfs", Kind::Dict, &["The cluster file system: whether it is mounted, what it says of quorum, \
-                                          the nodes on which it is online, and the address that it announces for \
-                                          this one."])
-            .sample(r#"{"mounted": true, "quorate": true, "online": ["pve1", "pve2"], "address": "10.10.1.21"}"#),
+                                          the nodes on which it is online, the address that it announces for \
+                                          this one, and files in its way while it is not mounted."])
+            .sample(r#"{"mounted": true, "quorate": true, "online": ["pve1", "pve2"], "address": "10.10.1.21", "in_the_way": []}"#),
         Ret::new("fingerprint", Kind::Str, &["SHA-256 fingerprint of the certificate that the API serves: \
                                               C(pveproxy-ssl.pem), else C(pve-ssl.pem)."]),
         Ret::new("ca_fingerprint", Kind::Str, &["SHA-256 fingerprint of C(/etc/pve/pve-root-ca.pem). Members of \

@@ -7,6 +7,8 @@ pub mod token_file;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::Node;
+use pve::cluster::belongings::{self, COPIES, Settings};
+use pve::cluster::effects;
 use pve::cluster::join::{self, How, Request, is_complete, stopped_proof};
 use pve::cluster::work::Work;
 use pve::credential::seal;
@@ -100,12 +102,24 @@ fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> 
         _ => entry::check(&mut session, call.check_mode, args, &mut links, &what)
             .map_err(|failure| with_stopped(node, &name, failure))?,
     };
+    let own = match plan {
+        Plan::Finish => Settings::new(),
+        _ => belongings::settings(node)?,
+    };
+    let diffs = |outcome: Outcome| match outcome.diff(forecast.diff(&name, &cluster)) {
+        outcome if plan == Plan::Finish => outcome,
+        outcome => outcome.diff(Diff::text(effects::HEADING, "", effects::OF_JOIN)),
+    };
     let Some(how) = how.filter(|_| !call.check_mode) else {
         let msg = match plan {
             Plan::Finish => format!("node {name:?} is a member of {cluster:?} and would be completed"),
-            _ => format!("node {name:?} would join cluster {cluster:?}"),
+            _ => {
+                let lost = belongings::lost(&own, None)
+                    .map(|lost| format!(", and lose {lost}; a copy stays in {COPIES}"));
+                format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default())
+            }
         };
-        return Ok(session.outcome(true, msg).diff(forecast.diff(&name, &cluster)).with("cluster", cluster));
+        return Ok(diffs(session.outcome(true, msg)).with("cluster", cluster));
     };
     let request = Request {
         cluster_name: cluster.clone(),
@@ -121,7 +135,12 @@ fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> 
         Plan::Finish => format!("node {name:?}, a member of {cluster:?} already, was completed"),
         _ => format!("node {name:?} joined cluster {cluster:?}"),
     };
-    Ok(with_proof(session.outcome(true, msg).diff(forecast.diff(&name, &cluster)), &result))
+    // It is a member, whether or not the cluster's settings can be read at this moment.
+    let lost = belongings::lost(&own, belongings::settings(node).ok().as_ref());
+    session
+        .warnings
+        .extend(lost.map(|lost| format!("{name} has lost by joining: {lost}. A copy is in {COPIES} on it")));
+    Ok(with_proof(diffs(session.outcome(true, msg)), &result))
 }
 
 fn with_stopped(node: &Node, name: &str, failure: Failure) -> Failure {

@@ -47,6 +47,52 @@ fn api() -> Value {
            "password": PASSWORD, "links": [{"number": 0, "address": "10.88.0.12"}]})
 }
 
+#[test]
+fn a_node_keeps_its_own_files_and_is_told_what_else_it_loses() {
+    for method in ["brokered", "api"] {
+        let fake = joiner();
+        with_peer(&fake, one_node().0, one_node().1);
+        fake.write("/etc/pve/nodes/pve2/host.fw", "[OPTIONS]\n");
+        fake.write("/etc/pve/storage.cfg", "dir: tank\n\tpath /srv/tank\n");
+        let args = if method == "api" { api() } else { brokered(&fake) };
+        let foretold = fields(run(&fake.node(), &checked(invocation(&MODULE, args.clone()), true)));
+        assert!(foretold["msg"].to_string().contains("and lose storage tank; a copy"), "{foretold:?}");
+        let result = call(&fake, args);
+        assert!(result["warnings"].to_string().contains("has lost by joining: storage tank."), "{result:?}");
+        assert_eq!(fake.machine().read("/etc/pve/nodes/pve2/host.fw"), "[OPTIONS]\n", "{method}");
+    }
+}
+
+#[test]
+fn sshd_ends_as_strict_as_a_member_s_can_be() {
+    const CONFIG: &str = "/etc/ssh/sshd_config";
+    for (before, after, is_warned) in
+        [("prohibit-password", "prohibit-password", false), ("no", "prohibit-password", true)]
+    {
+        let fake = joiner();
+        with_peer(&fake, one_node().0, one_node().1);
+        fake.write(CONFIG, format!("PermitRootLogin {before}\n"));
+        fake.on(|machine, cmd| {
+            if cmd.line().starts_with("pvecm add") {
+                machine.write(CONFIG, "PermitRootLogin yes\n");
+            }
+            let stdout = machine.read(CONFIG).to_lowercase() + "authorizedkeysfile .ssh/authorized_keys2\n";
+            (cmd.program == "sshd").then_some(Ok(pve::Output {
+                code: Some(0),
+                stdout,
+                stderr: String::new(),
+            }))
+        });
+        let result = call(&fake, api());
+        assert_eq!(fake.machine().read(CONFIG), format!("PermitRootLogin {after}\n"), "{result:?}");
+        assert_eq!(
+            json!(result.get("warnings")).to_string().contains("kept root out"),
+            is_warned,
+            "{result:?}"
+        );
+    }
+}
+
 fn with_peer(fake: &Fake, nodes: Value, status: Value) {
     with_peer_and_ha(fake, nodes, status, "idle");
 }

@@ -75,6 +75,7 @@ pub(crate) fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     let Waited { mut look, looks, is_unproven } = steps.attempt(node, "check until all is well", || {
         validate::wait_until_good(node, &expected, stable_for, deadline)
     })?;
+    validate::add_migration(node, &expected, is_report_only, &mut look);
     if has_backups {
         validate::add_backups(node, &expected, &mut look);
     }

@@ -102,12 +102,10 @@ fn look_and_apply(
         lines.push(format!("send a test message from {name}"));
     }
     let outcome = work.outcome(&lines, "the cluster's settings are as configured").with("checks", checks);
-    let (before, after) = there.compared(wanted);
-    Ok(if before == after {
-        outcome
-    } else {
-        outcome.diff(Diff::text("settings of the cluster", before, after))
-    })
+    let changed = there.compared(wanted).into_iter().filter(|(_, (before, after))| before != after);
+    Ok(changed.fold(outcome, |outcome, (file, (before, after))| {
+        outcome.diff(Diff::text(&format!("settings in {file}"), before, after))
+    }))
 }
 
 #[cfg(test)]

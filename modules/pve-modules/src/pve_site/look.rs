@@ -2,6 +2,7 @@
 
 use ansible_module::Failure;
 use pve::Node;
+use pve::cluster::belongings::{self, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -27,6 +28,9 @@ pub(super) struct Look {
     /// The role `node_prepare` has run before, on its own.
     pub is_prepared: bool,
     pub is_script_due: bool,
+    /// What it has in /etc/pve: of a member, only what a new node may have too.
+    #[serde(default)]
+    pub settings: Settings,
     /// The rest is known under the claim only.
     pub checked: Option<Checked>,
     pub measured: Option<Measured>,
@@ -52,8 +56,14 @@ pub(super) fn look_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Fai
 
 fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failure> {
     let (args, gathered) = (step.args, step.call(&pve_cluster_info::MODULE, json!({}))?);
+    let facts = step.adopt(gathered).remove("info").unwrap_or_default();
     let look = Look {
-        facts: step.adopt(gathered).remove("info").unwrap_or_default(),
+        settings: match facts["state"].as_str() {
+            Some("standalone") if facts["pmxcfs"]["mounted"] == true => belongings::settings(node)?,
+            Some("member") => belongings::common_settings(node)?,
+            _ => Settings::new(),
+        },
+        facts,
         variables: json!(args.variables),
         is_local: args.is_local,
         is_prepared: args.is_prepared,

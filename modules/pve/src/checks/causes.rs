@@ -96,6 +96,9 @@ const OF_QUORUM: [&str; 7] = [
     "ha-links",
 ];
 
+/// Checks that need no `/etc/pve`.
+const OF_THE_MACHINE: [&str; 3] = ["time-synchronised", "clocks-agree", "no-remnants"];
+
 /// What stops guests, and is reported whatever was accepted before: more may have failed since.
 const GRAVE: [&str; 2] = ["quorate", "ceph-data"];
 
@@ -239,9 +242,22 @@ fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
     };
     let is_silent = |name: &String| observed.iter().any(|node| node.node == *name && node.facts.is_none());
     let is_silent_or_own = |name: &String| is_silent(name) || cause.seen_by.contains(name);
+    let is_down = |unit: &str| {
+        let facts = observed
+            .iter()
+            .filter(|node| cause.seen_by.contains(&node.node))
+            .filter_map(|node| node.facts.as_ref());
+        facts.filter_map(|facts| facts.services.get(unit)).any(|service| !service.is_active())
+    };
     match cause.id.as_str() {
         OFF => blames(&is_silent),
-        UNREACHED => effect.id == "views-complete" && blames(&is_silent),
+        UNREACHED => {
+            ["views-complete", "migration-login"].contains(&effect.id.as_str()) && blames(&is_silent)
+        }
+        "services-enabled" if is_down("pve-cluster") => {
+            blames(&is_silent_or_own) || is_there && !OF_THE_MACHINE.contains(&effect.id.as_str())
+        }
+        "services-enabled" if effect.id == "certificates" => is_there && is_down("pveproxy"),
         "in-cluster" => blames(&is_silent_or_own),
         "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| is_out(observed, name)) => {
             blames(&is_silent_or_own) || is_there && is_of_membership(&effect.id)

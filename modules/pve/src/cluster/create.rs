@@ -7,8 +7,8 @@ use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::head_start;
 use crate::cluster::separation::separate;
+use crate::cluster::{effects, head_start};
 use crate::credential::authorized_keys;
 use crate::formats::corosync_conf::{self, AUTHKEY, CorosyncConf, LOCAL_CONF, LinkAddress, SHARED_CONF};
 use crate::formats::root_keys;
@@ -216,6 +216,7 @@ fn conclude(run: &mut Run<'_>, view: &View, name: &str) -> anyhow::Result<Value>
         Ok((api.fingerprint, api.to_string()))
     })?;
     hand_on_no_refusal(run)?;
+    effects::keep_root_login(run)?;
     snapshot::discard(run.node, run.id())?;
     Ok(json!({
         "cluster": view.cluster,

@@ -6,10 +6,12 @@
 
 pub mod admission;
 pub mod answer;
+pub mod belongings;
 pub mod claim;
 pub mod create;
 mod delist;
 pub mod dependents;
+pub mod effects;
 mod head_start;
 pub mod join;
 pub mod maintenance;

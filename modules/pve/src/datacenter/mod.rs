@@ -70,13 +70,12 @@ impl Config {
             .collect()
     }
 
-    /// The settings as they are and as they will be, one a line, without the password.
-    pub fn compared(&self, wanted: &Wanted) -> (String, String) {
-        let parts = [
-            self.migration.compared(&wanted.migration),
-            self.mail.compared(&wanted.mail),
-            self.backup.compared(&wanted.backup),
-        ];
-        parts.into_iter().unzip()
+    /// For each of the files: the settings as they are and as they will be, one a line, without the password.
+    pub fn compared(&self, wanted: &Wanted) -> [(String, (String, String)); 3] {
+        [
+            ("/etc/pve/datacenter.cfg".to_owned(), self.migration.compared(&wanted.migration)),
+            (format!("{}, {}", mail::TARGETS, mail::PASSWORDS), self.mail.compared(&wanted.mail)),
+            (backup::JOBS.to_owned(), self.backup.compared(&wanted.backup)),
+        ]
     }
 }

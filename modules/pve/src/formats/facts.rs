@@ -168,6 +168,9 @@ pub struct ClusterNode {
     /// Whether the cluster has a certificate of it: without one its join has not ended.
     #[serde(default)]
     pub has_certificate: bool,
+    /// The address of its name: as its pmxcfs announces it, else as /etc/hosts has it.
+    #[serde(default)]
+    pub address: Option<String>,
 }
 
 /// Votes.
@@ -222,6 +225,9 @@ pub struct Pmxcfs {
     /// The address that it gives the other nodes for this one; `None` on a node in no cluster.
     #[serde(default)]
     pub address: Option<String>,
+    /// What lies in /etc/pve while it is not mounted: pmxcfs does not start on top of that.
+    #[serde(default)]
+    pub in_the_way: Vec<String>,
 }
 
 /// A certificate.

@@ -26,5 +26,6 @@ pub mod replication;
 pub mod root_keys;
 pub mod sound_certificate;
 pub mod storages;
+pub mod timeouts;
 pub mod user_config;
 pub mod votequorum;

@@ -13,7 +13,7 @@ use crate::formats::finding::Finding;
 use crate::formats::guest_config::{self, GuestConfig};
 use crate::formats::ha_config::{Section, binding};
 use crate::formats::network::Network;
-use crate::formats::{ceph, votequorum};
+use crate::formats::{ceph, timeouts, votequorum};
 use crate::tools::guests::Kind;
 use crate::tools::mail::{self, Mail};
 use crate::tools::services;
@@ -39,6 +39,12 @@ pub const CHECKS: &[Check<Look>] = &[
         "ha-networks",
         "Corosync has two links, and one of them is not on a network of Ceph, whose traffic can hold up corosync's.",
         networks,
+    ),
+    Check::error(
+        "ha-timeouts",
+        "Corosync's token and consensus time-outs are less than 45 seconds together, so that it goes on before the watchdog resets \
+         all nodes; 30 and more are a warning.",
+        |subject| timeouts::finding(&CorosyncConf::parse(&subject.cluster.text)?),
     ),
     Check::error(
         "ha-services",

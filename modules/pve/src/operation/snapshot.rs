@@ -79,6 +79,16 @@ impl<'a> Snapshot<'a> {
         self.manifest.roots.iter().any(|root| root == path)
     }
 
+    /// What a file held that was taken into it.
+    pub fn content(&self, path: &str) -> anyhow::Result<Option<zeroize::Zeroizing<Vec<u8>>>> {
+        match self.manifest.entries.iter().find(|entry| entry.path == path).map(|entry| &entry.content) {
+            Some(Content::File(name)) => {
+                Ok(self.node.read_bytes(&format!("{}/{name}", self.dir))?.map(Into::into))
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Adds paths, with everything below them; one that does not exist is remembered as absent.
     pub fn take(&mut self, paths: &[&str]) -> anyhow::Result<()> {
         for path in paths {

@@ -4,13 +4,10 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
-use crate::formats::pmxcfs::Members;
 use crate::{Cmd, Deadline, Node, Output, Progress};
 
-const MEMBERS: &str = "/etc/pve/.members";
 /// One container that starts or ends at this moment has `pct list` fail for all (`PVE/LXC/Command.pm`).
 const UNSETTLED: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_secs(1);
@@ -125,21 +122,9 @@ pub fn fetch(
     there(node, name, kind, &["migrate", &vmid.to_string(), own], timeout)
 }
 
-/// Runs `qm` or `pct` on another member, by the connection that Proxmox VE itself has for a migration (PVE/SSHInfo.pm).
+/// Runs `qm` or `pct` on another member.
 fn there(node: &Node, name: &str, kind: Kind, words: &[&str], timeout: Duration) -> anyhow::Result<Output> {
-    let members = Members::parse(&node.read(MEMBERS)?.unwrap_or_default())?;
-    let address = members.nodelist.get(name).and_then(|member| member.ip.as_deref());
-    let address = address.with_context(|| format!("{MEMBERS} has no address of {name}"))?;
-    let (login, alias) = (format!("root@{address}"), format!("HostKeyAlias={name}"));
-    let known = format!("/etc/pve/nodes/{name}/ssh_known_hosts");
-    let (has_known, known) = (node.exists(&known), format!("UserKnownHostsFile={known}"));
-    let mut args = vec!["-e", "none", "-o", "BatchMode=yes", "-o", &alias];
-    if has_known {
-        args.extend(["-o", &known, "-o", "GlobalKnownHostsFile=none"]);
-    }
-    args.extend([login.as_str(), kind.program()]);
-    args.extend(words);
-    Ok(node.run(&Cmd::new("ssh", args, timeout))?)
+    super::member_ssh::run(node, name, &[&[kind.program()], words].concat(), timeout)
 }
 
 /// Asks a guest to shut down, and never takes its power away.

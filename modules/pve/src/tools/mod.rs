@@ -19,6 +19,7 @@ pub mod keepalived;
 pub mod links;
 pub mod lrm;
 pub mod mail;
+pub mod member_ssh;
 pub mod mounts;
 pub mod names;
 pub mod network;

@@ -41,13 +41,14 @@ pub struct Settings {
     pub allowed: Vec<String>,
     /// DenyUsers, in the same way.
     pub denied: Vec<String>,
+    /// A setting that keeps root from forwarding a socket, as a migration does.
+    pub against_tunnels: Option<String>,
 }
 
 /// Asks sshd what it does with a login of root from one address to another; `None` where there is no sshd. `Match` blocks go by
 /// these (sshd(8), `-C`), and one that asks for what is not given makes sshd fail.
 pub fn settings(node: &Node, from: &str, to: &str) -> anyhow::Result<Option<Settings>> {
-    // Without UseDNS, the default, the host is its address.
-    let login = format!("user=root,host={from},addr={from},laddr={to},lport=22");
+    let login = connection(from, to);
     match node.run(&Cmd::new("sshd", ["-T", "-C", login.as_str()], TIMEOUT)) {
         Ok(output) if output.is_success() => Ok(Some(parse(&output.stdout))),
         Ok(output) => Err(anyhow::anyhow!(
@@ -57,6 +58,11 @@ pub fn settings(node: &Node, from: &str, to: &str) -> anyhow::Result<Option<Sett
         Err(crate::RunError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Such a login for `-C`. Without UseDNS, the default, the host is its address.
+pub fn connection(from: &str, to: &str) -> String {
+    format!("user=root,host={from},addr={from},laddr={to},lport=22")
 }
 
 /// Reads the output of `sshd -T`: a line a keyword, in lower case.
@@ -76,7 +82,17 @@ pub fn parse(text: &str) -> Settings {
             Some(("pubkeyauthentication", value)) => settings.is_without_keys = value.trim() == "no",
             Some(("allowusers", users)) => settings.allowed.extend(users_in(users)),
             Some(("denyusers", users)) => settings.denied.extend(users_in(users)),
-            _ => {}
+            Some((keyword, value)) => {
+                let name = match (keyword, value.trim()) {
+                    ("allowtcpforwarding", "no" | "remote") => "AllowTcpForwarding",
+                    ("allowstreamlocalforwarding", "no" | "remote") => "AllowStreamLocalForwarding",
+                    ("disableforwarding", "yes") => "DisableForwarding",
+                    ("permitopen", places) if places != "any" => "PermitOpen",
+                    _ => continue,
+                };
+                settings.against_tunnels = Some(format!("{name} {}", value.trim()));
+            }
+            None => {}
         }
     }
     settings

@@ -8,7 +8,8 @@ mod preview;
 mod spelling;
 mod variables;
 
-use ansible_module::{Failure, Outcome};
+use ansible_module::{Diff, Failure, Outcome};
+use pve::cluster::effects;
 use pve::formats::facts::{ClusterState, NodeFacts};
 use pve::formats::inventory;
 use serde::Deserialize;
@@ -136,6 +137,13 @@ pub(super) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
             "the join method of {host} needs pve_join_password, root's password on the members: keep it in a vault, or use \
              pve_join_method=brokered, which needs none"
         )));
+    }
+    // Without a member that they could ask, these joins say nothing themselves.
+    if step.is_check
+        && earlier.is_none()
+        && parts.iter().any(|part| part.is_joining && !part.jobs.contains_key(&Job::Join))
+    {
+        step.outcome.diff.push(Diff::text("what changes on each node that joins", "", effects::OF_JOIN));
     }
     let mut expected = Vec::new();
     for name in decided.members.iter().chain(decided.plan.keys()).chain(&decided.absent) {

@@ -1,8 +1,9 @@
-//! What a person reads before anything changes: the cluster's name, its nodes and their links. Pure.
+//! What a person reads before anything changes: the cluster's name, its nodes and their links, and what they lose. Pure.
 
 use std::collections::BTreeMap;
 
 use ansible_module::Failure;
+use pve::cluster::belongings::{self, COPIES};
 use pve::formats::inventory::WantedNode;
 
 use super::{Decided, Host};
@@ -32,6 +33,13 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Re
     for (name, part, links) in rows {
         let links: Vec<String> = links.iter().map(|(number, at)| format!("link {number}: {at}")).collect();
         lines.push(format!("  {name:name_width$}  {part:part_width$}  {}", links.join(", ")));
+    }
+    for host in hosts.iter().filter(|host| decided.joins.contains(&host.name)) {
+        let lost = belongings::lost(&host.look.settings, primary.map(|primary| &primary.look.settings));
+        let name = &host.name;
+        lines.extend(
+            lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {COPIES} on it.")),
+        );
     }
     Ok(lines)
 }

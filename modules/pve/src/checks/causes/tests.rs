@@ -79,6 +79,27 @@ fn a_healthy_cluster_has_no_problem() {
 }
 
 #[test]
+fn a_service_that_is_down_is_one_problem() {
+    for (unit, own, of_others) in [
+        (
+            "pve-cluster",
+            &["quorate", "certificates", "pmxcfs-writable", "ha-services"][..],
+            &["members-complete", "views-agree"][..],
+        ),
+        ("pveproxy", &["certificates"], &[]),
+    ] {
+        let mut observed = cluster();
+        let down = crate::formats::facts::Service { active: "inactive".into(), ..Default::default() };
+        observed[1].facts.as_mut().unwrap().services.insert(unit.to_owned(), down);
+        own.iter().chain(&["services-enabled"]).for_each(|id| fails(&mut observed[1], id, "here", &[]));
+        of_others.iter().for_each(|id| fails(&mut observed[0], id, "of pve2", &["pve2"]));
+        assert_eq!(ids(&problems(&observed, &[])), ["services-enabled"], "{unit}");
+        fails(&mut observed[1], "time-synchronised", "it is not", &[]);
+        assert_eq!(ids(&problems(&observed, &[])), ["services-enabled", "time-synchronised"], "{unit}");
+    }
+}
+
+#[test]
 fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
     let found = problems(&without_last(), &[]);
     assert_eq!(

@@ -57,18 +57,20 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (Some(own), Some(views)) = (own, &subject.expected.views) else {
         return Finding::skipped("no views were given");
     };
-    let mut wrong = Vec::new();
+    let (mut wrong, mut about) = (Vec::new(), Vec::new());
     for view in views.iter().filter(|view| view.node != own.node) {
         let differences = own.differences(view);
         if !differences.is_empty() {
             wrong.push(format!("{} and {} differ in {}", own.node, view.node, differences.join(", ")));
+            about.push(view.node.clone());
         }
     }
     if wrong.is_empty() {
         return Finding::passed("all views show the same");
     }
-    Finding::failed(
+    Finding::failed_by(
         wrong.join("; "),
         "systemctl restart pve-cluster on the one that is behind: a member that pmxcfs does not reach keeps an old view",
+        about,
     )
 }

@@ -8,6 +8,7 @@ mod corosync;
 mod former;
 mod ha;
 mod members;
+mod migration;
 mod system;
 mod table;
 mod view;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use crate::datacenter::overdue;
 use crate::formats::check::{Check, Selection, describe};
 use crate::formats::facts::{ClusterConfig, NodeFacts};
-use crate::formats::finding::Finding;
+use crate::formats::finding::{Finding, Severity};
 use crate::observe::gather::gather;
 use crate::tools::corosync_log;
 use crate::{Deadline, Node, Progress};
@@ -28,12 +29,13 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// All of them, with those that are made where Ceph, high availability or backup jobs are in use.
 pub fn checks() -> Vec<Check> {
-    [describe(CHECKS), describe(ceph::CHECKS), ha::checks(), vec![overdue::CHECK]].concat()
+    [describe(CHECKS), vec![migration::CHECK], describe(ceph::CHECKS), ha::checks(), vec![overdue::CHECK]]
+        .concat()
 }
 
 /// Ids of the checks of Ceph, high availability and backups.
 pub fn upper_checks() -> impl Iterator<Item = &'static str> {
-    checks().into_iter().skip(CHECKS.len()).map(|check| check.id)
+    checks().into_iter().skip(CHECKS.len() + 1).map(|check| check.id)
 }
 
 /// What is expected of the cluster.
@@ -136,6 +138,20 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
     };
     // Why a view could not be read is the finding of `views-agree`.
     Look { facts, view: view.ok().flatten(), checks }
+}
+
+/// Adds whether guests can move to the next member. Not part of each look: waiting would not help. A cluster that is not used for that
+/// has been formed all the same, so it is an error only in a report.
+pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, look: &mut Look) {
+    let (selection, mut check) = (expected.selection(), migration::CHECK);
+    if !is_report {
+        check.severity = Severity::Warning;
+    }
+    let is_quorate = look.view.is_some() && look.facts.pmxcfs.quorate == Some(true);
+    // Who compares views has made this check with its own.
+    if is_quorate && expected.views.is_none() && !selection.skips_all(&[check]) {
+        look.checks.extend(migration::look(node, &look.facts).map(|found| selection.judge(&check, found)));
+    }
 }
 
 /// Adds whether the guests of this node have their backups. Not part of each look: it asks storages, which takes seconds, and waiting

@@ -32,7 +32,7 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 
 pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     anyhow::ensure!(!subject.facts.services.is_empty(), "systemd did not list the services");
-    let mut wrong = Vec::new();
+    let (mut wrong, mut units) = (Vec::new(), Vec::new());
     for name in OF_A_MEMBER {
         let state = subject.facts.services.get(name).cloned().unwrap_or_default();
         if !state.is_active() {
@@ -42,14 +42,24 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
             let word = if state.is_installed() { state.enabled.as_str() } else { "not installed" };
             wrong.push(format!("{name} is {word}"));
         }
+        units.extend((!state.is_active() || !state.is_enabled()).then_some(name));
     }
     if wrong.is_empty() {
         return Finding::passed(format!("{} run and are enabled", OF_A_MEMBER.join(", ")));
     }
-    Finding::failed(
-        wrong.join("; "),
-        "systemctl enable --now UNIT, and see journalctl -u UNIT for the reason",
-    )
+    let pmxcfs = &subject.facts.pmxcfs;
+    wrong.extend((!pmxcfs.mounted).then(|| "/etc/pve is not mounted".to_owned()));
+    let hint = match pmxcfs.in_the_way.join(", ").as_str() {
+        "" => format!(
+            "sddc.pve.recover starts what is down; by hand: systemctl enable --now {}. \"journalctl -u {}\" has the reason",
+            units.join(" "),
+            units[0]
+        ),
+        files => format!(
+            "move {files} out of /etc/pve, since pmxcfs does not start on top of files, then run sddc.pve.recover"
+        ),
+    };
+    Finding::failed(wrong.join("; "), hint)
 }
 
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {

@@ -12,7 +12,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::expect::Dialogue;
 use super::finish::{self, Api};
-use super::{ApiSecret, DATABASE, Request, turn, watch, withdraw};
+use super::{ApiSecret, DATABASE, Request, backup, turn, watch, withdraw};
 use crate::cluster::admission::Newcomer;
 use crate::cluster::create::link_value;
 use crate::formats::corosync_conf::{AUTHKEY, by_number};
@@ -75,6 +75,7 @@ pub(super) fn add(
         let id = run.id().to_owned();
         let mut snapshot = Snapshot::open(run.node, &id)?.context("the snapshot is gone")?;
         copy_quiet_database(run, &mut snapshot)?;
+        backup::prepare(run.node)?;
         Ok(((), "while nothing wrote to it".to_owned()))
     })?;
     run.step("pvecm add", |run| {
@@ -104,6 +105,7 @@ pub(super) fn add(
     })?;
     match (finish::is_complete(run.node, &request.node), api) {
         (false, _) => finish::complete(run, &request.node, api),
+        (true, _) if finish::put_back(run, &request.node)? => finish::restart_api(run, &["pveproxy"]),
         (true, Api::Awaited) => finish::wait_for_api(run),
         (true, Api::Begun) => Ok(()),
     }

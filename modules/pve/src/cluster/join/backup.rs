@@ -1,14 +1,15 @@
 //! What stays of pmxcfs' database when it makes way: beside PVE's own backups, under names of the same kind, the newest few.
 
+use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::Context;
 
 use super::DATABASE;
+use crate::cluster::belongings::COPIES as DIR;
 use crate::operation::{copies, journal};
 use crate::{Cmd, FileMode, Node};
 
-const DIR: &str = "/var/lib/pve-cluster/backup";
 const BEGINNING: &str = "config-";
 /// A dump's ending, and those of the files themselves.
 const DUMP: &str = ".sql.gz";
@@ -48,8 +49,15 @@ pub(super) fn move_database(node: &Node) -> anyhow::Result<()> {
     forget_old(node)
 }
 
-fn new(node: &Node) -> anyhow::Result<String> {
+/// A dump has all keys of the node, and Proxmox VE leaves its mode and that of the folder to the umask.
+pub(super) fn prepare(node: &Node) -> anyhow::Result<()> {
     node.create_private_dir(DIR)?;
+    std::fs::set_permissions(node.path(DIR), PermissionsExt::from_mode(0o700))
+        .with_context(|| format!("cannot close {DIR:?} to others"))
+}
+
+fn new(node: &Node) -> anyhow::Result<String> {
+    prepare(node)?;
     Ok(format!("{DIR}/{BEGINNING}{}", journal::unix_seconds(node)))
 }
 

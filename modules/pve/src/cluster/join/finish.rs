@@ -6,10 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use super::{logins, watch};
+use crate::cluster::belongings;
 use crate::formats::corosync_conf::SHARED_CONF;
 use crate::operation::Run;
+use crate::operation::snapshot::Snapshot;
 use crate::tools::{names, services};
-use crate::{Cmd, Deadline, Node, Progress, observe};
+use crate::{Cmd, Deadline, FileMode, Node, Progress, observe};
 
 /// How often PVE's certificate run is repeated: it loses races on /etc/pve/priv/authorized_keys with the other
 /// nodes, and then leaves a member without certificate.
@@ -108,13 +110,35 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Resul
     if let Some(text) = known_hosts {
         // PVE takes its link out of the way (`ssh_unmerge_known_hosts`): the list belongs to this node again.
         run.node.remove(KNOWN_HOSTS)?;
-        run.node.write(KNOWN_HOSTS, text.as_bytes(), crate::FileMode::Public)?;
+        run.node.write(KNOWN_HOSTS, text.as_bytes(), FileMode::Public)?;
     }
+    put_back(run, name)?;
     let units = if is_begun { &UNITS[1..] } else { &UNITS };
     match api {
         Api::Awaited => restart_api(run, units),
         Api::Begun => begin_restart(run, units),
     }
+}
+
+/// Gives the member the files again that were its own. Returns whether the API has another certificate by that.
+pub(super) fn put_back(run: &mut Run<'_>, name: &str) -> anyhow::Result<bool> {
+    let Some(snapshot) = Snapshot::open(run.node, run.id())? else { return Ok(false) };
+    let mut files = Vec::new();
+    for path in belongings::own_files(name) {
+        files.extend(snapshot.content(&path)?.map(|content| (path, content)));
+    }
+    if files.is_empty() {
+        return Ok(false);
+    }
+    run.step("put this node's own files back", |run| {
+        observe::wait_until_writable(run.node, run.deadline)?;
+        // pmxcfs gives them their mode.
+        files
+            .iter()
+            .try_for_each(|(path, content)| run.node.write(path, content, FileMode::Private).map(drop))?;
+        let paths: Vec<&str> = files.iter().map(|(path, _)| path.as_str()).collect();
+        Ok((paths.iter().any(|path| path.ends_with(".pem")), paths.join(", ")))
+    })
 }
 
 fn begin_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {

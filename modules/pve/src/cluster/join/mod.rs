@@ -25,7 +25,7 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::admission;
+use crate::cluster::{admission, belongings, effects};
 use crate::credential::seal;
 use crate::formats::corosync_conf::{LOCAL_CONF, LinkAddress};
 use crate::host::https::Fingerprint;
@@ -194,6 +194,7 @@ impl Operation for Request {
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;
                 snapshot.take(&[PVE_KEYS])?;
+                snapshot.take(&belongings::own_files(&self.node).each_ref().map(String::as_str))?;
                 Ok(((), "corosync's, sshd's and root's files".to_owned()))
             })?;
             run.step("keep root's keys on this node", |run| {
@@ -231,6 +232,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     // PVE writes the shared keys again for each node that joins, and may have brought back what was taken out.
     logins::let_in(run)?;
     logins::report_commands(run)?;
+    effects::keep_root_login(run)?;
     if let Err(error) = admission::turn::end(run.node, name, run.deadline) {
         run.warn(format!("other nodes may wait until this node's turn is obsolete: {error:#}"));
     }

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 
 use super::forecast::advice;
 use super::members::Cluster;
-use super::{Action, Decided, Decision, Forecast, Plan, Request, refusal, timeouts};
+use super::{Action, Decided, Decision, Forecast, Plan, Request, refusal};
 use crate::cluster::admission::{self, Newcomer, Standing};
 use crate::formats::corosync_conf::CorosyncConf;
 use crate::formats::facts::{ClusterState, Ha, NodeFacts};
 use crate::formats::inventory::WantedNode;
+use crate::formats::timeouts;
 
 /// Joins to a cluster that is there.
 pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut Decided, plan: &mut Plan) {

@@ -10,7 +10,6 @@ mod links;
 mod members;
 mod report;
 mod returning;
-mod timeouts;
 
 use std::collections::BTreeMap;
 

@@ -233,7 +233,17 @@ pub(super) fn listed_node(
         |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE);
     let stopped: Vec<&str> =
         OF_A_MEMBER.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
-    if !stopped.is_empty() && facts.operation.is_none() {
+    if stopped.contains(&"pve-cluster") && !facts.pmxcfs.in_the_way.is_empty() && facts.operation.is_none() {
+        let files = facts.pmxcfs.in_the_way.join(", ");
+        let finding = format!("pve-cluster not running, and it does not start while /etc/pve has {files}");
+        diagnosis.add(
+            Action::Person,
+            "service-down",
+            name,
+            finding,
+            "move that to another folder, and run this again",
+        );
+    } else if !stopped.is_empty() && facts.operation.is_none() {
         let stopped = stopped.join(" ");
         let (finding, remedy) = (format!("{stopped} not running"), format!("systemctl start {stopped}"));
         diagnosis.add(Action::Start, "service-down", name, finding, remedy);

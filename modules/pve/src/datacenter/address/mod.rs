@@ -28,7 +28,8 @@ const LOOK: Duration = Duration::from_secs(3);
 /// Nodes that start at the same moment all take the address, until they hear each other: keepalived speaks once a second.
 const STEADY: Duration = Duration::from_secs(5);
 
-fn paths() -> [String; 4] {
+/// Where they are.
+pub fn paths() -> [String; 4] {
     let unit = |name: &str, kind: &str| format!("/etc/systemd/system/{name}.{kind}");
     [unit(SERVICE, "service"), unit(RENEWAL, "service"), unit(RENEWAL, "timer"), CONF.to_owned()]
 }

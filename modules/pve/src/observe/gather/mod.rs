@@ -10,6 +10,7 @@ mod remnants;
 mod room;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::thread;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::formats::facts::{
     Service, UnendedOperation,
 };
 use crate::formats::pmxcfs::{self, Members, certificate as member_certificate};
-use crate::formats::{certificate, inventory};
+use crate::formats::{certificate, hosts_file, inventory};
 use crate::tools::cfgtool::{self, LinkStatus};
 use crate::tools::{cmapctl, names, network, packages, quorumtool, services, ssh_keys};
 use crate::{Node, operation};
@@ -171,7 +172,10 @@ fn read_pmxcfs(node: &Node, facts: &mut NodeFacts, problems: &mut Vec<String>) {
     let members = members.map(|text| keep(Members::parse(&text), problems)).unwrap_or_default();
     let address =
         members.nodelist.get(&facts.node).and_then(|own| own.ip.clone()).filter(|ip| !ip.is_empty());
-    facts.pmxcfs = Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address };
+    // A mount whose daemon has died can't be listed.
+    let in_the_way = if mounted { Vec::new() } else { node.list("/etc/pve").unwrap_or_default() };
+    facts.pmxcfs =
+        Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, in_the_way };
     let guests = keep(node.read("/etc/pve/.vmlist"), problems);
     facts.guests =
         guests.map(|text| keep(pmxcfs::parse_guests(&text, &facts.node), problems)).unwrap_or_default();
@@ -228,10 +232,20 @@ fn cluster(
     versions: &BTreeMap<u32, u64>,
 ) -> ClusterConfig {
     let text = conf.as_read();
+    // What keeps these from being read is among the problems already, or a finding of its own.
+    let read = |path: &str| node.read(path).ok().flatten().unwrap_or_default();
+    let (members, hosts) =
+        (Members::parse(&read("/etc/pve/.members")).unwrap_or_default(), read("/etc/hosts"));
+    let address = |name: &str| {
+        let announced = members.nodelist.get(name).and_then(|member| member.ip.clone());
+        let mut known = announced.into_iter().chain(hosts_file::addresses(&hosts, name));
+        known.find(|address| address.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback()))
+    };
     let nodes = conf.nodes().into_iter().map(|listed| ClusterNode {
         online: quorum.map(|quorum| quorum.members.contains(&listed.nodeid)),
         config_version: versions.get(&listed.nodeid).copied(),
         has_certificate: node.exists(&member_certificate(&listed.name)),
+        address: address(&listed.name),
         name: listed.name,
         nodeid: listed.nodeid,
         votes: listed.votes,

@@ -7,9 +7,9 @@ use serde::Deserialize;
 
 use super::{WantedLink, WantedNode};
 use crate::formats::corosync_conf::ConfNode;
-use crate::formats::facts::{ClusterConfig, ClusterNode, NodeFacts};
+use crate::formats::facts::{Address, ClusterConfig, ClusterNode, NodeFacts};
 use crate::formats::inventory::node_name;
-use crate::formats::network::is_same;
+use crate::formats::network::{Network, is_same};
 
 /// A host.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -48,14 +48,27 @@ fn node(host: &Host, cluster: Option<&ClusterConfig>) -> WantedNode {
     let name = name(host, cluster);
     let listed = cluster.and_then(|cluster| cluster.nodes.iter().find(|listed| listed.name == name));
     let given = host.links.clone().unwrap_or_default();
-    let address = address(host, &given, listed);
+    let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
+    let usual = address(host, &given, listed);
+    let (address, first_link) = match listed {
+        _ if host.address.is_some() => (usual.clone(), usual),
+        Some(listed) => {
+            let address = of_member(host, listed).unwrap_or(usual);
+            let link = listed.links.get(&0).filter(|link| is_address(link) && may_have(host, link));
+            (address.clone(), link.cloned().unwrap_or(address))
+        }
+        None => {
+            let address = beside(host, usual, members.iter().filter_map(|member| member.address.as_ref()));
+            (address.clone(), beside(host, address, members.iter().filter_map(|member| member.links.get(&0))))
+        }
+    };
     let mut links = given;
     // A cluster that was made without link 0 stays without it, and its new nodes have the links that it has.
     let has_other_links = cluster
         .and_then(|cluster| cluster.nodes.first())
         .is_some_and(|listed| !listed.links.is_empty() && !listed.links.contains_key(&0));
     if links.is_empty() || !has_other_links && !links.iter().any(|link| link.number == 0) {
-        links.insert(0, WantedLink { number: 0, address: address.clone(), priority: None });
+        links.insert(0, WantedLink { number: 0, address: first_link, priority: None });
     }
     WantedNode {
         name,
@@ -97,10 +110,7 @@ fn address(host: &Host, links: &[WantedLink], listed: Option<&ClusterNode>) -> S
         return address.clone();
     }
     let at = host.reached_at.as_deref().unwrap_or(&host.host);
-    let has_it = facts(host).is_none_or(|facts| {
-        facts.addresses.is_empty() || facts.addresses.iter().any(|own| is_same(&own.address, at))
-    });
-    if is_address(at) && has_it {
+    if is_address(at) && may_have(host, at) {
         return at.to_owned();
     }
     let first = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
@@ -111,6 +121,36 @@ fn address(host: &Host, links: &[WantedLink], listed: Option<&ClusterNode>) -> S
         .or_else(of_members)
         .or_else(|| links.first().map(|link| link.address.clone()))
         .unwrap_or_else(|| at.to_owned())
+}
+
+/// Whether nothing shows that an address is not the host's.
+fn may_have(host: &Host, address: &str) -> bool {
+    facts(host).is_none_or(|facts| {
+        facts.addresses.is_empty() || facts.addresses.iter().any(|own| is_same(&own.address, address))
+    })
+}
+
+/// The address that a member's name has. Migrations and the other members' APIs go there, however the list's owner reaches it.
+fn of_member(host: &Host, listed: &ClusterNode) -> Option<String> {
+    let Some(facts) = facts(host) else { return listed.address.clone() };
+    // A new installation under a member's name is no member.
+    facts.cluster.as_ref()?;
+    let (announced, named) = (facts.pmxcfs.address.iter(), &facts.name_addresses);
+    let mut known = announced.clone().filter(|address| named.contains(address)).chain(named).chain(announced);
+    known.find(|address| facts.addresses.iter().any(|own| is_same(&own.address, address))).cloned()
+}
+
+/// A new node's address in the network where members have theirs; the usual one where that is there, or no other is.
+fn beside<'m>(host: &Host, usual: String, members: impl Iterator<Item = &'m String> + Clone) -> String {
+    let is_near = |own: &&Address| {
+        Network::of(&own.address, own.prefix)
+            .is_some_and(|network| members.clone().any(|other| network.contains(other)))
+    };
+    let near: Vec<&Address> = facts(host).iter().flat_map(|facts| &facts.addresses).filter(is_near).collect();
+    match near.first() {
+        Some(first) if !near.iter().any(|own| is_same(&own.address, &usual)) => first.address.clone(),
+        _ => usual,
+    }
 }
 
 fn is_address(text: &str) -> bool {

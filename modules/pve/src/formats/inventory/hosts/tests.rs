@@ -47,6 +47,26 @@ fn an_address_that_only_the_controller_knows_is_not_the_node_s() {
 }
 
 #[test]
+fn a_cluster_on_a_private_network_stays_there_and_gets_new_nodes_there() {
+    let listed = |id: u8| {
+        let address = format!("10.89.0.1{id}");
+        json!({"name": format!("pve{id}"), "nodeid": id, "votes": 1, "links": {"0": address}, "address": address})
+    };
+    let mut member = info("pve1", 1);
+    member["cluster"] = json!({"name": "prod", "nodes": [listed(1), listed(2)]});
+    member["name_addresses"] = json!(["10.89.0.11"]);
+    let mut hosts = json!([
+        {"host": "pve1", "reached_at": "10.88.0.11", "info": member},
+        {"host": "pve2", "reached_at": "10.88.0.12"},
+        {"host": "pve3", "reached_at": "10.88.0.13", "info": info("pve3", 3)},
+    ]);
+    let private = [1, 2, 3].map(|id| format!(r#"pve{id} 10.89.0.1{id} {{0: "10.89.0.1{id}"}}"#));
+    assert_eq!(describe(&read(hosts.clone())), private);
+    hosts[0]["address"] = json!("10.88.0.11");
+    assert_eq!(read(hosts)[0].address, "10.88.0.11");
+}
+
+#[test]
 fn a_second_link_comes_beside_the_first() {
     let links = json!([{"number": 1, "address": "10.89.0.11"}]);
     let hosts =

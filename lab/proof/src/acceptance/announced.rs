@@ -1,0 +1,164 @@
+//! Nodes that somebody has set up before: what a playbook changes on them was in its preview, and what runs is kept.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::Scenario;
+use super::networks::without_links;
+use super::scene::{PASSWORD, Scene, same};
+use crate::lab::{LINKS, Node};
+
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "announced",
+        what: "each difference that site, network and datacenter make was in their preview, and a joining node keeps its own files",
+        run: each_difference,
+    },
+    Scenario {
+        name: "taken-over",
+        what: "a cluster that was made by hand on a private network stays there, and gets its next node there",
+        run: private,
+    },
+];
+
+const STRICT: &str = "sed -i 's/^PermitRootLogin.*/PermitRootLogin prohibit-password/' /etc/ssh/sshd_config; \
+                      chmod 600 /etc/ssh/sshd_config; chmod 640 /etc/network/interfaces; systemctl reload ssh";
+const OWN: &str = r"set -e; cd /etc/pve; mkdir -p /srv/tank
+    printf '\ndir: tank\n\tpath /srv/tank\n\tcontent backup\n' >>storage.cfg
+    printf 'user:jane@pve:1:0::::::\ntoken:jane@pve!ci:0:1::\n' >>user.cfg
+    printf 'vzdump: nightly\n\tall 1\n\tschedule 02:00\n\tstorage tank\n' >jobs.cfg
+    printf '[OPTIONS]\nnosmurfs: 1\n' >local/host.fw
+    openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=bought -days 90 -keyout /root/key -out /root/pem 2>/dev/null
+    cp /root/key local/pveproxy-ssl.key; cp /root/pem local/pveproxy-ssl.pem; systemctl restart pveproxy";
+const LOST: &str = "job nightly; storage tank; token jane@pve!ci; user jane@pve. A copy";
+/// What daemons do, whatever their files say.
+const EFFECTIVE: &str = "sshd -T; stat -c '%n %a %U' /etc/ssh/sshd_config /etc/network/interfaces; chronyd -p; \
+                         cd /etc/pve/local; cat host.fw pveproxy-ssl.* 2>/dev/null; true";
+
+fn each_difference(scene: &Scene<'_>) -> Result<()> {
+    let mut nodes = Vec::new();
+    // By our own steps, and by Proxmox VE's.
+    for method in ["brokered", "api"] {
+        nodes = scene.fresh(2)?;
+        nodes.iter().try_for_each(|node| scene.sh(*node, STRICT).map(drop))?;
+        scene.sh(nodes[1], OWN)?;
+        let effective = || nodes.iter().map(|node| scene.sh(*node, EFFECTIVE)).collect::<Result<Vec<_>>>();
+        let before = effective()?;
+        let variables = json!({"pve_join_method": method, "pve_join_password": PASSWORD}).to_string();
+        for output in previewed(scene, &nodes, "site", &variables)? {
+            ensure!(
+                output.split_whitespace().collect::<Vec<_>>().join(" ").contains(LOST),
+                "{method}: no {LOST:?} in:\n{output}"
+            );
+        }
+        same("what the daemons do", &before, &effective()?)?;
+        let served = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
+        scene.until(nodes[1], served)?;
+        let copies = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
+        same("mode of the copies' folder, and their number", &"700\n1", &scene.sh(nodes[1], copies)?.trim())?;
+    }
+    for node in &nodes {
+        scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
+    }
+    let bridge = json!({"pve_networks": [{"name": "vmbr1", "ports": ["nic1"]}]});
+    previewed(scene, &nodes, "network", &bridge.to_string())?;
+    scene.lab.offer(&nodes, &["keepalived"])?;
+    for node in &nodes {
+        scene.sh(*node, "apt-get install --yes keepalived")?;
+        scene.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER)?;
+        scene.sh(*node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+        scene.until(*node, "ss -ltn | grep -q :25")?;
+    }
+    let settings = json!({
+        "pve_migration_network": LINKS[1].subnet(), "pve_backup_storage": "local", "pve_api_address": LINKS[0].address(200),
+        "pve_notification_mail": "admin@example.org", "pve_monitoring_smarthost": "127.0.0.1:25",
+    });
+    previewed(scene, &nodes, "datacenter", &settings.to_string())?;
+    scene.lab.down(false)
+}
+
+/// Plays with `--check --diff`, then without; what both printed.
+fn previewed(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str) -> Result<[String; 2]> {
+    let play = |label: &str| {
+        scene.play(&format!("{playbook}.yml"), &format!("{playbook}{label}")).args(["-e", variables])
+    };
+    let files = || nodes.iter().map(|node| scene.lab.snapshot(*node)).collect::<Result<Vec<_>>>();
+    let before = files()?;
+    let preview = play("-check").args(["--check", "--diff"]).succeed()?.output;
+    let run = play("").succeed()?.output;
+    let named: BTreeSet<&str> =
+        preview.split([' ', '\n', ',', ':', '(', ')']).filter(|word| word.starts_with('/')).collect();
+    let (mut changes, mut silent) = (0, Vec::new());
+    for ((node, before), after) in nodes.iter().zip(before).zip(files()?) {
+        let (before, after): (BTreeSet<&str>, BTreeSet<&str>) =
+            (before.lines().collect(), after.lines().collect());
+        for line in before.symmetric_difference(&after) {
+            let path = line.split(' ').next().unwrap_or_default();
+            let is_named = |name: &&str| match name.strip_suffix('/') {
+                // Only a node that joins loses all of it.
+                Some("/etc/pve") if *node == nodes[0] => false,
+                Some(folder) => path == folder || path.starts_with(name),
+                // A folder comes with its file, and a unit with the link that enables it.
+                None => {
+                    *name == path
+                        || name.starts_with(&format!("{path}/"))
+                        || line.ends_with(&format!(" -> {name}"))
+                }
+            };
+            changes += 1;
+            silent.extend((!named.iter().any(is_named)).then(|| format!("{node}: {line}")));
+        }
+    }
+    ensure!(changes > 0, "{playbook} has changed nothing");
+    ensure!(silent.is_empty(), "the preview of {playbook} does not name:\n{}", silent.join("\n"));
+    Ok([preview, run])
+}
+
+fn private(scene: &Scene<'_>) -> Result<()> {
+    let nodes = scene.fresh(3)?;
+    let private: Vec<String> = nodes.iter().map(|node| node.address(LINKS[1])).collect();
+    let names = format!("{} pve1.example.net pve1\n{} pve2.example.net pve2", private[0], private[1]);
+    for node in &nodes[..2] {
+        scene.sh(
+            *node,
+            &format!(
+                "set -e; text=$(grep -vw {node} /etc/hosts; echo '{names}'); echo \"$text\" >/etc/hosts; systemctl restart pve-cluster; \
+                 pvecm updatecerts --force; systemctl restart pveproxy"
+            ),
+        )?;
+    }
+    let key = scene.sh(nodes[1], "cat /root/.ssh/id_rsa.pub")?;
+    scene.sh(
+        nodes[0],
+        &format!(
+            "echo '{key}' >>/root/.ssh/authorized_keys; pvecm create sddc-cluster --link0 {}",
+            private[0]
+        ),
+    )?;
+    scene.until(nodes[0], "grep -q '\"quorate\": 1' /etc/pve/.members")?;
+    let (first, second) = (&private[0], &private[1]);
+    scene.sh(
+        nodes[1],
+        &format!(
+            "ssh-keyscan {first} >>/root/.ssh/known_hosts; pvecm add {first} --use_ssh --link0 {second}"
+        ),
+    )?;
+    let inventory = without_links(scene)?;
+    scene.play("site.yml", "site").inventory(inventory.clone()).succeed()?;
+    // What is not known of a member in this run is known to the others.
+    let limited =
+        scene.play("site.yml", "limited").inventory(inventory).args(["--limit", "pve1"]).succeed()?;
+    same("changes of a run on one member", &Vec::<String>::new(), &limited.changed)?;
+    for node in &nodes {
+        let resolved = scene.sh(
+            *node,
+            "for name in pve1 pve2 pve3; do getent ahostsv4 $name | awk '{ print $1; exit }'; done",
+        )?;
+        same("the addresses of the names", &private, &resolved.lines().map(str::to_owned).collect())?;
+        let links = scene.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
+        same("the addresses of link 0", &private, &links.lines().map(str::to_owned).collect())?;
+    }
+    scene.lab.down(false)
+}
