@@ -63,13 +63,17 @@ WHAT = "{{ or .Annotations.summary .Labels.alertname }}"
 TITLE = (
     "{{ with .CommonLabels.cluster }}{{ . }}: {{ end }}"
     '{{ if eq .Status "firing" }}{{ with index .Alerts.Firing 0 }}' + WHAT + "{{ end }}"
-    "{{ if gt (len .Alerts.Firing) 1 }} (1 of {{ len .Alerts.Firing }}){{ end }}"
+    "{{ if and (gt (len .Alerts.Firing) 1) (not .CommonAnnotations.summary) }}"
+    " (1 of {{ len .Alerts.Firing }}){{ end }}"
     "{{ else }}resolved: {{ with index .Alerts 0 }}" + WHAT + "{{ end }}{{ end }}"
 )
+# One cause on several nodes is an alert for each, with the same summary: that is written once.
+IF_NEW = "{{ $what := or .Annotations.summary .Labels.alertname }}{{ if ne $what $last }}{{ $last = $what }}"
 # The first line says what is wrong, the next what to do.
 TEXT = (
-    "{{ range .Alerts.Firing }}" + WHAT + "\n{{ .Annotations.description }}\n\n{{ end }}"
-    "{{ range .Alerts.Resolved }}Resolved: " + WHAT + "\n\n{{ end }}"
+    '{{ $last := "" }}{{ range .Alerts.Firing }}' + IF_NEW + "{{ $what }}\n"
+    "{{ .Annotations.description }}\n\n{{ end }}{{ end }}"
+    '{{ $last = "" }}{{ range .Alerts.Resolved }}' + IF_NEW + "Resolved: {{ $what }}\n\n{{ end }}{{ end }}"
 )
 BELOW_TITLE = (
     "{{ if gt (len .Alerts) 1 }}" + TEXT + "{{ else }}{{ with index .Alerts 0 }}"

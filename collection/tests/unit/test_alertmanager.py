@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Who is told, how and how often: by the filter, and by Debian's own Alertmanager and promtool."""
+"""Who is told, how and how often: by the filter, and by Debian's own Alertmanager."""
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -12,9 +11,9 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 import yaml
 from ansible_collections.sddc.pve.plugins.filter.alertmanager import alertmanager
+from debian_programs import program
 
 HERE = Path(__file__).resolve()
-RULES = HERE.parents[2] / "roles/monitoring/files"
 MAIL = {"mail": "admin@example.org", "smarthost": "localhost:25"}
 LOGIN = {"login": "jane", "password": 'x{{ y }}: "ß"'}
 
@@ -179,32 +178,6 @@ def test_ntfy_is_told_how_to_make_a_text():
     assert "{{ .annotations.summary }}\n{{ .annotations.description }}" in form["m"][0]
 
 
-def program(folder, package, name):
-    """A program of Debian's. Its package is unpacked only: installed, it would start a service."""
-    if found := shutil.which(name):
-        return found
-    if not shutil.which("apt-get"):
-        pytest.skip("needs Debian")
-    for one in package.split():
-        subprocess.run(["apt-get", "-qq", "download", one], cwd=folder, check=False, capture_output=True)
-    for file in folder.glob("*.deb"):
-        subprocess.run(["dpkg-deb", "-x", file, folder], check=True)
-    return folder / "usr/bin" / name
-
-
-@pytest.fixture(scope="module")
-def promtool(tmp_path_factory):
-    # It has a package of its own since Debian 13.
-    return program(tmp_path_factory.mktemp("prometheus"), "promtool prometheus", "promtool")
-
-
-@pytest.mark.parametrize("name", ["sddc_pve", "sddc_pve_ceph"])
-def test_the_rules_tell_a_cause_once(promtool, name):
-    command = [promtool, "test", "rules", RULES / f"{name}.rules.test.yml"]
-    done = subprocess.run(command, check=False, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
 @pytest.fixture(scope="module")
 def real(tmp_path_factory):
     if os.geteuid() != 0:
@@ -289,3 +262,10 @@ def test_what_fails_together_is_one_message_and_what_was_accepted_none(tmp_path,
     # Warnings wait for half a minute, in case there are more of them.
     mail = told(tmp_path, real, wanted, *alerts, quiet=35)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong (1 of 3)"
+
+
+def test_one_cause_on_several_nodes_is_said_once(tmp_path: Path, real: dict[str, str]) -> None:
+    alerts = [alert("PveNoQuorum", "critical", node=node) for node in ("pve1", "pve2", "pve3")]
+    mail = told(tmp_path, real, MAIL, alerts, quiet=2)
+    assert mail["Subject"] == "homelab: PveNoQuorum is wrong"
+    assert mail["text"].strip().splitlines() == ["PveNoQuorum is wrong", "Do something."]

@@ -1,6 +1,7 @@
 ---
 # Alerts of sddc.pve, each with what helps. For any Prometheus that asks the nodes' exporters, with the labels `node` and `cluster`.
-# A cause is reported once: what follows from it is left out here.
+# A cause is reported once: what follows from it is left out here. An alert about a node has the label `node`; where one cause hits several
+# nodes, their alerts begin together and have one summary, which Alertmanager sends as one message.
 groups:
   - name: sddc_pve
     rules:
@@ -57,7 +58,7 @@ groups:
       - alert: PveNoQuorum
         # Not while the only votes that lack are those of nodes that restart in maintenance.
         expr: >-
-          count by (cluster) (sddc_pve:without_quorum) unless on (cluster)
+          count by (cluster, node) (sddc_pve:without_quorum) unless on (cluster)
           max by (cluster) (sddc_pve_votes_present - sddc_pve_votes_expected) + count by (cluster) (sddc_pve:node_in_maintenance
           and on (cluster, node) min_over_time(up{job="sddc_pve"}[10m]) == 0) >= 0
         labels: {severity: critical}
@@ -81,12 +82,25 @@ groups:
           summary: "No node of {{ $labels.cluster }} answers"
           description: Check their power, and the network between them and the monitoring host.
 
-      - alert: PveLinkDown
-        # Without any link it is the node that is missing.
+      # Without any link it is the node that is missing.
+      - record: sddc_pve:link_reported_down
         expr: >-
-          count by (cluster, link) (sddc_pve_link_up == 0
+          count by (cluster, link, node, peer) (sddc_pve_link_up == 0
           and on (cluster, node, peer) max by (cluster, node, peer) (sddc_pve_link_up) == 1
           unless on (cluster, node) sddc_pve:node_away unless on (cluster, peer) sddc_pve:node_away)
+
+      # In both directions, whichever end has noticed.
+      - record: sddc_pve:link_down
+        expr: >-
+          max by (cluster, link, node, peer) (sddc_pve:link_reported_down or label_replace(label_replace(label_replace(
+          sddc_pve:link_reported_down, "from", "$1", "node", "(.*)"), "node", "$1", "peer", "(.*)"), "peer", "$1", "from", "(.*)"))
+
+      - alert: PveLinkDown
+        # The fault is at the end that has lost more peers on this link. If neither has, both are named.
+        expr: >-
+          count by (cluster, link, node) (
+          sddc_pve:link_down * on (cluster, link, node) group_left () count by (cluster, link, node) (sddc_pve:link_down)
+          >= on (cluster, link, peer) group_left () count by (cluster, link, peer) (sddc_pve:link_down))
         for: 30s
         labels: {severity: warning, check: links-connected}
         annotations:
@@ -117,11 +131,12 @@ groups:
             sddc.pve.monitoring" sets it up again.
 
       - alert: PveCertificateEnds
-        # In days. Proxmox VE renews its own by night when 14 are left. All nodes have the same authority.
+        # In days. Proxmox VE renews its own by night when 14 are left, and gets two nights for that. All nodes have the same authority.
         expr: >-
           floor((sddc_pve_certificate_end_timestamp_seconds{file!="pve-root-ca.pem"} unless on (cluster, node) sddc_pve:node_not_listed
           or min by (cluster, file) (sddc_pve_certificate_end_timestamp_seconds{file="pve-root-ca.pem"}
-          unless on (cluster, node) sddc_pve:node_not_listed)) / 86400 - time() / 86400) < 12
+          unless on (cluster, node) sddc_pve:node_not_listed)) / 86400 - time() / 86400) < 14
+          unless on (cluster, node, file) sddc_pve_certificate_end_timestamp_seconds{file="pve-ssl.pem"} - time() >= 12 * 86400
         labels: {severity: warning, check: certificates}
         annotations:
           summary: >-
@@ -146,18 +161,31 @@ groups:
           description: >-
             See "systemctl status pve-cluster" on it. "ansible-playbook -i hosts.ini sddc.pve.recover" says what to do.
 
-      - alert: PveCheckFailed
-        # Left out: what another alert tells, as of a certificate that ends; how the cluster was built, which is no fault (ha-networks); and
-        # what high availability does while a node is away.
+      # Left out: what another alert tells, as of a certificate that ends; one that Proxmox VE will renew; and what high
+      # availability does while a node is away.
+      - record: sddc_pve:check_failing
         expr: >-
-          max by (cluster, check) (
-          (sddc_pve_check_failed{check!~"quorate|members-complete|links-connected|in-cluster|certificates|ha-links|ha-networks"} == 1
-          or (sddc_pve_check_failed{check="certificates", severity="error"} == 1
-          unless on (cluster, node) sddc_pve_certificate_end_timestamp_seconds - time() < 12 * 86400))
+          max by (cluster, node, check) (
+          (sddc_pve_check_failed{check!~"quorate|members-complete|links-connected|in-cluster|certificates|ha-links"} == 1
+          or (sddc_pve_check_failed{check="certificates"} == 1
+          unless on (cluster, node) sddc_pve_certificate_end_timestamp_seconds{file="pve-ssl.pem"} - time() < 12 * 86400
+          unless on (cluster, node) sddc_pve_certificate_end_timestamp_seconds{file!="pve-ssl.pem"} - time() < 14 * 86400
+          unless (sddc_pve_check_failed{severity="warning"}
+          and on (cluster, node) sddc_pve_certificate_end_timestamp_seconds{file="pve-ssl.pem"} - time() < 31 * 86400)))
           unless on (cluster, node) sddc_pve_votes_present < sddc_pve_votes_needed
           unless on (cluster, node) sddc_pve:node_away)
           unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current"} and on (cluster) sddc_pve:node_away)
-        for: 3m
+
+      # When the first node found it.
+      - record: sddc_pve:check_failing_since
+        expr: >-
+          sddc_pve:check_failing_since and on (cluster, check) sddc_pve:check_failing
+          or on (cluster, check) max by (cluster, check) (sddc_pve:check_failing) * time()
+
+      - alert: PveCheckFailed
+        # Three minutes after that. Each node looks at its own time, and all that find it within two are reported together.
+        expr: sddc_pve:check_failing and on (cluster, check) time() - sddc_pve:check_failing_since >= 120
+        for: 1m
         labels: {severity: warning}
         annotations:
           summary: >-

@@ -15,9 +15,14 @@ tests:
       - {series: 'ceph_osd_up{ceph_daemon="osd.1"}', values: 1x150}
       - {series: 'ceph_osd_numpg{ceph_daemon="osd.0", job="ceph"}', values: 10x150}
       - {series: 'ceph_osd_numpg{ceph_daemon="osd.1", job="ceph"}', values: 100x150}
+      - {series: 'ceph_osd_stat_bytes{ceph_daemon="osd.0", job="ceph"}', values: 1000x150}
+      - {series: 'ceph_osd_stat_bytes{ceph_daemon="osd.1", job="ceph"}', values: 10000x150}
+      - {series: 'ceph_osd_metadata{ceph_daemon="osd.0", hostname="pve1"}', values: 1x150}
       - {series: 'ceph_osd_metadata{ceph_daemon="osd.1", hostname="pve1"}', values: 1x150}
-      - {series: 'node_network_receive_drop_total{device="tap100i0", node="pve1"}', values: 0+3000x150}
-      - {series: 'node_network_receive_packets_total{device="tap100i0", node="pve1"}', values: 0+3000x150}
+      - {series: 'node_network_receive_drop_total{job="sddc_pve", device="tap100i0", node="pve1"}', values: 0+3000x150}
+      - {series: 'node_network_transmit_drop_total{job="sddc_pve", device="tap100i0", node="pve1"}', values: 0x150}
+      - {series: 'node_network_transmit_packets_total{job="sddc_pve", device="tap100i0", node="pve1"}', values: 0x150}
+      - {series: 'node_network_receive_packets_total{job="sddc_pve", device="tap100i0", node="pve1"}', values: 0+3000x150}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[75m])', eval_time: 75m, exp_samples: []}
 
@@ -61,14 +66,14 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 9m
         exp_samples: &disk
-          - {labels: 'ALERTS{alertname="CephOSDDown", alertstate="firing", severity="warning", check="ceph-osds", ceph_daemon="osd.1"}', value: 1}
+          - {labels: 'ALERTS{alertname="CephOSDDown", alertstate="firing", severity="warning", check="ceph-osds", ceph_daemon="osd.1", node="pve2"}', value: 1}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 35m, exp_samples: *disk}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 90m, exp_samples: *disk}
     alert_rule_test:
       - eval_time: 9m
         alertname: CephOSDDown
         exp_alerts:
-          - exp_labels: {severity: warning, check: ceph-osds, ceph_daemon: osd.1}
+          - exp_labels: {severity: warning, check: ceph-osds, ceph_daemon: osd.1, node: pve2}
             exp_annotations:
               summary: "osd.1 on pve2 is down: its disk may be broken"
               description: >-
@@ -106,19 +111,16 @@ tests:
       - {series: 'ceph_health_detail{instance="b", name="POOL_APP_NOT_ENABLED", severity="HEALTH_WARN"}', values: _x103 1x160}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
-        eval_time: 20m
+        eval_time: 14m
         exp_samples:
           - {labels: 'ALERTS{alertname="CephOSDNearFull", alertstate="firing", severity="warning", check="ceph-space", name="OSD_NEARFULL"}', value: 1}
       - expr: ALERTS{alertstate="firing"}
         eval_time: 51m
-        exp_samples:
-          - {labels: 'ALERTS{alertname="CephOSDNearFull", alertstate="firing", severity="warning", check="ceph-space", name="OSD_NEARFULL"}', value: 1}
-      - expr: ALERTS{alertstate="firing"}
-        eval_time: 62m
-        exp_samples:
+        exp_samples: &both
           - {labels: 'ALERTS{alertname="CephOSDNearFull", alertstate="firing", severity="warning", check="ceph-space", name="OSD_NEARFULL"}', value: 1}
           - labels: 'ALERTS{alertname="CephHealthWarning", alertstate="firing", severity="warning", check="ceph-health", name="POOL_APP_NOT_ENABLED"}'
             value: 1
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 62m, exp_samples: *both}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 110m, exp_samples: []}
 
   - name: while a node stays off, a disk and a monitor that fail elsewhere are reported, and disks that fill up
