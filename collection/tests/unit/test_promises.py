@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the first release offered is still there: modules, options, results, checks, roles, variables.
+"""What a release offered is still there: modules, options, results, checks, playbooks, roles, variables,
+alerts and commands.
 
-``promises.json`` was written by ``python test_promises.py COLLECTION`` over the collection of that release.
+``promises.json`` has what 1.0.0 and the builds before it offered. ``python test_promises.py COLLECTION``
+adds what the built collection of another release offers.
 """
 
 import ast
 import json
 import re
+import subprocess
 import sys
 from pathlib import Path
 
@@ -20,6 +23,18 @@ WIDER = {("int", "str")}
 KEPT = ("type", "elements", "default", "choices", "aliases")
 VARIABLE = re.compile(r"\b(?:pve_[a-z0-9_]+|cluster_name)\b")
 CHECK = re.compile(r"^\| `([a-z0-9-]+)` \| ([a-z ,]+) \|", re.MULTILINE)
+# docs/promises.md leaves it out.
+NOT_PROMISED = re.compile(r"pve_site\b")
+# What a person or sudoers gives the program `pve`, and words of its answer. None changes anything.
+COMMANDS = {
+    "--version": r"\d+\.\d+\.\d+",
+    "--help": "Modules:",
+    "pve_cluster_info --help": "Options",
+    "pve_cluster_info --argspec": "argument_spec",
+    "audit verify": r"\w",
+    "admit": '"ok":false',
+    "pve_cluster_join --token-file /nonexistent": "/nonexistent",
+}
 
 
 def offered(collection):
@@ -46,7 +61,33 @@ def offered(collection):
     files = [*collection.glob("playbooks/**/*"), *collection.glob("roles/**/*")]
     for name in VARIABLE.findall("\n".join(path.read_text() for path in files if path.is_file())):
         found[f"variable {name}"] = {}
-    return found | by_former_names(collection, found)
+    return found | by_former_names(collection, found) | alerts(collection) | commands(collection)
+
+
+def alerts(collection: Path) -> dict[str, dict[str, str]]:
+    """Each alert, and the labels that its rule sets: routes and silences match them."""
+    found: dict[str, dict[str, str]] = {}
+    for path in sorted(collection.glob("roles/monitoring/files/*.rules.yml")):
+        rules = [rule for group in yaml.safe_load(path.read_text())["groups"] for rule in group["rules"]]
+        for rule in (rule for rule in rules if "alert" in rule):
+            found[f"alert {rule['alert']}"] = {}
+            for label, value in rule["labels"].items():
+                if "{{" not in value:
+                    found[f"alert {rule['alert']}: {label}={value}"] = {}
+    return found
+
+
+def commands(collection: Path) -> dict[str, dict[str, str]]:
+    """The commands that the program for nodes knows."""
+    program = collection / "plugins/modules/pve_cluster_info"
+    found: dict[str, dict[str, str]] = {}
+    for words, answer in COMMANDS.items():
+        command = [program.resolve(), *words.split()]
+        done = subprocess.run(command, input="", check=False, capture_output=True, text=True, timeout=60)
+        said = done.stdout + done.stderr
+        if re.search(answer, said) and not re.search("unknown option|there is no module", said):
+            found[f"command pve {words.removesuffix(' /nonexistent')}"] = {}
+    return found
 
 
 def by_former_names(collection, found):
@@ -68,7 +109,8 @@ def options(found, where, specs):
     found[where] = {}
     for name, spec in specs.items():
         kept = {key: spec[key] for key in KEPT if key in spec}
-        options(found, f"{where}.{name}", spec.get("options") or {})
+        # A role says options, a module suboptions.
+        options(found, f"{where}.{name}", spec.get("options") or spec.get("suboptions") or {})
         found[f"{where}.{name}"] = {**kept, "required": spec.get("required", False)}
 
 
@@ -102,7 +144,7 @@ def broken(promised, today):
             yield f"{name} is new and required"
 
 
-def test_what_the_first_release_offered_is_still_there():
+def test_what_a_release_offered_is_still_there():
     assert list(broken(json.loads(PROMISES.read_text()), offered(COLLECTION))) == []
 
 
@@ -131,4 +173,5 @@ def test_a_broken_promise_is_found():
 
 
 if __name__ == "__main__":
-    PROMISES.write_text(json.dumps(offered(Path(sys.argv[1])), indent=0, sort_keys=True) + "\n")
+    added = {name: kept for name, kept in offered(Path(sys.argv[1])).items() if not NOT_PROMISED.match(name)}
+    PROMISES.write_text(json.dumps(json.loads(PROMISES.read_text()) | added, indent=0, sort_keys=True) + "\n")
