@@ -10,6 +10,13 @@ typed 'ceph osd tree'; says "host $own"
 typed 'grep network /etc/pve/ceph.conf'; says public_network
 typed 'journalctl -u ceph-mon@NODE' NODE="$own"; says "ceph-mon@$own.service"
 typed 'journalctl -u ceph-osd@NUMBER' NUMBER="$id"; says "ceph-osd@$id.service"
+typed 'journalctl -u ceph-mgr@{}' {}="$own"
+typed 'ceph pg dump_stuck inactive'
+typed 'ceph pg dump_stuck unclean'
+typed 'ceph osd df tree'; says "host $own"
+typed 'ceph balancer status'; says '"mode"'
+typed 'ceph daemon {} ops' {}="osd.$id"; says num_ops
+typed 'ceph df'; says 'RAW STORAGE'
 typed 'ceph crash ls'
 typed 'ceph crash archive-all'
 

@@ -16,7 +16,7 @@ typed 'systemctl reload-or-restart pveproxy pvedaemon'
 typed 'systemctl restart pveproxy'
 typed 'systemctl restart {}' {}=pvestatd
 systemctl disable --quiet --now pvestatd
-typed 'systemctl enable --now UNIT' UNIT=pvestatd; systemctl is-active --quiet pvestatd
+typed 'systemctl enable --now {}' {}=pvestatd; systemctl is-active --quiet pvestatd
 
 for guest in 1 2 3 4; do
     mkdir -p /etc/pve/nodes/old$guest/qemu-server && echo 'memory: 64' >/etc/pve/nodes/old$guest/qemu-server/90$guest.conf

@@ -141,7 +141,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "health",
-        what: "check.yml names a stopped node, a cut link, a frozen clock, a foreign certificate, another corosync.conf",
+        what: "check.yml names a stopped node, a cut link, a frozen clock, a stopped service, a login that no migration passes",
         run: health::faults_are_named,
     },
     Scenario {

@@ -29,7 +29,7 @@ argument_specs:
       pve_ha_ignore:
         type: list
         elements: str
-        choices: [ha-nodes, ha-votes, ha-links, ha-networks, ha-services, ha-rules, ha-guests, ha-memory, ha-mail]
+        choices: [ha-nodes, ha-votes, ha-links, ha-networks, ha-timeouts, ha-services, ha-rules, ha-guests, ha-memory, ha-mail]
         default: []
         description: Checks that may fail, by id.
       pve_ha_timeout:

@@ -88,8 +88,10 @@ fn previewed(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str)
     let before = files()?;
     let preview = play("-check").args(["--check", "--diff"]).succeed()?.output;
     let run = play("").succeed()?.output;
-    let named: BTreeSet<&str> =
-        preview.split([' ', '\n', ',', ':', '(', ')']).filter(|word| word.starts_with('/')).collect();
+    let named: BTreeSet<&str> = preview
+        .split([' ', '\n', ',', ':', '(', ')', '+'])
+        .filter(|word| word.matches('/').count() > 1 && *word != "/etc/")
+        .collect();
     let (mut changes, mut silent) = (0, Vec::new());
     for ((node, before), after) in nodes.iter().zip(before).zip(files()?) {
         let (before, after): (BTreeSet<&str>, BTreeSet<&str>) =

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::{becomes_healthy, begin, disk, is_healthy, objects, wanted};
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, refused, same};
 use crate::lab::Node;
 use crate::stop_at_step::{self, Step};
 
@@ -56,6 +56,18 @@ pub(super) fn killed_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> 
     scene.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
 }
 
+/// ceph-osd writes to the disk, and then fails.
+fn fails_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
+    let failing = "#!/bin/sh\ncase \"$*\" in *--mkfs*) /usr/bin/ceph-osd.real \"$@\"; echo a sector is bad >&2; exit 1;; esac\n\
+                   exec /usr/bin/ceph-osd.real \"$@\"\n";
+    scene.sh(node, "mv /usr/bin/ceph-osd /usr/bin/ceph-osd.real")?;
+    scene.lab.write(node, "/usr/bin/ceph-osd", failing)?;
+    scene.sh(node, "chmod 755 /usr/bin/ceph-osd")?;
+    let run = scene.play("ceph.yml", "failed-disk").args(["-e", variables]).run();
+    scene.sh(node, "mv /usr/bin/ceph-osd.real /usr/bin/ceph-osd")?;
+    refused(&run?, &["a sector is bad"])
+}
+
 fn at_each_step(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = begin(scene, 3)?;
     let (first, mut variables) = (nodes[0], wanted(&nodes));
@@ -70,6 +82,7 @@ fn at_each_step(scene: &Scene<'_>) -> Result<()> {
     more["pve_ceph_osds"][first.name()] = json!([disk(first, 1), disk(first, 2)]);
     more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }]);
     variables = more.to_string();
+    fails_at_disk(&scene, first, &variables)?;
     killed_at_disk(&scene, first, &variables)?;
     // What was cut off is recreated: a pool that Ceph has by now is there with all that belongs to it.
     more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use anyhow::{Context, ensure};
+use pve::cluster::effects;
 use pve::datacenter::address::{self, checks};
 use pve::formats::check::Selection;
 use pve::formats::facts::NodeFacts;
@@ -118,6 +119,8 @@ fn set_up(
     let missing = pve::tools::packages::missing(node, &["keepalived".to_owned()])?;
     if is_changed {
         outcome = with_diffs(node, outcome, address::files(cluster, &instance), "made for the address")?;
+        let own = "/etc/iproute2/rt_addrprotos.d/keepalived.conf: a name for its addresses, written by keepalived\n";
+        outcome = outcome.diff(Diff::text(effects::HEADING, "", own));
         if !missing.is_empty() {
             outcome = outcome.diff(Diff::text("packages", "", missing.join("\n") + "\n"));
         }

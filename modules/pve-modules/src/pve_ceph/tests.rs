@@ -186,7 +186,8 @@ fn a_failed_attempt_names_its_cause_and_the_next_run_takes_the_disk() {
         }
         (cmd.line().starts_with("pveceph osd create") && std::mem::take(&mut is_first)).then(|| {
             machine.write("/dev/sdb", vec![7; 1 << 20]);
-            let stdout = "Running command: ceph-authtool --add-key AQ==\n stderr: mkfs failed: (5) Input/output error\n\
+            let stdout = "Running command: ceph-authtool --add-key AQ==\n stderr: -1 bluestore _read_fsid unparsable uuid\n \
+                          stderr: mkfs failed: (5) Input/output error\n\
                           --> Was unable to complete a new OSD, will rollback changes\n stderr: purged osd.0\n";
             let stderr = "command 'ceph-volume lvm create' failed: exit code 1\n";
             Ok(Output { code: Some(255), stdout: stdout.to_owned(), stderr: stderr.to_owned() })

@@ -66,7 +66,7 @@ fn run(node: &Node, call: &Invocation) -> Result<Outcome, Failure> {
     Ok(if outcome.diff.is_empty() {
         outcome
     } else {
-        outcome.diff(Diff::text(effects::HEADING, "", effects::OF_CREATION))
+        outcome.diff(Diff::text(effects::HEADING, "", effects::OF_CREATION.concat()))
     })
 }
 

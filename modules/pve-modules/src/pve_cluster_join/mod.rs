@@ -108,7 +108,7 @@ fn join(node: &Node, call: &Invocation, args: Args) -> Result<Outcome, Failure> 
     };
     let diffs = |outcome: Outcome| match outcome.diff(forecast.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
-        outcome => outcome.diff(Diff::text(effects::HEADING, "", effects::OF_JOIN)),
+        outcome => outcome.diff(Diff::text(effects::HEADING, "", effects::OF_JOIN.concat())),
     };
     let Some(how) = how.filter(|_| !call.check_mode) else {
         let msg = match plan {

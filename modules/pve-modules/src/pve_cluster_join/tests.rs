@@ -48,7 +48,7 @@ fn api() -> Value {
 }
 
 #[test]
-fn a_node_keeps_its_own_files_and_is_told_what_else_it_loses() {
+fn a_node_keeps_its_own_files_and_reports_what_else_it_loses() {
     for method in ["brokered", "api"] {
         let fake = joiner();
         with_peer(&fake, one_node().0, one_node().1);

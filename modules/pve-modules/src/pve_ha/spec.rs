@@ -68,7 +68,8 @@ const TABLE: Spec = Spec {
         Opt::new("ignore", Kind::List, &["Checks that may fail, by id."])
             .elements(Kind::Str)
             .choices(&[
-                "ha-nodes", "ha-votes", "ha-links", "ha-networks", "ha-services", "ha-rules", "ha-guests", "ha-memory", "ha-mail",
+                "ha-nodes", "ha-votes", "ha-links", "ha-networks", "ha-timeouts", "ha-services", "ha-rules", "ha-guests",
+                "ha-memory", "ha-mail",
             ])
             .default("[]"),
         AUDIT,

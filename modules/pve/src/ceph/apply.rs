@@ -229,7 +229,7 @@ fn create_osd(
     run.mark(attempt::MARK, &disk.path)?;
     let output = pveceph(run, &args)?;
     if !output.is_success() {
-        let left = attempt::take_back(run, own, true).err();
+        let left = attempt::undo(run, own, true).err();
         let left = left.map(|error| format!("; {} could not be emptied again: {error:#}", osd.device));
         anyhow::bail!("pveceph osd create fails: {}{}", attempt::cause(&output), left.unwrap_or_default());
     }

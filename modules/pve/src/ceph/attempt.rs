@@ -10,6 +10,8 @@ use crate::{Cmd, Node, Output};
 pub(super) const MARK: &str = "ceph-disk";
 /// What ceph-volume prints behind this is about its way back (`objectstore/lvmbluestore.py`, `safe_prepare`).
 const ROLLBACK: &str = "Was unable to complete a new OSD";
+/// ceph-osd complains of these on every new disk.
+const USUAL: [&str; 2] = ["_read_fsid unparsable uuid", "bdev_label"];
 const LINES: usize = 4;
 
 /// What ceph-volume and its programs complained of. Its other lines may have keys.
@@ -18,6 +20,7 @@ pub(super) fn cause(output: &Output) -> String {
     let failed = text.split(ROLLBACK).next().unwrap_or_default();
     let is_complaint = |line: &&str| line.starts_with("stderr: ") || line.starts_with("--> ");
     let mut lines: Vec<&str> = failed.lines().map(str::trim).filter(is_complaint).collect();
+    lines.retain(|line| !USUAL.iter().any(|usual| line.contains(usual)));
     lines.drain(..lines.len().saturating_sub(LINES));
     lines
         .extend(text.lines().map(str::trim).rfind(|line| line.starts_with("--> ") && line.contains("Error")));
@@ -29,7 +32,7 @@ pub(super) fn cause(output: &Output) -> String {
 
 /// Empties the marked disk again, unless Ceph has an OSD on it or somebody uses it. After a crash somebody may have had time to put
 /// something there: then it goes only if it is Ceph's.
-pub(super) fn take_back(run: &mut Run<'_>, own: &str, is_at_once: bool) -> anyhow::Result<()> {
+pub(super) fn undo(run: &mut Run<'_>, own: &str, is_at_once: bool) -> anyhow::Result<()> {
     let Some(path) = run.marked(MARK).filter(|path| !path.is_empty()).map(str::to_owned) else {
         return Ok(());
     };

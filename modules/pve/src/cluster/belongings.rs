@@ -37,7 +37,7 @@ const INSTALLED: [&str; 6] = [
     "storage local-lvm",
     "storage local-zfs",
     "storage local-btrfs",
-    "user root@pam",
+    "setting root's mail address",
     "setting keyboard",
 ];
 /// So many of a kind are named.
@@ -68,6 +68,8 @@ pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
 /// What the cluster lacks or has otherwise, in a sentence's words; where the cluster is not known, what the installer has not made.
 pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
     let is_kept = |name: &String, digest: &Option<String>| match cluster {
+        // Proxmox VE has it also where the file does not (PVE/Storage/Plugin.pm, `parse_config`).
+        Some(cluster) if name == INSTALLED[0] && !cluster.contains_key(name) => true,
         Some(cluster) => digest.is_some() && cluster.get(name) == Some(digest),
         None => INSTALLED.contains(&name.as_str()),
     };
@@ -105,6 +107,11 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
     }
     for line in String::from_utf8_lossy(&read(LISTS[2])?).lines().map(str::trim) {
         match line.split(':').collect::<Vec<_>>()[..] {
+            // Every cluster has that user.
+            ["user", "root@pam", _, _, _, _, mail, ..] if !mail.is_empty() => {
+                add("setting", "root's mail address", mail)
+            }
+            ["user", "root@pam", ..] => {}
             ["acl", _, path, who, ..] => add("permission", &format!("{path} for {who}"), line),
             [kind @ ("user" | "token" | "group" | "pool" | "role"), name, ..] => add(kind, name, line),
             _ => {}
@@ -114,8 +121,10 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
         line.split_once(':').into_iter().for_each(|(key, value)| add("setting", key.trim(), value.trim()));
     }
     // Jobs of Proxmox VE 6 and before.
-    for line in
-        String::from_utf8_lossy(&read("vzdump.cron")?).lines().filter(|line| line.contains(" vzdump "))
+    let cron = read("vzdump.cron")?;
+    for line in String::from_utf8_lossy(&cron)
+        .lines()
+        .filter(|line| !line.starts_with('#') && line.contains("vzdump"))
     {
         add("job", "of vzdump.cron", line);
     }
@@ -158,6 +167,9 @@ mod tests {
         let member = node(&[("storage.cfg", "dir: local\n\tcontent backup,iso\n")]);
         assert_eq!(lost(&own, Some(&common_settings(&member.node()).unwrap())), None);
         assert_eq!(lost(&own, None), None);
+        let header = ("vzdump.cron", "# cluster wide vzdump cron schedule\n");
+        let written = settings(&node(&[header, ("user.cfg", "user:root@pam:1:0::::::\n")]).node()).unwrap();
+        assert_eq!(lost(&written, Some(&Settings::new())), None);
     }
 
     #[test]
@@ -175,10 +187,11 @@ mod tests {
             ("datacenter.cfg", "# a note: none\nmigration: secure\n"),
             ("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n"),
             ("priv/tfa.cfg", "{}"),
+            ("vzdump.cron", "0 2 * * 6           root vzdump --all 1\n"),
         ]);
         assert_eq!(
             lost(&settings(&own.node()).unwrap(), Some(&settings(&node(&[]).node()).unwrap())).unwrap(),
-            "file /etc/pve/firewall/cluster.fw, /etc/pve/priv/tfa.cfg; group g0, g1, g2, g3, g4, g5, g6, g7 and 2 more; job nightly; \
+            "file /etc/pve/firewall/cluster.fw, /etc/pve/priv/tfa.cfg; group g0, g1, g2, g3, g4, g5, g6, g7 and 2 more; job nightly, of vzdump.cron; \
              permission /vms for jane@pve; setting migration; storage local, local-lvm; token jane@pve!ci; user jane@pve"
         );
     }

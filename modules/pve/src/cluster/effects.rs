@@ -8,27 +8,28 @@ use crate::tools::sshd;
 /// Stands above the lines.
 pub const HEADING: &str = "what else changes on the node";
 /// A line for each place, on the node that creates a cluster.
-pub const OF_CREATION: &str = "\
-/etc/corosync/: a copy of corosync.conf, and a new key
-/etc/pve/priv/authorized_keys: root's keys of this node, which let root in on every node that joins
-/etc/pve/priv/known_hosts, /etc/ssh/ssh_known_hosts: the host keys of the cluster
-/etc/pve/nodes/, /etc/pve/priv/pve-root-ca.srl: a folder and a certificate for each node
-/etc/pve/priv/lock/, /etc/pve/priv/sddc-pve-seen/: locks, and what members write for each other when they are checked
-/root/.ssh/: authorized_keys is a link to the cluster's keys, the node's own stay in authorized_keys2; a key pair and config where missing
-/etc/cron.d/vzdump: a link to the cluster's backup jobs
-/etc/ssh/sshd_config: only \"PermitRootLogin no\" changes, to prohibit-password: members log in to each other
-/etc/ssh/sshd_config.d/00-sddc-pve.conf: only where sshd does not read authorized_keys2
-";
+pub const OF_CREATION: &[&str] = &[
+    "/etc/corosync/: a copy of corosync.conf, and a new key\n",
+    "/etc/pve/priv/authorized_keys: root's keys of this node, which let root in on every node that joins\n",
+    "/etc/pve/priv/known_hosts, /etc/ssh/ssh_known_hosts: the host keys of the cluster\n",
+    "/etc/pve/nodes/, /etc/pve/priv/pve-root-ca.srl: a folder and a certificate for each node\n",
+    "/etc/pve/priv/lock/, /etc/pve/priv/sddc-pve-seen/: locks, and what members write for each other when they are checked\n",
+    "/root/.ssh/: authorized_keys is a link to the cluster's keys, the node's own stay in authorized_keys2; a key pair and config where missing\n",
+    "/etc/cron.d/vzdump: a link to the cluster's backup jobs\n",
+    "/etc/ssh/sshd_config: only \"PermitRootLogin no\" changes, to prohibit-password: members log in to each other\n",
+    "/etc/ssh/sshd_config.d/00-sddc-pve.conf: only where sshd does not read authorized_keys2\n",
+];
 /// The same on a node that joins.
-pub const OF_JOIN: &str = "\
-/etc/pve/: the cluster's replaces the node's, with a new pve-ssl.pem; its own certificate, host.fw and config stay
-/etc/corosync/: the cluster's corosync.conf and key
-/root/.ssh/: the cluster's keys let root in here too, the node's own stay in authorized_keys2; a key pair and config where missing
-/etc/ssh/ssh_known_hosts: a file, where it was a link
-/etc/cron.d/vzdump: a link to the cluster's backup jobs
-/etc/ssh/sshd_config: only \"PermitRootLogin no\" may change, to prohibit-password: members log in to each other
-/etc/ssh/sshd_config.d/00-sddc-pve.conf: only where sshd does not read authorized_keys2
-";
+pub const OF_JOIN: &[&str] = &[
+    "/etc/pve/: the cluster's replaces the node's, with a new pve-ssl.pem; its own certificate, host.fw and config stay\n",
+    "/etc/pve/user.cfg, /etc/pve/priv/authorized_keys: the cluster's get this node's key, and a group or a key while a join needs one\n",
+    "/etc/corosync/: the cluster's corosync.conf and key\n",
+    "/root/.ssh/: the cluster's keys let root in here too, the node's own stay in authorized_keys2; a key pair and config where missing\n",
+    "/etc/ssh/ssh_known_hosts: a file, where it was a link\n",
+    "/etc/cron.d/vzdump: a link to the cluster's backup jobs\n",
+    "/etc/ssh/sshd_config: only \"PermitRootLogin no\" may change, to prohibit-password: members log in to each other\n",
+    "/etc/ssh/sshd_config.d/00-sddc-pve.conf: only where sshd does not read authorized_keys2\n",
+];
 
 const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
 const SETTING: &str = "PermitRootLogin";

@@ -143,7 +143,11 @@ pub(super) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         && earlier.is_none()
         && parts.iter().any(|part| part.is_joining && !part.jobs.contains_key(&Job::Join))
     {
-        step.outcome.diff.push(Diff::text("what changes on each node that joins", "", effects::OF_JOIN));
+        step.outcome.diff.push(Diff::text(
+            "what changes on each node that joins",
+            "",
+            effects::OF_JOIN.concat(),
+        ));
     }
     let mut expected = Vec::new();
     for name in decided.members.iter().chain(decided.plan.keys()).chain(&decided.absent) {
