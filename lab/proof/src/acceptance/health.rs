@@ -67,7 +67,14 @@ const FAULTS: &[Fault] = &[
 ];
 
 /// Shell lines that break the last node and repair it, the one finding, and words of it.
-const UNUSABLE: [(&str, &str, &str, &str); 9] = [
+const UNUSABLE: [(&str, &str, &str, &str); 10] = [
+    (
+        "echo \"migration: secure,network=$(ip route show dev nic1 | cut -d' ' -f1)\" >>/etc/pve/datacenter.cfg; \
+         harden \"ListenAddress $(hostname -i)\"",
+        "harden",
+        "migration-login",
+        "in the migration network",
+    ),
     ("harden 'HostKey /etc/ssh/ssh_host_ed25519_key'", "harden", "migration-login", "ssh_host_rsa_key"),
     ("harden 'AllowTcpForwarding no'", "harden", "migration-login", "AllowTcpForwarding no"),
     ("sed -i '1i echo Welcome' /root/.bashrc", "sed -i 1d /root/.bashrc", "migration-login", ".bashrc"),

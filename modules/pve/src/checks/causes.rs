@@ -67,7 +67,7 @@ pub const CHECKS: &[Check] = &[
 const LEFT_OUT: &str = "left out";
 
 /// Causes come before what may follow from them.
-const ORDER: [&str; 15] = [
+const ORDER: [&str; 16] = [
     OFF,
     UNREACHED,
     "in-cluster",
@@ -79,6 +79,7 @@ const ORDER: [&str; 15] = [
     "quorate",
     "members-complete",
     "pmxcfs-writable",
+    "ha-services",
     "ceph-monitors",
     "ceph-osds",
     "ceph-data",
@@ -266,6 +267,8 @@ fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
             let is_cut = |name: &String| is_silent(name) || cause.about.contains(name);
             blames(&is_cut) || is_of_membership(&effect.id) && effect.seen_by.iter().all(is_cut)
         }
+        // A resource that it has given up on has a cause of its own.
+        "ha-services" => effect.id == "ha-manager" && effect.finding.contains("manager"),
         "time-synchronised" => effect.id == "clocks-agree",
         "qdevice-votes" => effect.id == "quorate" && is_there,
         "quorate" => is_there && OF_QUORUM.contains(&effect.id.as_str()),

@@ -6,6 +6,11 @@ use crate::formats::network::Network;
 use crate::ha::OPTIONS;
 use crate::tools::pvesh::Change;
 
+/// The network over which guests move, where one is set.
+pub fn network(node: &Node) -> anyhow::Result<Option<Network>> {
+    Config::read(node)?.network.map(|network| network.parse()).transpose()
+}
+
 /// The line `migration` (PVE/DataCenterConfig.pm).
 #[derive(Clone, Debug)]
 pub(super) struct Config {

@@ -5,7 +5,7 @@ pub mod address;
 pub mod backup;
 pub mod checks;
 pub mod mail;
-mod migration;
+pub mod migration;
 pub mod overdue;
 
 use crate::Node;

@@ -18,7 +18,18 @@ pub fn address(node: &Node, name: &str) -> anyhow::Result<String> {
 
 /// Runs words in root's shell there.
 pub fn run(node: &Node, name: &str, words: &[&str], timeout: Duration) -> anyhow::Result<Output> {
-    let (login, alias) = (format!("root@{}", address(node, name)?), format!("HostKeyAlias={name}"));
+    run_at(node, name, &address(node, name)?, words, timeout)
+}
+
+/// The same at another address of that member.
+pub fn run_at(
+    node: &Node,
+    name: &str,
+    address: &str,
+    words: &[&str],
+    timeout: Duration,
+) -> anyhow::Result<Output> {
+    let (login, alias) = (format!("root@{address}"), format!("HostKeyAlias={name}"));
     let known = format!("/etc/pve/nodes/{name}/ssh_known_hosts");
     let (has_known, known) = (node.exists(&known), format!("UserKnownHostsFile={known}"));
     let mut args = vec!["-e", "none", "-o", "BatchMode=yes", "-o", &alias];

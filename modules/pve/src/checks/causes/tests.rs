@@ -100,6 +100,18 @@ fn a_service_that_is_down_is_one_problem() {
 }
 
 #[test]
+fn a_manager_that_is_missing_follows_from_its_service() {
+    for (finding, count) in
+        [("no manager of high availability is active", 1), ("it can't run vm:100 (error)", 2)]
+    {
+        let mut observed = cluster();
+        fails(&mut observed[0], "ha-manager", finding, &[]);
+        fails(&mut observed[1], "ha-services", "pve-ha-crm is inactive", &[]);
+        assert_eq!(problems(&observed, &[]).len(), count, "{finding}");
+    }
+}
+
+#[test]
 fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
     let found = problems(&without_last(), &[]);
     assert_eq!(

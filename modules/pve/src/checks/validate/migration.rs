@@ -4,10 +4,11 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use crate::datacenter::migration;
 use crate::formats::check::Check;
-use crate::formats::facts::NodeFacts;
+use crate::formats::facts::{Address, NodeFacts};
 use crate::formats::finding::Finding;
-use crate::tools::{member_ssh, sshd};
+use crate::tools::{member_ssh, network, sshd};
 use crate::{Node, Output};
 
 pub(super) const CHECK: Check = Check::error(
@@ -32,23 +33,50 @@ pub(super) fn look(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Find
 }
 
 fn try_login(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Finding> {
-    let from: IpAddr = facts.pmxcfs.address.as_deref().unwrap_or_default().parse()?;
-    let to: IpAddr = member_ssh::address(node, name)?.parse()?;
-    let line =
-        format!("echo {MARK}; /usr/sbin/sshd -T -C {}", sshd::connection(&from.to_string(), &to.to_string()));
-    let log_in = || member_ssh::run(node, name, &[&line], LIMIT);
-    // sshd drops connections at random in a crowd, and while it reloads.
-    let output = match log_in()? {
-        first if first.code == Some(SSH_FAILED) => log_in()?,
-        first => first,
-    };
-    match fault(&output, name) {
+    match way(node, facts, name)? {
         None => Finding::passed(format!("root logs in to {name}, which forwards tunnels")),
         Some((fault, hint)) => Finding::failed_by(
             format!("no running guest can move to {name}: {fault}"),
             hint,
             vec![name.to_owned()],
         ),
+    }
+}
+
+/// The fault and its remedy. Over the announced address Proxmox VE only asks for that in the migration network, if there is one.
+fn way(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Option<(String, String)>> {
+    let (own, other) =
+        (facts.pmxcfs.address.as_deref().unwrap_or_default(), member_ssh::address(node, name)?);
+    let Some(network) = migration::network(node)? else {
+        return Ok(fault(&log_in(node, name, &other, &settings(own, &other)?)?, name));
+    };
+    let asked = log_in(node, name, &other, "ip -json address")?;
+    let Some(listed) = asked.stdout.strip_prefix(&format!("{MARK}\n")) else {
+        return Ok(fault(&asked, name));
+    };
+    let within =
+        |all: &[Address]| all.iter().map(|one| one.address.clone()).find(|one| network.contains(one));
+    let Some(other) = within(&network::parse(listed)?) else {
+        let hint = "give it one, or correct pve_migration_network".to_owned();
+        return Ok(Some((format!("it has no address in the migration network {network}"), hint)));
+    };
+    let own = within(&facts.addresses).unwrap_or_else(|| own.to_owned());
+    let found = fault(&log_in(node, name, &other, &settings(&own, &other)?)?, name);
+    Ok(found.map(|(fault, hint)| (format!("in the migration network, {fault}"), hint)))
+}
+
+/// What has sshd print its settings for this login. Only addresses come into that line.
+fn settings(from: &str, to: &str) -> anyhow::Result<String> {
+    let (from, to): (IpAddr, IpAddr) = (from.parse()?, to.parse()?);
+    Ok(format!("/usr/sbin/sshd -T -C {}", sshd::connection(&from.to_string(), &to.to_string())))
+}
+
+fn log_in(node: &Node, name: &str, address: &str, line: &str) -> anyhow::Result<Output> {
+    let attempt = || member_ssh::run_at(node, name, address, &[&format!("echo {MARK}; {line}")], LIMIT);
+    // sshd drops connections at random in a crowd, and while it reloads.
+    match attempt()? {
+        first if first.code == Some(SSH_FAILED) => attempt(),
+        first => Ok(first),
     }
 }
 
@@ -64,7 +92,7 @@ fn fault(output: &Output, name: &str) -> Option<(String, String)> {
                 )
             }
             _ => format!(
-                "let root in with a key on port 22 of {name} (PermitRootLogin, AllowUsers), and run sddc.pve.trust"
+                "let root in with a key on port 22 of {name} (ListenAddress, PermitRootLogin, AllowUsers), and run sddc.pve.trust"
             ),
         };
         return Some((
@@ -114,6 +142,36 @@ mod tests {
             calls.len() == 1 && calls[0].starts_with(options) && calls[0].contains(" root@10.88.0.11 "),
             "{calls:?}"
         );
+    }
+
+    #[test]
+    fn the_tunnel_is_tried_in_the_migration_network() {
+        for (network, words) in [
+            ("10.89.0.0/24", "in the migration network, root's login fails"),
+            ("10.77.0.0/24", "has no address in"),
+        ] {
+            let fake = Fake::member(
+                "pve3",
+                "10.88.0.13",
+                &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"),
+            );
+            fake.write("/etc/pve/datacenter.cfg", format!("migration: secure,network={network}\n"));
+            fake.on(|_, cmd| {
+                let listed =
+                    r#"[{"ifname": "nic1", "addr_info": [{"local": "10.89.0.11", "prefixlen": 24}]}]"#;
+                let (code, stdout) = match cmd.args.contains(&"root@10.89.0.11".to_owned()) {
+                    true => (SSH_FAILED, String::new()),
+                    false => (0, format!("{MARK}\n{listed}\n")),
+                };
+                (cmd.program == "ssh").then_some(Ok(Output {
+                    code: Some(code),
+                    stdout,
+                    stderr: String::new(),
+                }))
+            });
+            let finding = look(&fake.node(), &gather(&fake.node(), LIMIT)).unwrap().unwrap();
+            assert!(finding.finding.contains(words), "{finding:?}");
+        }
     }
 
     #[test]
