@@ -138,7 +138,10 @@ fn killed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = scene.play("recover.yml", "apply-killed").args(["-e", "pve_recover=apply"]).run()?;
     named(&run, &["was interrupted"])?;
     let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;
-    ensure!(!locks.contains("sddc-pve-nodelist"), "the lock is held still: {locks}");
+    ensure!(
+        !locks.contains("sddc-pve-nodelist") && !locks.contains("corosync_conf"),
+        "a lock is held still: {locks}"
+    );
     let absent = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve7", "proven_stopped": true }] });
     let gone = scene.task("withdraw-pve7", member, "pve_cluster_member", &absent, &[])?;
     ensure!(gone.is_success, "pve7 can't be withdrawn: {}", gone.messages());

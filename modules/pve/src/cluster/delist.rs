@@ -12,11 +12,11 @@ use crate::{Cmd, observe};
 /// `pvecm delnode` has corosync kill the node's *id* before it writes the list (`PVE::API2::ClusterConfig`). Where another
 /// node has the same id, that one would be hit: on a member of that id, quorum would go before the list is written, and
 /// corosync would not start with the list as it is. So there the list is written directly.
-pub(crate) fn ask(run: &Run<'_>, name: &str) -> anyhow::Result<String> {
+pub(crate) fn ask(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
     let shared = || observe::shared_conf(node)?.context("this node is not in a cluster");
     if shared()?.shares_id(name) {
-        let _lock = ClusterLock::take(node, OF_PVE, run.deadline)?;
+        let _lock = ClusterLock::take_for(run, OF_PVE, run.deadline)?;
         let mut conf = shared()?;
         let known = conf.findings();
         conf.remove_node(name);

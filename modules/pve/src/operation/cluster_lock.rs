@@ -14,6 +14,8 @@ use crate::{Deadline, Node, Progress};
 const DIR: &str = "/etc/pve/priv/lock";
 /// The mark of an operation's journal that returns which lock it holds, and the times it gave it.
 pub const MARK: &str = "cluster_lock";
+/// That, and the same for [`OF_PVE`], which is taken while one of ours is held.
+pub const MARKS: [&str; 2] = [MARK, "cluster_lock_of_pve"];
 
 /// PVE's own, under which its tools change corosync.conf (PVE/API2/ClusterConfig.pm, `config_change_lock`).
 pub const OF_PVE: &str = "file-corosync_conf";
@@ -54,11 +56,12 @@ impl<'a> ClusterLock<'a> {
         release_ended(run.node)?;
         // A journal that can't be written is found out before: nobody would know whose the lock is, nor give it back. What a
         // broken pmxcfs kept of this operation's own is given back once it is repaired, so that note stays until then.
-        let noted = run.marked(MARK).unwrap_or(name).to_owned();
-        run.mark(MARK, &noted)?;
+        let mark = MARKS[usize::from(name == OF_PVE)];
+        let noted = run.marked(mark).unwrap_or(name).to_owned();
+        run.mark(mark, &noted)?;
         let lock = Self::take(run.node, name, deadline)?;
         if let Some(taken) = seconds(run.node, &lock.path) {
-            run.mark(MARK, &format!("{name} {taken}"))?;
+            run.mark(mark, &format!("{name} {taken}"))?;
         }
         Ok(lock)
     }
@@ -89,7 +92,9 @@ pub fn release(node: &Node, mark: &str) -> bool {
 pub fn release_ended(node: &Node) -> anyhow::Result<()> {
     let journals = Journal::all(node)?;
     let has_ended = |journal: &&Journal| !matches!(journal.state, State::Running | State::Unknown);
-    for mark in journals.iter().filter(has_ended).filter_map(|ended| ended.marks.get(MARK)) {
+    for mark in
+        journals.iter().filter(has_ended).flat_map(|ended| MARKS.map(|mark| ended.marks.get(mark))).flatten()
+    {
         release(node, mark);
     }
     Ok(())

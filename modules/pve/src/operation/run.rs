@@ -183,7 +183,7 @@ impl<'a> Run<'a> {
             "failed".clone_into(&mut step.status);
             "cut off".clone_into(&mut step.detail);
         }
-        if let Some(mark) = self.marked(cluster_lock::MARK) {
+        for mark in cluster_lock::MARKS.iter().filter_map(|mark| self.marked(mark)) {
             cluster_lock::release(self.node, mark);
         }
         let finished = match self.journal.is_half_undone() {
@@ -255,9 +255,10 @@ impl<'a> Run<'a> {
         self.journal.result = result;
         self.journal.error = error;
         // A lock that could not be given back, as without quorum, is given back by the next operation.
-        let is_held = |mark: &&str| cluster_lock::is_held(self.node, mark);
-        if self.marked(cluster_lock::MARK).filter(is_held).is_none() {
-            self.journal.marks.remove(cluster_lock::MARK);
+        for mark in cluster_lock::MARKS {
+            if !self.marked(mark).is_some_and(|noted| cluster_lock::is_held(self.node, noted)) {
+                self.journal.marks.remove(mark);
+            }
         }
     }
 

@@ -86,13 +86,14 @@ fn list(run: &mut Run<'_>, newcomers: &[Newcomer], lock: Option<&ClusterLock<'_>
 
 /// Lists the nodes as PVE does (PVE/API2/ClusterConfig.pm, `addnode`), under its locks and in one change: its own program takes one
 /// node and two seconds at a time, and has no quorum to list a second one beside a cluster of one.
-fn put(run: &Run<'_>, newcomers: &[Newcomer]) -> anyhow::Result<()> {
+fn put(run: &mut Run<'_>, newcomers: &[Newcomer]) -> anyhow::Result<()> {
     let node = run.node;
     let _local = node.lock(PVECM_LOCK, run.deadline)?;
     let shared = || observe::shared_conf(node)?.context("this node is not in a cluster");
     // In a cluster of one nobody else writes, and a lock could not be given back without quorum.
     let is_alone = shared()?.nodes().len() == 1;
-    let _shared = (!is_alone).then(|| ClusterLock::take(node, OF_PVE, run.deadline)).transpose()?;
+    let deadline = run.deadline;
+    let _shared = (!is_alone).then(|| ClusterLock::take_for(run, OF_PVE, deadline)).transpose()?;
     let mut conf = shared()?;
     let known = conf.findings();
     let before = conf.nodes();

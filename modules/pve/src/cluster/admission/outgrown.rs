@@ -14,7 +14,7 @@ const MARK: &str = "outgrown";
 
 /// Takes options out, whose lines it returns. Who calls it holds the lock on the list of nodes.
 pub(super) fn take_out(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<String>> {
-    let lock = ClusterLock::take(run.node, OF_PVE, run.deadline)?;
+    let lock = ClusterLock::take_for(run, OF_PVE, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let lines = conf.drop_quorum_options(keys);
     run.mark(MARK, &lines.join("\n"))?;
@@ -25,11 +25,11 @@ pub(super) fn take_out(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<S
 }
 
 /// Puts back what the last admission on this node took out, if the cluster is as small as before again.
-pub(crate) fn put_back(run: &Run<'_>) -> anyhow::Result<Option<String>> {
+pub(crate) fn put_back(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
     let last = Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == super::Request::KIND);
     let Some(lines) = last.and_then(|last| last.marks.get(MARK).cloned()) else { return Ok(None) };
     let lines: Vec<String> = lines.lines().map(str::to_owned).collect();
-    let lock = ClusterLock::take(run.node, OF_PVE, run.deadline)?;
+    let lock = ClusterLock::take_for(run, OF_PVE, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let before = conf.quorum_options();
     conf.put_quorum_options(&lines);

@@ -126,7 +126,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
 
 /// `pvecm delnode`, believed when corosync of this node counts the node's vote no more. Where another pvecm was killed, PVE's
 /// own lock lets nobody in for 120 s: it is tried again until the deadline.
-fn take_off(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
+fn take_off(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let (node, name) = (run.node, &request.name);
     loop {
         let message = delist::ask(run, name)?;
