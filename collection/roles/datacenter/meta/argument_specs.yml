@@ -30,7 +30,7 @@ argument_specs:
         type: str
         description:
           - Which backups of each guest are kept, as in V(keep-last=3,keep-monthly=6) or V(keep-all=1). B(The job deletes the others.)
-          - A new job has V(keep-daily=7,keep-weekly=4). Required if the storage has backups already.
+          - A new job has V(keep-daily=7,keep-weekly=4). Required if the storage has backups, another job or a retention of its own.
       pve_api_address:
         type: str
         default: ""

@@ -55,10 +55,17 @@ pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> Answer {
     Ok(Value::Null.into())
 }
 
+const SDN: &str = "/etc/network/interfaces.d/sdn";
+
 /// The task. The former file is kept nowhere.
 pub fn reload(host: &Host, task: &Task) -> Result<(), ApiError> {
     if host.exists(STAGED) {
         fs::rename(host.path(STAGED), host.path(FILE))?;
+    }
+    // There are no networks of SDN.
+    if !host.exists(SDN) {
+        host.create_dir("/etc/network/interfaces.d", 0o755)?;
+        host.write(SDN, b"", 0o644)?;
     }
     let output = host.run(&["ifreload", "-a"]);
     for line in output.stderr.lines() {

@@ -99,7 +99,11 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
             prepare.extend([option, value]);
         }
     }
-    daemon::show(host, task, &prepare)?;
+    if let Err(error) = daemon::show(host, task, &prepare) {
+        // With volumes, its directory is a tmpfs that goes with the attempt.
+        disks::daemon_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host))?;
+        return Err(error);
+    }
     let id =
         disks::daemon_on(host, device).ok_or_else(|| ApiError::die(format!("no OSD on '{device}'\n")))?;
     let osd = daemon(&id);

@@ -64,6 +64,11 @@ fn each_difference(scene: &Scene<'_>) -> Result<()> {
     }
     let bridge = json!({"pve_networks": [{"name": "vmbr1", "ports": ["nic1"]}]});
     previewed(scene, &nodes, "network", &bridge.to_string())?;
+    same(
+        "the mode of interfaces",
+        &"640",
+        &scene.sh(nodes[0], "stat -c %a /etc/network/interfaces")?.trim(),
+    )?;
     scene.lab.offer(&nodes, &["keepalived"])?;
     for node in &nodes {
         scene.sh(*node, "apt-get install --yes keepalived")?;

@@ -70,7 +70,7 @@ const FAULTS: &[Fault] = &[
 const UNUSABLE: [(&str, &str, &str, &str); 10] = [
     (
         "echo \"migration: secure,network=$(ip route show dev nic1 | cut -d' ' -f1)\" >>/etc/pve/datacenter.cfg; \
-         harden \"ListenAddress $(hostname -i)\"",
+         harden \"ListenAddress $(ip route show dev vmbr0 proto kernel | grep -o 'src [0-9.]*' | cut -c5-)\"",
         "harden",
         "migration-login",
         "in the migration network",

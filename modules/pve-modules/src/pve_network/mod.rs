@@ -4,6 +4,7 @@ mod spec;
 
 use ansible_module::{Diff, Failure, Invocation, Module, Outcome};
 use pve::Node;
+use pve::cluster::effects;
 use pve::formats::interfaces::FILE;
 use pve::network::trial::{self, Standing};
 use pve::network::{self, Change};
@@ -67,11 +68,9 @@ fn have(node: &Node, call: &Invocation, args: &Args, steps: &mut Steps) -> anyho
 fn outcome(change: &Change, verb: &str, after: String) -> Outcome {
     let outcome = match change.touched.is_empty() {
         true => Outcome::unchanged("the node has all networks"),
-        false => Outcome::changed(format!("{verb} {}", change.touched.join(", "))).diff(Diff::text(
-            FILE,
-            &change.text,
-            after,
-        )),
+        false => Outcome::changed(format!("{verb} {}", change.touched.join(", ")))
+            .diff(Diff::text(FILE, &change.text, after))
+            .diff(Diff::text(effects::HEADING, "", network::EFFECTS)),
     };
     outcome.with("on_trial", 0)
 }

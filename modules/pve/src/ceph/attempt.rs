@@ -10,8 +10,9 @@ use crate::{Cmd, Node, Output};
 pub(super) const MARK: &str = "ceph-disk";
 /// What ceph-volume prints behind this is about its way back (`objectstore/lvmbluestore.py`, `safe_prepare`).
 const ROLLBACK: &str = "Was unable to complete a new OSD";
-/// ceph-osd complains of these on every new disk.
-const USUAL: [&str; 2] = ["_read_fsid unparsable uuid", "bdev_label"];
+/// These come with every new OSD.
+const USUAL: [&str; 5] =
+    ["_read_fsid unparsable uuid", "bdev_label", "bootstrap-osd.keyring", "got monmap", "Creating keyring"];
 const LINES: usize = 4;
 
 /// What ceph-volume and its programs complained of. Its other lines may have keys.

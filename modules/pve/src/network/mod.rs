@@ -70,6 +70,9 @@ pub fn foresee(
     }
 }
 
+/// What the API writes beside the file (PVE/API2/Network.pm).
+pub const EFFECTS: &str = "/etc/network/interfaces.d/sdn, /etc/network/.pve-interfaces.lock: Proxmox VE writes them when it loads networks\n";
+
 impl Change {
     /// Makes the change. Returns whether it is on trial: then it is undone in `seconds`, unless [`trial::settle`] is reached by a new
     /// connection.
@@ -95,13 +98,10 @@ impl Change {
             let output = call.run(node)?;
             ensure!(output.is_success(), "Proxmox VE failed to {}: {}", call.line, pvesh::reason(&output));
         }
-        let (_, staged) = files::read(node, STAGED)?;
-        // The API has no field for some lines, and drops a second address of any interface.
-        if staged.all != self.after.all {
-            node.write_like(STAGED, self.after.to_string().as_bytes(), FILE)
-                .context("cannot complete the staged file")?;
-        }
-        Ok(())
+        let (text, staged) = files::read(node, STAGED)?;
+        // The API has no field for some lines, drops a second address of any interface, and lets everybody read the file.
+        let text = if staged.all == self.after.all { text } else { self.after.to_string() };
+        node.write_like(STAGED, text.as_bytes(), FILE).context("cannot complete the staged file").map(drop)
     }
 }
 
