@@ -17,6 +17,7 @@ typed 'chronyc sources'; says 'Name/IP address'
 typed 'chronyc tracking'; says 'System time'
 # By Debian's own configuration, chrony steps the clock when it starts.
 typed 'systemctl restart chrony'; grep -q '^makestep ' /usr/share/chrony/chrony.conf
+typed 'ip -json address'; says addr_info
 typed 'ip -s -s link show {}' {}=vmbr0; says 'RX errors'
 typed 'du -xh --max-depth=2 {}' {}=/var; says /var/lib
 typed 'cat /proc/cmdline'; says =

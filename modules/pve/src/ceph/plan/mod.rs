@@ -216,7 +216,10 @@ fn services(wanted: &Wanted, status: &Status) -> BTreeMap<String, Vec<Service>> 
         chosen
     };
     let monitors = wanted.monitors.clone().unwrap_or_else(|| filled(&status.monitors, count, &[]));
-    let managers = wanted.managers.clone().unwrap_or_else(|| filled(&status.managers, count, &monitors));
+    let managers = wanted
+        .managers
+        .clone()
+        .unwrap_or_else(|| filled(&status.managers, count.min(monitors.len()), &monitors));
     let metadata = wanted.metadata_servers.clone().unwrap_or_else(|| match wanted.filesystem {
         Some(_) => filled(&status.metadata_servers, METADATA_SERVERS.min(names.len()), &monitors),
         None => Vec::new(),

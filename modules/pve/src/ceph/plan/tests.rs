@@ -62,6 +62,17 @@ fn fresh_nodes_get_all_of_it() {
 }
 
 #[test]
+fn managers_are_where_the_monitors_are_and_those_that_exist_stay() {
+    let names = |numbers: &[u8]| Vec::from_iter(numbers.iter().map(|number| format!("pve{number}")));
+    let wanted = Wanted { monitors: Some(names(&[1, 2, 3])), ..wanted(5) };
+    for (there, expected) in [(&[][..], [1, 2, 3]), (&[5], [1, 2, 5])] {
+        let mut chosen = services(&wanted, &Status { managers: names(there), ..Status::default() });
+        chosen.retain(|_, services| services.contains(&Service::Mgr));
+        assert_eq!(Vec::from_iter(chosen.into_keys()), names(&expected));
+    }
+}
+
+#[test]
 fn each_check_fails_for_its_reason() {
     type Spoil = fn(&mut Wanted);
     let cases: [(&str, Spoil, &str); 10] = [
