@@ -198,7 +198,7 @@ fn inherited(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<String>> {
 }
 
 fn create_osd(
-    run: &mut Run<'_>,
+    run: &Run<'_>,
     own: &str,
     osd: &WantedOsd,
     disk: &Disk,
@@ -226,14 +226,12 @@ fn create_osd(
         add("osds-per-device", count.to_string());
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    run.mark(attempt::MARK, &disk.path)?;
     let output = pveceph(run, &args)?;
     if !output.is_success() {
-        let left = attempt::undo(run, own, true).err();
+        let left = attempt::undo(run.node, own, &disk.path).err();
         let left = left.map(|error| format!("; {} could not be emptied again: {error:#}", osd.device));
         anyhow::bail!("pveceph osd create fails: {}{}", attempt::cause(&output), left.unwrap_or_default());
     }
-    run.mark(attempt::MARK, "")?;
     let what = format!("{count} more OSD on {own} ({})", last_lines(&output));
     let is_new = |id: &&u32| !before.contains(id);
     wait(run, &what, |status| {

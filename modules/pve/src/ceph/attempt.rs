@@ -2,12 +2,9 @@
 
 use super::look::status;
 use super::missing::LISTS;
-use crate::operation::Run;
 use crate::tools::disks;
 use crate::{Cmd, Node, Output};
 
-/// Mark with the lasting name of the disk that was empty, while an OSD is made of it.
-pub(super) const MARK: &str = "ceph-disk";
 /// What ceph-volume prints behind this is about its way back (`objectstore/lvmbluestore.py`, `safe_prepare`).
 const ROLLBACK: &str = "Was unable to complete a new OSD";
 /// These come with every new OSD.
@@ -31,26 +28,13 @@ pub(super) fn cause(output: &Output) -> String {
     [lines, vec![&last]].concat().join(" | ")
 }
 
-/// Empties the marked disk again, unless Ceph has an OSD on it or somebody uses it. After a crash somebody may have had time to put
-/// something there: then it goes only if it is Ceph's.
-pub(super) fn undo(run: &mut Run<'_>, own: &str, is_at_once: bool) -> anyhow::Result<()> {
-    let Some(path) = run.marked(MARK).filter(|path| !path.is_empty()).map(str::to_owned) else {
-        return Ok(());
-    };
-    // The kernel's name may be another disk's after a boot.
-    if is_at_once || path.starts_with("/dev/disk/by-id/") {
-        empty(run.node, own, &path, is_at_once)?;
-    }
-    run.mark(MARK, "")
-}
-
-fn empty(node: &Node, own: &str, path: &str, is_at_once: bool) -> anyhow::Result<()> {
+/// Empties a disk again that was empty a moment ago, unless Ceph has an OSD on it or somebody uses it. Not for after a crash:
+/// by then the disk may hold somebody's data.
+pub(super) fn undo(node: &Node, own: &str, path: &str) -> anyhow::Result<()> {
     let all = disks::list(node, own, LISTS)?;
     let Ok(disk) = disks::find(&all, path) else { return Ok(()) };
     let is_known = status(node)?.osds.values().flatten().any(|id| disk.osds.contains(id));
-    let is_of_ceph =
-        !disk.osds.is_empty() || disk.fault.as_ref().is_some_and(|fault| fault.contains("ceph_bluestore"));
-    let is_ours = is_of_ceph || is_at_once && disks::is_idle(disk);
+    let is_ours = !disk.osds.is_empty() || disks::is_idle(disk);
     if is_known || !is_ours || disk.databases + disk.logs > 0 {
         return Ok(());
     }

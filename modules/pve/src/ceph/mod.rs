@@ -111,7 +111,6 @@ impl Operation for Change {
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let Some(text) = run.marked(MARK).map(str::to_owned) else { return Ok(None) };
         let change: Change = serde_json::from_str(&text).context("the journal's mark \"ceph\"")?;
-        attempt::undo(run, change.place().1, false)?;
         place::restore(run)?;
         phases(run, &change).map(Some)
     }
