@@ -129,7 +129,7 @@ impl Delays {
         step.measured().mul_f64(self.factor()).max(step.least())
     }
 
-    /// Takes the time of `step`: the one place where the emulator sleeps on purpose.
+    /// Takes the time of `step`.
     pub fn take(&self, step: Step) {
         let length = self.length(step);
         if !length.is_zero() {

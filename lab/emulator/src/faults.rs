@@ -1,6 +1,7 @@
 //! Faults that a test injects through `/var/lib/pve-lab/faults.json`: read again at each use, so that a test can
 //! set and clear them while the node runs. Without the file nothing is faulty.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -11,40 +12,19 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct FaultSet {
-    /// API calls that fail, answer late or never: the first whose path prefix matches.
-    pub api: Vec<ApiFault>,
     /// Serve this PEM file (certificate and key) on 8006 instead of the node's own.
     pub wrong_certificate: Option<String>,
-    /// `pvecm add` never leaves "waiting for quorum...".
-    pub join_hangs: bool,
     /// Renames over these files fail. Once /etc/pve/priv/authorized_keys did so at the end of a join, and the
     /// joined node's certificate and key were gone as well: a join repeats that.
     pub rename_fails: Vec<String>,
     /// The cluster file system refuses every write: `read-only` (EACCES) or `full` (ENOSPC).
     pub pmxcfs: Option<String>,
-    /// corosync does not start on this node; in force from the next start of pmxcfs, which goes before it.
-    pub corosync_refuses: bool,
     /// Guests whose migration is aborted after its time: they run on where they are.
     pub migration_fails: Vec<u32>,
+    /// Guests that need so many seconds to shut down.
+    pub slow_shutdown: BTreeMap<u32, u64>,
     /// Certificates are not made by `pvecm updatecerts`.
     pub no_certificate: bool,
-}
-
-/// One faulty API path.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ApiFault {
-    pub path: String,
-    pub method: Option<String>,
-    /// Answer with this status.
-    pub status: Option<u16>,
-    pub message: Option<String>,
-    /// Wait for so long first.
-    pub delay_ms: u64,
-    /// Never answer.
-    pub hang: bool,
-    /// Close the connection without an answer.
-    pub drop: bool,
 }
 
 /// Where the faults are read from.
@@ -95,12 +75,6 @@ impl Faults {
     /// Fails while the root disk is full. The emulator's own files are not on it.
     pub fn check_room(&self) -> io::Result<()> {
         if self.full_disk.exists() { Err(Errno::ENOSPC.into()) } else { Ok(()) }
-    }
-
-    pub fn api(&self, method: &str, path: &str) -> Option<ApiFault> {
-        self.now().api.into_iter().find(|fault| {
-            path.starts_with(&fault.path) && fault.method.as_deref().is_none_or(|wanted| wanted == method)
-        })
     }
 }
 

@@ -4,13 +4,19 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use crate::api::schema::is_set;
 use crate::api::{ApiError, Params};
+use crate::ceph::storages;
 use crate::delays::Step;
 use crate::ha;
 use crate::host::Host;
+use crate::tasks::epoch;
 
 const RUNNING: &str = "/var/lib/pve-lab/shared/running";
+/// What that file holds for a virtual machine that is paused. For a guest that shuts down slowly it holds the time at which it is off.
+const PAUSED: &str = "paused";
 
 /// One guest of this node.
 #[derive(Clone, Debug)]
@@ -25,13 +31,29 @@ impl Guest {
         if self.is_container { "lxc" } else { "qemu-server" }
     }
 
-    /// The first value of a key, of the configuration itself and not of its snapshots.
-    pub fn value(&self, key: &str) -> Option<&str> {
+    /// Keys and values of the configuration itself, without its snapshots.
+    pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.config.lines().take_while(|line| !line.starts_with('['));
-        lines
-            .filter_map(|line| line.split_once(": "))
-            .find(|(own, _)| *own == key)
-            .map(|(_, value)| value.trim())
+        lines.filter_map(|line| line.split_once(": ")).map(|(key, value)| (key, value.trim()))
+    }
+
+    pub fn value(&self, key: &str) -> Option<&str> {
+        self.settings().find(|(own, _)| *own == key).map(|(_, value)| value)
+    }
+
+    /// The keys of a kind, such as `net`, each by its number.
+    pub fn numbered(&self, kind: &str) -> impl Iterator<Item = (u32, &str)> {
+        self.settings().filter_map(move |(key, value)| Some((key.strip_prefix(kind)?.parse().ok()?, value)))
+    }
+
+    /// Bytes of its first disk.
+    pub fn boot_disk_size(&self) -> u64 {
+        let disks = ["ide", "scsi", "virtio", "sata"].into_iter().flat_map(|kind| self.numbered(kind));
+        let disk =
+            disks.map(|(_, disk)| disk).find(|disk| !disk.contains("media=cdrom")).or(self.value("rootfs"));
+        let size = disk.and_then(|disk| option(disk, "size")).unwrap_or_default();
+        let shift = "KMGT".find(|unit| size.ends_with(unit)).map_or(0, |at| 10 * (at + 1));
+        size.trim_end_matches(char::is_alphabetic).parse::<u64>().unwrap_or(0) << shift
     }
 
     /// As messages call it.
@@ -124,27 +146,64 @@ pub fn is_running(host: &Host, id: u32) -> bool {
 }
 
 pub fn runs_on(host: &Host, node: &str, id: u32) -> bool {
-    mark(host, node, id).exists()
+    fs::read_to_string(mark(host, node, id))
+        .is_ok_and(|state| !state.parse().is_ok_and(|off: u64| off <= epoch()))
 }
 
-/// Starts, shuts down or stops a guest. What high availability manages is asked of it. Returns what is printed.
-pub fn switch(host: &Host, guest: &Guest, verb: &str) -> Result<String, ApiError> {
-    let title = guest.title();
-    if ha::is_managed(host, &guest.sid()) {
+/// The state as QEMU reports it. Lists call a paused machine running.
+pub fn qemu_state(host: &Host, id: u32) -> &'static str {
+    match fs::read_to_string(mark(host, &host.nodename(), id)) {
+        Ok(state) if state == PAUSED => PAUSED,
+        _ if is_running(host, id) => "running",
+        _ => "stopped",
+    }
+}
+
+/// Starts, shuts down, stops, suspends or resumes a guest. What high availability manages is asked of it. Returns what is printed.
+pub fn switch(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result<String, ApiError> {
+    let (title, is_forced) = (guest.title(), is_set(params, "forceStop"));
+    if verb == "shutdown" && !is_forced && qemu_state(host, guest.id) == PAUSED {
+        return Err(ApiError::errno("VM is paused - cannot shutdown\n", 29));
+    }
+    if ha::is_managed(host, &guest.sid()) && !["suspend", "resume"].contains(&verb) {
         let (word, state) = if verb == "start" { ("start", "started") } else { ("stop", "stopped") };
         ha::config::set(host, &guest.sid(), &Params::from([("state".to_owned(), state.to_owned())]))?;
         return Ok(format!("Requesting HA {word} for {title}\n"));
     }
     match (verb, is_running(host, guest.id)) {
         ("start", true) => return Err(ApiError::die(format!("{title} already running\n"))),
-        ("start", false) => start(host, guest.id)?,
-        ("shutdown", false) => return Err(ApiError::die(format!("{title} not running\n"))),
+        ("start", false) => start(host, guest)?,
+        ("shutdown" | "suspend" | "resume", false) => {
+            return Err(ApiError::die(format!("{title} not running\n")));
+        }
+        ("suspend", true) => fs::write(mark(host, &host.nodename(), guest.id), PAUSED)?,
+        ("resume", true) => mark_running(host, guest.id)?,
         _ => {
+            if verb == "shutdown" && !shuts_down_in_time(host, guest, params)? && !is_forced {
+                return Err(ApiError::die(match guest.is_container {
+                    true => "container did not stop\n",
+                    false => "VM quit/powerdown failed - got timeout\n",
+                }));
+            }
             host.delays.take(Step::GuestShutdown);
             stop(host, guest.id);
         }
     }
     Ok(String::new())
+}
+
+/// The time-out ends only the wait: the guest goes on shutting down (PVE/QemuServer.pm, `_do_vm_stop`).
+fn shuts_down_in_time(host: &Host, guest: &Guest, params: &Params) -> std::io::Result<bool> {
+    let Some(needed) = host.faults.now().slow_shutdown.remove(&guest.id) else { return Ok(true) };
+    let mark = mark(host, &host.nodename(), guest.id);
+    let off = fs::read_to_string(&mark)?.parse().unwrap_or(epoch() + needed);
+    fs::write(mark, off.to_string())?;
+    let timeout =
+        params.get("timeout").map(String::as_str).or_else(|| option(guest.value("startup")?, "down"));
+    let (timeout, left) =
+        (timeout.and_then(|text| text.parse().ok()).unwrap_or(60), off.saturating_sub(epoch()));
+    std::thread::sleep(Duration::from_secs(left.min(timeout)));
+    Ok(left <= timeout)
 }
 
 /// Whether a guest was started a moment ago.
@@ -153,7 +212,48 @@ pub fn is_starting(host: &Host, id: u32) -> bool {
     started.is_ok_and(|at| at.elapsed().unwrap_or_default() < host.delays.length(Step::ContainerStart))
 }
 
-pub fn start(host: &Host, id: u32) -> std::io::Result<()> {
+/// Starts a guest that has on this node what it needs.
+pub fn start(host: &Host, guest: &Guest) -> Result<(), ApiError> {
+    if guest.value("template") == Some("1") {
+        return Err(ApiError::die("you can't start a vm if it's a template\n"));
+    }
+    match needs(host, guest, false).into_iter().find(|(path, _)| !host.exists(path)) {
+        Some((_, error)) => Err(ApiError::die(error + "\n")),
+        None => Ok(mark_running(host, guest.id)?),
+    }
+}
+
+/// The paths that a node must have to start a guest, each with the error where it has not. A machine that arrives live does not make
+/// its cloud-init drive again (PVE/QemuServer.pm, `vm_start_nolock`).
+pub fn needs(host: &Host, guest: &Guest, is_live: bool) -> Vec<(String, String)> {
+    let all = storages(host);
+    let path_of = |volume: &str| {
+        let (id, file) = volume.split_once(':')?;
+        Some(format!("{}/{file}", all.iter().find(|storage| storage.name == id)?.setting("path")?))
+    };
+    let script = guest.value("hookscript").and_then(|volume| {
+        let error =
+            format!("hookscript error for {} on pre-start: script '{volume}' does not exist", guest.id);
+        Some((path_of(volume)?, error))
+    });
+    let has_drive = guest.settings().any(|(_, value)| value.contains(&format!("vm-{}-cloudinit", guest.id)));
+    let snippets = guest.value("cicustom").filter(|_| has_drive && !is_live).unwrap_or_default().split(',');
+    let snippets = snippets.filter_map(|part| {
+        let (_, volume) = part.split_once('=')?;
+        Some((path_of(volume)?, format!("volume '{volume}' does not exist")))
+    });
+    let bridges = guest.numbered("net").filter_map(|(_, card)| option(card, "bridge"));
+    let bridges =
+        bridges.map(|name| (format!("/sys/class/net/{name}"), format!("bridge '{name}' does not exist")));
+    script.into_iter().chain(snippets).chain(bridges).collect()
+}
+
+/// An option of a value such as `virtio,bridge=vmbr0`.
+pub fn option<'a>(value: &'a str, key: &str) -> Option<&'a str> {
+    value.split(',').find_map(|part| part.trim().strip_prefix(key)?.strip_prefix('='))
+}
+
+pub fn mark_running(host: &Host, id: u32) -> std::io::Result<()> {
     let mark = mark(host, &host.nodename(), id);
     fs::create_dir_all(mark.parent().unwrap_or(&mark))?;
     fs::write(mark, "")
@@ -167,7 +267,7 @@ pub fn stop(host: &Host, id: u32) {
 pub fn boot(host: &Host) {
     for guest in [false, true].into_iter().flat_map(|is_container| of_node(host, is_container)) {
         if guest.value("onboot") == Some("1") && !ha::is_managed(host, &guest.sid()) {
-            let _ = start(host, guest.id);
+            let _ = start(host, &guest);
         }
     }
 }
@@ -178,11 +278,12 @@ pub fn move_to(host: &Host, guest: &Guest, target: &str, runs_there: bool) -> st
     let file =
         |node: &str| host.path(&format!("/etc/pve/nodes/{node}/{}/{}.conf", guest.directory(), guest.id));
     fs::rename(file(&own), file(target))?;
-    let _ = fs::remove_file(mark(host, &own, guest.id));
+    let state = fs::read(mark(host, &own, guest.id)).unwrap_or_default();
+    stop(host, guest.id);
     if !runs_there {
         return Ok(());
     }
     let there = mark(host, target, guest.id);
     fs::create_dir_all(there.parent().unwrap_or(&there))?;
-    fs::write(there, "")
+    fs::write(there, state)
 }

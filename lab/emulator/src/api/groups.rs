@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, optional, required};
-use super::user_cfg::{UserCfg, encoded};
+use super::user_cfg::{UserCfg, encoded, field};
 use super::{Answer, Request, commented};
 
 const SCHEMA: [Param; 2] = [required("groupid", Kind::Format(wrong_name)), optional("comment", Kind::Text)];
@@ -15,19 +15,21 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> Answer {
         ("GET", None) => {
             let any = ["User.Modify", "Sys.Audit", "Group.Allocate"];
             let seen = cfg.all("group").filter(|line| {
-                caller.require_any(host, &format!("/access/groups/{}", line.get(1)), &any).is_ok()
+                caller.require_any(host, &format!("/access/groups/{}", line.get(field::ID)), &any).is_ok()
             });
-            Ok(Value::from_iter(
-                seen.map(|line| {
-                    commented(json!({"groupid": line.get(1), "users": line.get(2)}), line.text(3))
-                }),
-            )
+            Ok(Value::from_iter(seen.map(|line| {
+                commented(
+                    json!({"groupid": line.get(field::ID), "users": line.get(field::GROUP_USERS)}),
+                    line.text(field::GROUP_COMMENT),
+                )
+            }))
             .into())
         }
         ("GET", Some(id)) => {
             caller.require_any(host, "/access/groups", &["Sys.Audit", "Group.Allocate"])?;
             let line = cfg.known("group", id)?;
-            Ok(commented(json!({"members": line.list(2)}), line.text(3)).into())
+            Ok(commented(json!({"members": line.list(field::GROUP_USERS)}), line.text(field::GROUP_COMMENT))
+                .into())
         }
         _ => change(request, id),
     }
@@ -40,9 +42,12 @@ fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     let id = params["groupid"].as_str();
     UserCfg::change(request.host, &format!("{} group failed", request.verb()), |cfg| {
         let line = if request.method == "POST" { cfg.add(&["group", id])? } else { cfg.known("group", id)? };
-        params.get("comment").into_iter().for_each(|comment| line.set(3, &encoded(comment)));
+        params
+            .get("comment")
+            .into_iter()
+            .for_each(|comment| line.set(field::GROUP_COMMENT, &encoded(comment)));
         if request.method == "DELETE" {
-            cfg.remove("group", id, 3, &format!("@{id}"));
+            cfg.remove("group", id, field::ACL_SUBJECT, &format!("@{id}"));
         }
         Ok(Value::Null.into())
     })

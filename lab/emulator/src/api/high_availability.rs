@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::schema::{self, Kind, Param, optional, required};
-use super::{Answer, ApiError, Request, tree};
+use super::{Answer, ApiError, Request};
 use crate::ha::{self, config, rules, status};
 
 /// Settings of a resource.
@@ -85,6 +85,6 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         ("POST", ["groups"]) => {
             Err(ApiError::errno("cannot create group: ha groups have been migrated to rules\n", 2))
         }
-        _ => Err(tree::not_modelled(request)),
+        _ => Err(super::not_modelled(request)),
     }
 }

@@ -233,7 +233,7 @@ fn lose_node_files(host: &Host) {
 /// PVE waits here without a limit, and so does the emulator: a test that needs an end kills the process.
 fn wait_for_quorum(host: &Host) {
     let is_quorate = || corosync::cluster_state(host).is_some_and(|state| state.is_quorate);
-    while host.faults.now().join_hangs || !is_quorate() {
+    while !is_quorate() {
         host.delays.take(Step::LockAttempt);
     }
 }

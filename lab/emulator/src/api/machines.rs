@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::resources::{merged, state};
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{UserCfg, encoded, list};
+use super::user_cfg::{UserCfg, encoded, field, list};
 use super::{Answer, ApiError, Params, Reply, Request, digest, start_task};
 use crate::guests::{self, Guest};
 use crate::host::Host;
@@ -56,7 +56,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         ("GET", ["status", "current"]) => {
             let guest = require("VM.Audit").and_then(|()| guests::find(host, false, id))?;
             let state = state(&guest, guests::is_running(host, guest.id));
-            let more = json!({"ha": {"managed": u8::from(ha::is_managed(host, &guest.sid()))}, "qmpstatus": state["status"]});
+            let more = json!({"ha": {"managed": u8::from(ha::is_managed(host, &guest.sid()))}, "qmpstatus": guests::qemu_state(host, guest.id)});
             Ok(merged(state, more).into())
         }
         ("PUT", ["config"]) => change(request, id, params),
@@ -113,17 +113,17 @@ pub fn run(host: &Host, task: &Task, kind: &str, params: &Params) -> Result<(), 
         "qmdestroy" => {
             host.remove(&file(host, id))?;
             let forgotten = UserCfg::change(host, "access permissions cleanup failed", |cfg| {
-                cfg.all_mut("pool").for_each(|pool| pool.have(3, id, false));
-                cfg.remove("", "", 2, &format!("/vms/{id}"));
+                cfg.all_mut("pool").for_each(|pool| pool.set_listed(field::POOL_GUESTS, id, false));
+                cfg.remove("", "", field::ACL_PATH, &format!("/vms/{id}"));
                 Ok(Reply::default())
             });
             return forgotten.map(drop);
         }
         "qmigrate" => {
             let options = Options { with_local_disks: is_set(params, "with-local-disks"), force: false };
-            migration::order(host, &guest, &params["target"], options)
+            return migration::order(host, &guest, &params["target"], options, &|text| task.print(text));
         }
-        _ => guests::switch(host, &guest, &kind[2..]),
+        _ => guests::switch(host, &guest, &kind[2..], params),
     };
     task.print(&output?);
     Ok(())

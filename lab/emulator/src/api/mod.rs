@@ -18,7 +18,7 @@ mod nodes;
 mod notifications;
 pub mod passwords;
 mod pools;
-mod resources;
+pub mod resources;
 mod rights;
 mod roles;
 pub mod schema;
@@ -37,11 +37,12 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::host::Host;
+use crate::modelled;
 
 pub use join::{Terminal, join};
 pub use join_ssh::join_over_ssh;
 pub use lock::{with_cluster_lock, with_local_lock};
-pub use tree::{call, children, not_modelled, other_node, start_task};
+pub use tree::{call, children, other_node, start_task};
 pub use worker::run_from_stdin as run_worker;
 
 pub type Params = BTreeMap<String, String>;
@@ -202,4 +203,9 @@ impl From<Value> for Reply {
     fn from(data: Value) -> Reply {
         Reply { data, ..Reply::default() }
     }
+}
+
+/// The refusal of a call that has no answer here.
+pub fn not_modelled(request: &Request<'_>) -> ApiError {
+    modelled::refusal(request.host, &format!("{} /{}", request.method, request.path.trim_matches('/')))
 }

@@ -27,7 +27,7 @@ pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> A
         (_, ["network", rest @ ..]) => network::call(request, node, rest),
         ("GET", ["services"]) => audit().and_then(|()| settings::services(host)),
         (_, ["ceph" | "disks", _, ..]) => ceph::call(request, rest),
-        _ => Err(super::tree::not_modelled(request)),
+        _ => Err(super::not_modelled(request)),
     }
 }
 

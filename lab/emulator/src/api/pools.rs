@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{Line, UserCfg, encoded, list};
+use super::user_cfg::{Line, UserCfg, encoded, field, list};
 use super::{Answer, ApiError, Params, Request, commented, resources};
 use crate::modelled;
 
@@ -19,11 +19,12 @@ const SCHEMA: [Param; 6] = [
 pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
     let (host, params) = (request.host, request.with("poolid", in_path));
     let require = |id: &str, privilege: &str| request.caller.require(host, &format!("/pool/{id}"), privilege);
-    let shown = |pool: &Line| commented(json!({"poolid": pool.get(1)}), pool.text(2));
+    let shown =
+        |pool: &Line| commented(json!({"poolid": pool.get(field::ID)}), pool.text(field::POOL_COMMENT));
     let mut cfg = UserCfg::load(host);
     if request.method == "GET" && !params.contains_key("poolid") {
         return Ok(Value::from_iter(
-            cfg.all("pool").filter(|pool| require(pool.get(1), "Pool.Audit").is_ok()).map(shown),
+            cfg.all("pool").filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok()).map(shown),
         )
         .into());
     }
@@ -50,7 +51,10 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
     };
     UserCfg::change(host, &prefix, |cfg| {
         let pool = if request.method == "POST" { cfg.add(&["pool", id])? } else { cfg.known("pool", id)? };
-        params.get("comment").into_iter().for_each(|comment| pool.set(2, &encoded(comment)));
+        params
+            .get("comment")
+            .into_iter()
+            .for_each(|comment| pool.set(field::POOL_COMMENT, &encoded(comment)));
         if request.method != "DELETE" {
             return change_members(request, cfg, &params);
         }
@@ -61,7 +65,7 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
             );
             return Err(ApiError::die(format!("pool '{id}' is not empty (contains {what})\n")));
         }
-        cfg.remove("pool", id, 2, &format!("/pool/{id}"));
+        cfg.remove("pool", id, field::ACL_PATH, &format!("/pool/{id}"));
         Ok(Value::Null.into())
     })
 }
@@ -69,9 +73,10 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
 /// PVE takes guests and storages that don't exist.
 fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> Answer {
     let (id, is_wanted) = (params["poolid"].as_str(), !is_set(params, "delete"));
-    for (key, at, word, privilege) in
-        [("vms", 3, "VM", "VM.Allocate"), ("storage", 4, "Storage", "Datastore.Allocate")]
-    {
+    for (key, at, word, privilege) in [
+        ("vms", field::POOL_GUESTS, "VM", "VM.Allocate"),
+        ("storage", field::POOL_STORAGES, "Storage", "Datastore.Allocate"),
+    ] {
         for name in params.get(key).into_iter().flat_map(|names| list(names)) {
             request.caller.require_any(
                 request.host,
@@ -84,11 +89,13 @@ fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> 
                 (true, true, _) => "is already a pool member".to_owned(),
                 (false, false, _) => "is not a pool member".to_owned(),
                 (true, _, Some(other)) if !is_set(params, "allow-move") => {
-                    format!("belongs already to pool '{}' and 'allow-move' is not set", other.get(1))
+                    format!("belongs already to pool '{}' and 'allow-move' is not set", other.get(field::ID))
                 }
                 _ => {
-                    cfg.all_mut("pool").filter(|_| key == "vms").for_each(|pool| pool.have(at, name, false));
-                    cfg.known("pool", id)?.have(at, name, is_wanted);
+                    cfg.all_mut("pool")
+                        .filter(|_| key == "vms")
+                        .for_each(|pool| pool.set_listed(at, name, false));
+                    cfg.known("pool", id)?.set_listed(at, name, is_wanted);
                     continue;
                 }
             };
@@ -100,13 +107,13 @@ fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> 
 
 fn members(request: &Request<'_>, pool: &Line) -> Vec<Value> {
     let mut guests = resources::guests(request.host);
-    guests.retain(|guest| pool.list(3).contains(guest["vmid"].to_string().as_str()));
+    guests.retain(|guest| pool.list(field::POOL_GUESTS).contains(guest["vmid"].to_string().as_str()));
     for guest in guests.iter_mut().filter_map(Value::as_object_mut) {
         guest.retain(|key, _| key != "tags" && key != "pool");
     }
     let storages = resources::storages(request.host);
     let stored = pool
-        .list(4)
+        .list(field::POOL_STORAGES)
         .into_iter()
         .filter_map(|name| storages.iter().find(|storage| storage["storage"] == name).cloned());
     guests.into_iter().chain(stored).collect()

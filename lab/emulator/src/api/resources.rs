@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::user_cfg::UserCfg;
+use super::user_cfg::{UserCfg, field};
 use super::{Answer, Request, cluster_config, nodes as node};
 use crate::guests::{self, Guest};
 use crate::host::Host;
@@ -63,17 +63,23 @@ pub fn list_guests(request: &Request<'_>, is_container: bool) -> Answer {
 }
 
 /// A guest as its own node reports it.
-pub(super) fn state(guest: &Guest, is_running: bool) -> Value {
+pub fn state(guest: &Guest, is_running: bool) -> Value {
     let number =
         |key: &str, usual: u64| guest.value(key).and_then(|value| value.parse().ok()).unwrap_or(usual);
     let (key, word) = if guest.is_container { ("hostname", "CT") } else { ("name", "VM ") };
     let mut state = json!({
-        "cpu": 0, "cpus": number("cores", 1) * number("sockets", 1), "disk": 0, "maxdisk": 0, "maxmem": number("memory", 512) << 20,
+        "cpu": 0, "cpus": number("cores", 1) * number("sockets", 1), "disk": 0, "maxdisk": guest.boot_disk_size(), "maxmem": number("memory", 512) << 20,
         "mem": 0, "memhost": 0, "name": guest.value(key).map_or_else(|| format!("{word}{}", guest.id), str::to_owned),
         "netin": 0, "netout": 0, "status": if is_running { "running" } else { "stopped" }, "uptime": 0, "vmid": guest.id,
     });
     for key in ["tags", "lock"] {
         guest.value(key).into_iter().for_each(|value| state[key] = value.into());
+    }
+    if guest.value("template") == Some("1") {
+        state["template"] = 1.into();
+    }
+    if is_running {
+        state["pid"] = (1000 + guest.id).into();
     }
     state
 }
@@ -87,12 +93,15 @@ pub(super) fn guests(host: &Host) -> Vec<Value> {
             let mut state = state(&guest, guests::runs_on(host, &node, guest.id));
             state["maxcpu"] =
                 state.as_object_mut().and_then(|state| state.remove("cpus")).unwrap_or_default();
+            state.as_object_mut().and_then(|state| state.remove("pid"));
             let template = u8::from(guest.value("template") == Some("1"));
             shown =
                 merged(merged(shown, state), json!({"diskread": 0, "diskwrite": 0, "template": template}));
         }
-        let pool = cfg.all("pool").find(|pool| pool.list(3).contains(guest.id.to_string().as_str()));
-        pool.into_iter().for_each(|pool| shown["pool"] = pool.get(1).into());
+        let pool = cfg
+            .all("pool")
+            .find(|pool| pool.list(field::POOL_GUESTS).contains(guest.id.to_string().as_str()));
+        pool.into_iter().for_each(|pool| shown["pool"] = pool.get(field::ID).into());
         shown
     };
     guests::of_cluster(host).into_iter().map(shown).collect()

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{Line, UserCfg, list};
+use super::user_cfg::{Line, UserCfg, field, list};
 use super::{Answer, ApiError, Request};
 use crate::modelled;
 
@@ -22,15 +22,18 @@ pub fn listed(request: &Request<'_>) -> Answer {
     let may_see = |line: &&Line| {
         caller
             .require(host, "/access", "Sys.Audit")
-            .or_else(|_| caller.require(host, line.get(2), "Permissions.Modify"))
+            .or_else(|_| caller.require(host, line.get(field::ACL_PATH), "Permissions.Modify"))
             .is_ok()
     };
     let shown = |line: &Line| {
-        let (kind, who) = match line.get(3).strip_prefix('@') {
+        let (kind, who) = match line.get(field::ACL_SUBJECT).strip_prefix('@') {
             Some(group) => ("group", group),
-            None => (if line.get(3).contains('!') { "token" } else { "user" }, line.get(3)),
+            None => (
+                if line.get(field::ACL_SUBJECT).contains('!') { "token" } else { "user" },
+                line.get(field::ACL_SUBJECT),
+            ),
         };
-        json!({"path": line.get(2), "propagate": u8::from(line.get(1) == "1"), "roleid": line.get(4), "type": kind, "ugid": who})
+        json!({"path": line.get(field::ACL_PATH), "propagate": u8::from(line.get(field::ACL_PROPAGATE) == "1"), "roleid": line.get(field::ACL_ROLE), "type": kind, "ugid": who})
     };
     Ok(Value::from_iter(UserCfg::load(host).all("acl").filter(may_see).map(shown)).into())
 }
@@ -53,7 +56,7 @@ pub fn change(request: &Request<'_>) -> Answer {
     if !is_path(&parts) && !is_set(params, "delete") {
         return Err(ApiError::parameter("path", &format!("invalid ACL path '{}'", params["path"])));
     }
-    let handed = if is_set(params, "propagate") || !params.contains_key("propagate") { "1" } else { "0" };
+    let propagate = if is_set(params, "propagate") || !params.contains_key("propagate") { "1" } else { "0" };
     UserCfg::change(host, "ACL update failed", |cfg| {
         for role in list(&params["roles"]) {
             cfg.privileges_of_role(role)
@@ -62,10 +65,15 @@ pub fn change(request: &Request<'_>) -> Answer {
                 cfg.find(kind, id).ok_or_else(|| ApiError::die(format!("{kind} '{id}' does not exist\n")))?;
                 let name = if *kind == "group" { format!("@{id}") } else { (*id).to_owned() };
                 cfg.lines.retain(|old| {
-                    [old.get(0), old.get(2), old.get(3), old.get(4)] != ["acl", &path, &name, role]
+                    [
+                        old.get(field::KIND),
+                        old.get(field::ACL_PATH),
+                        old.get(field::ACL_SUBJECT),
+                        old.get(field::ACL_ROLE),
+                    ] != ["acl", &path, &name, role]
                 });
                 cfg.lines.extend(
-                    (!is_set(params, "delete")).then(|| Line::new(&["acl", handed, &path, &name, role])),
+                    (!is_set(params, "delete")).then(|| Line::new(&["acl", propagate, &path, &name, role])),
                 );
             }
         }
@@ -86,7 +94,7 @@ pub fn permissions(request: &Request<'_>) -> Answer {
     let privileges = UserCfg::load(host)
         .privileges(who, path)
         .into_iter()
-        .map(|(name, is_handed)| (name, u8::from(is_handed)));
+        .map(|(name, is_propagate)| (name, u8::from(is_propagate)));
     Ok(json!({ path: Value::from_iter(privileges) }).into())
 }
 

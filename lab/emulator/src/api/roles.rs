@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{UserCfg, built_in_roles, list};
+use super::user_cfg::{UserCfg, built_in_roles, field, list};
 use super::{Answer, ApiError, Request};
 
 const SCHEMA: [Param; 3] = [
@@ -16,7 +16,7 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> Answer {
     let cfg = UserCfg::load(request.host);
     match (request.method, id) {
         ("GET", None) => {
-            let own = cfg.all("role").map(|line| (line.get(1), line.get(2), 0));
+            let own = cfg.all("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
             let all = built_in_roles()
                 .map(|(name, privileges)| (name, privileges, 1))
                 .collect::<Vec<_>>()
@@ -61,15 +61,15 @@ fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     UserCfg::change(request.host, &format!("{} role failed", request.verb()), |cfg| {
         let line = if request.method == "POST" { cfg.add(&["role", id])? } else { cfg.known("role", id)? };
         if !is_set(&params, "append") {
-            line.set(2, "");
+            line.set(field::ROLE_PRIVILEGES, "");
         }
         params
             .get("privs")
             .into_iter()
             .flat_map(|names| list(names))
-            .for_each(|name| line.have(2, name, true));
+            .for_each(|name| line.set_listed(field::ROLE_PRIVILEGES, name, true));
         if request.method == "DELETE" {
-            cfg.remove("role", id, 4, id);
+            cfg.remove("role", id, field::ACL_ROLE, id);
         }
         Ok(Value::Null.into())
     })

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::passwords::edit_lines;
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{Line, UserCfg, encoded};
+use super::user_cfg::{Line, UserCfg, encoded, field};
 use super::{Answer, ApiError, Request};
 use crate::host::Host;
 
@@ -45,7 +45,11 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> Answer {
         };
         // What was given comes back as text.
         let mut info = if request.method == "PUT" { info(line) } else { json!({"privsep": 1}) };
-        for (at, key) in [(2, "expire"), (3, "privsep"), (4, "comment")] {
+        for (at, key) in [
+            (field::TOKEN_EXPIRE, "expire"),
+            (field::TOKEN_PRIVSEP, "privsep"),
+            (field::TOKEN_COMMENT, "comment"),
+        ] {
             let Some(value) = params.get(key) else { continue };
             let value =
                 if key == "privsep" { u8::from(is_set(&params, key)).to_string() } else { value.clone() };
@@ -72,7 +76,7 @@ pub fn check(host: &Host, text: &str) -> Option<String> {
 /// The tokens of a user, by their names.
 pub(super) fn of(cfg: &UserCfg, user: &str) -> impl Iterator<Item = (String, Value)> {
     cfg.all("token").filter_map(move |line| {
-        Some((line.get(1).strip_prefix(user)?.strip_prefix('!')?.to_owned(), info(line)))
+        Some((line.get(field::ID).strip_prefix(user)?.strip_prefix('!')?.to_owned(), info(line)))
     })
 }
 
@@ -85,11 +89,14 @@ pub(super) fn listed(cfg: &UserCfg, user: &str) -> Vec<Value> {
 }
 
 pub(super) fn remove(host: &Host, cfg: &mut UserCfg, id: &str) -> Result<(), ApiError> {
-    cfg.remove("token", id, 3, id);
+    cfg.remove("token", id, field::ACL_SUBJECT, id);
     edit_lines(host, SECRETS, |line| !line.starts_with(&format!("{id} ")), None)
 }
 
 fn info(line: &Line) -> Value {
     let number = |at: usize| line.get(at).parse().unwrap_or(0u64);
-    super::commented(json!({"expire": number(2), "privsep": number(3)}), line.text(4))
+    super::commented(
+        json!({"expire": number(field::TOKEN_EXPIRE), "privsep": number(field::TOKEN_PRIVSEP)}),
+        line.text(field::TOKEN_COMMENT),
+    )
 }

@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 use crate::host::Host;
 use crate::{ceph, modelled};
 
+use super::not_modelled;
 use super::schema::{self};
 use super::worker::{self, Work};
 use super::{
-    Answer, ApiError, Params, Reply, Request, access, backups, cluster, cluster_config, create, groups,
+    Answer, Params, Reply, Request, access, backups, cluster, cluster_config, create, groups,
     high_availability, join, machines, membership, nodes, notifications, passwords, pools, resources, rights,
     roles, settings, storage, users,
 };
@@ -97,11 +98,6 @@ pub fn other_node(host: &Host, path: &str) -> Option<String> {
     let node = parts.next().filter(|first| *first == "nodes").and(parts.next())?;
     parts.next()?;
     (node != "localhost" && node != host.nodename()).then(|| node.to_owned())
-}
-
-/// The refusal of a call that has no answer here.
-pub fn not_modelled(request: &Request<'_>) -> ApiError {
-    modelled::refusal(request.host, &format!("{} /{}", request.method, request.path.trim_matches('/')))
 }
 
 fn read_config(request: &Request<'_>, below: &[&str]) -> Answer {

@@ -11,8 +11,33 @@ const PATH: &str = "/etc/pve/user.cfg";
 /// The roles that every node has, each with its privileges.
 const BUILT_IN: &str = include_str!("roles.txt");
 
-/// Names, each with whether it is handed down to paths below.
-type Handed = BTreeMap<String, bool>;
+/// Where a line of each kind has its fields.
+pub(super) mod field {
+    pub const KIND: usize = 0;
+    pub const ID: usize = 1;
+    pub const USER_ENABLE: usize = 2;
+    pub const USER_EXPIRE: usize = 3;
+    pub const USER_FIRSTNAME: usize = 4;
+    pub const USER_LASTNAME: usize = 5;
+    pub const USER_EMAIL: usize = 6;
+    pub const USER_COMMENT: usize = 7;
+    pub const TOKEN_EXPIRE: usize = 2;
+    pub const TOKEN_PRIVSEP: usize = 3;
+    pub const TOKEN_COMMENT: usize = 4;
+    pub const GROUP_USERS: usize = 2;
+    pub const GROUP_COMMENT: usize = 3;
+    pub const POOL_COMMENT: usize = 2;
+    pub const POOL_GUESTS: usize = 3;
+    pub const POOL_STORAGES: usize = 4;
+    pub const ROLE_PRIVILEGES: usize = 2;
+    pub const ACL_PROPAGATE: usize = 1;
+    pub const ACL_PATH: usize = 2;
+    pub const ACL_SUBJECT: usize = 3;
+    pub const ACL_ROLE: usize = 4;
+}
+
+/// Roles or privileges, each with whether the paths below inherit it.
+type Grants = BTreeMap<String, bool>;
 
 /// The file. A right is one line for one user, group or token and one role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,7 +73,7 @@ impl Line {
     }
 
     /// Puts a name into the list of a field, or takes it out.
-    pub(super) fn have(&mut self, at: usize, name: &str, is_wanted: bool) {
+    pub(super) fn set_listed(&mut self, at: usize, name: &str, is_wanted: bool) {
         let mut names = self.list(at);
         if is_wanted {
             names.insert(name)
@@ -82,11 +107,19 @@ impl UserCfg {
         let mut lines = Vec::new();
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             let line = Line::new(&Vec::from_iter(line.split(':')));
-            match line.get(0) {
-                "acl" => lines.extend(line.list(3).into_iter().flat_map(|who| {
-                    line.list(4)
+            match line.get(field::KIND) {
+                "acl" => lines.extend(line.list(field::ACL_SUBJECT).into_iter().flat_map(|who| {
+                    line.list(field::ACL_ROLE)
                         .into_iter()
-                        .map(|role| Line::new(&["acl", line.get(1), line.get(2), who, role]))
+                        .map(|role| {
+                            Line::new(&[
+                                "acl",
+                                line.get(field::ACL_PROPAGATE),
+                                line.get(field::ACL_PATH),
+                                who,
+                                role,
+                            ])
+                        })
                         .collect::<Vec<_>>()
                 })),
                 _ => lines.push(line),
@@ -112,9 +145,9 @@ impl UserCfg {
             [&[("user", 9), ("token", 5)], &[("group", 4)], &[("pool", 5)], &[("role", 3)], &[("acl", 5)]];
         let of = |kinds: &[(&str, usize)]| {
             let rendered = |line: &Line| {
-                let (_, count) = kinds.iter().find(|(kind, _)| *kind == line.get(0))?;
+                let (_, count) = kinds.iter().find(|(kind, _)| *kind == line.get(field::KIND))?;
                 let text: String = (0..*count).map(|at| format!("{}:", line.get(at))).collect();
-                Some((line.get(1).to_owned(), text + "\n"))
+                Some((line.get(field::ID).to_owned(), text + "\n"))
             };
             BTreeSet::from_iter(self.lines.iter().filter_map(rendered))
                 .into_iter()
@@ -125,25 +158,27 @@ impl UserCfg {
     }
 
     pub(super) fn all(&self, kind: &str) -> impl Iterator<Item = &Line> {
-        self.lines.iter().filter(move |line| line.get(0) == kind)
+        self.lines.iter().filter(move |line| line.get(field::KIND) == kind)
     }
 
     pub(super) fn all_mut(&mut self, kind: &str) -> impl Iterator<Item = &mut Line> {
-        self.lines.iter_mut().filter(move |line| line.get(0) == kind)
+        self.lines.iter_mut().filter(move |line| line.get(field::KIND) == kind)
     }
 
     pub(super) fn find(&self, kind: &str, id: &str) -> Option<&Line> {
-        self.all(kind).find(|line| line.get(1) == id)
+        self.all(kind).find(|line| line.get(field::ID) == id)
     }
 
     /// A line that must be there.
     pub(super) fn known(&mut self, kind: &str, id: &str) -> Result<&mut Line, ApiError> {
-        self.all_mut(kind).find(|line| line.get(1) == id).ok_or_else(|| match (kind, id.split_once('!')) {
-            ("token", Some((user, name))) => {
-                ApiError::die(format!("no such token '{name}' for user '{user}'\n"))
+        self.all_mut(kind).find(|line| line.get(field::ID) == id).ok_or_else(|| {
+            match (kind, id.split_once('!')) {
+                ("token", Some((user, name))) => {
+                    ApiError::die(format!("no such token '{name}' for user '{user}'\n"))
+                }
+                ("user", _) => ApiError::die(format!("no such user ('{id}')\n")),
+                _ => ApiError::die(format!("{kind} '{id}' does not exist\n")),
             }
-            ("user", _) => ApiError::die(format!("no such user ('{id}')\n")),
-            _ => ApiError::die(format!("{kind} '{id}' does not exist\n")),
         })
     }
 
@@ -160,7 +195,8 @@ impl UserCfg {
     /// Removes a line, and the rights that name it in the field `at`, as `named`.
     pub(super) fn remove(&mut self, kind: &str, id: &str, at: usize, named: &str) {
         self.lines.retain(|line| {
-            (line.get(0), line.get(1)) != (kind, id) && (line.get(0), line.get(at)) != ("acl", named)
+            (line.get(field::KIND), line.get(field::ID)) != (kind, id)
+                && (line.get(field::KIND), line.get(at)) != ("acl", named)
         });
     }
 
@@ -168,57 +204,63 @@ impl UserCfg {
     pub fn is_valid(&self, who: &str) -> bool {
         let is_in_time = |field: &str| field.parse::<u64>().is_ok_and(|end| end == 0 || end >= epoch());
         let user = who.split('!').next().unwrap_or(who);
-        self.find("user", user).is_some_and(|line| line.get(2) == "1" && is_in_time(line.get(3)))
-            && (user == who || self.find("token", who).is_some_and(|line| is_in_time(line.get(2))))
+        self.find("user", user).is_some_and(|line| {
+            line.get(field::USER_ENABLE) == "1" && is_in_time(line.get(field::USER_EXPIRE))
+        }) && (user == who
+            || self.find("token", who).is_some_and(|line| is_in_time(line.get(field::TOKEN_EXPIRE))))
     }
 
     pub(super) fn groups_of(&self, user: &str) -> Vec<&str> {
-        self.all("group").filter(|line| line.list(2).contains(user)).map(|line| line.get(1)).collect()
+        self.all("group")
+            .filter(|line| line.list(field::GROUP_USERS).contains(user))
+            .map(|line| line.get(field::ID))
+            .collect()
     }
 
     pub(super) fn privileges_of_role(&self, role: &str) -> Option<BTreeSet<&str>> {
         let built_in =
             built_in_roles().find(|(name, _)| *name == role).map(|(_, privileges)| list(privileges));
-        built_in.or_else(|| self.find("role", role).map(|line| line.list(2)))
+        built_in.or_else(|| self.find("role", role).map(|line| line.list(field::ROLE_PRIVILEGES)))
     }
 
     /// What a user or token may do on a path. A token never has more than its user.
-    pub(super) fn privileges(&self, who: &str, path: &str) -> Handed {
+    pub(super) fn privileges(&self, who: &str, path: &str) -> Grants {
         let Some((user, _)) = who.split_once('!') else { return self.granted(who, path) };
         let of_user = self.granted(user, path);
-        match self.find("token", who).map(|line| line.get(3)) {
+        match self.find("token", who).map(|line| line.get(field::TOKEN_PRIVSEP)) {
             Some("0") => of_user,
             _ => {
-                let shared =
-                    |(name, is_handed): (String, bool)| Some((name.clone(), is_handed & of_user.get(&name)?));
+                let shared = |(name, propagates): (String, bool)| {
+                    Some((name.clone(), propagates & of_user.get(&name)?))
+                };
                 self.granted(who, path).into_iter().filter_map(shared).collect()
             }
         }
     }
 
-    fn granted(&self, who: &str, path: &str) -> Handed {
+    fn granted(&self, who: &str, path: &str) -> Grants {
         let mut roles = self.roles(who, path);
-        for (at, below) in [(3, "/vms/"), (4, "/storage/")] {
+        for (at, below) in [(field::POOL_GUESTS, "/vms/"), (field::POOL_STORAGES, "/storage/")] {
             let has_it = |pool: &&Line| path.strip_prefix(below).is_some_and(|id| pool.list(at).contains(id));
             for role in self
                 .all("pool")
                 .filter(has_it)
-                .flat_map(|pool| self.roles(who, &format!("/pool/{}", pool.get(1))).into_keys())
+                .flat_map(|pool| self.roles(who, &format!("/pool/{}", pool.get(field::ID))).into_keys())
             {
                 roles.entry(role).or_insert(false);
             }
         }
-        let mut privileges = Handed::new();
-        for (role, is_handed) in roles.iter().filter(|_| !roles.contains_key("NoAccess")) {
+        let mut privileges = Grants::new();
+        for (role, propagates) in roles.iter().filter(|_| !roles.contains_key("NoAccess")) {
             for name in self.privileges_of_role(role).unwrap_or_default() {
-                *privileges.entry(name.to_owned()).or_default() |= is_handed;
+                *privileges.entry(name.to_owned()).or_default() |= propagates;
             }
         }
         privileges
     }
 
     /// The rights nearest to the path count, and there a user's own go before those of its groups.
-    fn roles(&self, who: &str, path: &str) -> Handed {
+    fn roles(&self, who: &str, path: &str) -> Grants {
         if who == ROOT_USER {
             return [("Administrator".to_owned(), true)].into();
         }
@@ -227,14 +269,14 @@ impl UserCfg {
         let levels = std::path::Path::new(path).ancestors().filter_map(|level| level.to_str());
         let found = levels.flat_map(|level| [(level, &own), (level, &groups)]).map(|(level, names)| {
             let counts = |line: &&Line| {
-                line.get(2) == level
-                    && names.iter().any(|name| name == line.get(3))
-                    && (level == path || line.get(1) == "1")
+                line.get(field::ACL_PATH) == level
+                    && names.iter().any(|name| name == line.get(field::ACL_SUBJECT))
+                    && (level == path || line.get(field::ACL_PROPAGATE) == "1")
             };
             self.all("acl")
                 .filter(counts)
-                .map(|line| (line.get(4).to_owned(), line.get(1) == "1"))
-                .collect::<Handed>()
+                .map(|line| (line.get(field::ACL_ROLE).to_owned(), line.get(field::ACL_PROPAGATE) == "1"))
+                .collect::<Grants>()
         });
         found.into_iter().find(|roles| !roles.is_empty()).unwrap_or_default()
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::passwords::{SHADOW_CFG, edit_lines, name_of, set_password};
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{Line, UserCfg, encoded, list};
+use super::user_cfg::{Line, UserCfg, encoded, field, list};
 use super::{Answer, ApiError, Params, Request, tokens};
 
 const SCHEMA: [Param; 10] = [
@@ -20,7 +20,12 @@ const SCHEMA: [Param; 10] = [
     optional("append", Kind::Boolean),
 ];
 /// Where a user's line has its texts.
-const TEXTS: [(usize, &str); 4] = [(4, "firstname"), (5, "lastname"), (6, "email"), (7, "comment")];
+const TEXTS: [(usize, &str); 4] = [
+    (field::USER_FIRSTNAME, "firstname"),
+    (field::USER_LASTNAME, "lastname"),
+    (field::USER_EMAIL, "email"),
+    (field::USER_COMMENT, "comment"),
+];
 
 pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
     let (host, caller) = (request.host, &request.caller);
@@ -29,7 +34,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         (_, [user, "token", rest @ ..]) => tokens::call(request, user, rest.first().copied()),
         ("GET", []) => {
             let cfg = UserCfg::load(host);
-            let seen = cfg.all("user").filter(|line| may_see().is_ok() || line.get(1) == caller.user);
+            let seen = cfg.all("user").filter(|line| may_see().is_ok() || line.get(field::ID) == caller.user);
             Ok(Value::from_iter(seen.map(|line| listed(&cfg, line, is_set(&request.params, "full")))).into())
         }
         ("GET", [user]) => {
@@ -38,8 +43,8 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
             let line = cfg.known("user", user)?.clone();
             let mut shown = fields(&line);
             // Perl drops only the empty fields at the end of a line.
-            if !line.get(7).is_empty() {
-                shown["email"] = line.get(6).into();
+            if !line.get(field::USER_COMMENT).is_empty() {
+                shown["email"] = line.get(field::USER_EMAIL).into();
             }
             let tokens: serde_json::Map<_, _> = tokens::of(&cfg, user).collect();
             shown["tokens"] = json!(Some(tokens).filter(|tokens| !tokens.is_empty()));
@@ -75,9 +80,9 @@ fn change(request: &Request<'_>, params: &Params) -> Answer {
             _ => cfg.known("user", user)?,
         };
         if params.contains_key("enable") {
-            line.set(2, if is_set(params, "enable") { "1" } else { "0" });
+            line.set(field::USER_ENABLE, if is_set(params, "enable") { "1" } else { "0" });
         }
-        for (at, key) in TEXTS.into_iter().chain([(3, "expire")]) {
+        for (at, key) in TEXTS.into_iter().chain([(field::USER_EXPIRE, "expire")]) {
             params.get(key).into_iter().for_each(|value| line.set(at, &encoded(value)));
         }
         if let Some(groups) = params.get("groups").map(|groups| list(groups)) {
@@ -85,8 +90,8 @@ fn change(request: &Request<'_>, params: &Params) -> Answer {
                 return Err(ApiError::die(format!("no such group '{unknown}'\n")));
             }
             for group in cfg.all_mut("group") {
-                let stays = is_set(params, "append") && group.list(2).contains(user);
-                group.have(2, user, stays || groups.contains(group.get(1)));
+                let stays = is_set(params, "append") && group.list(field::GROUP_USERS).contains(user);
+                group.set_listed(field::GROUP_USERS, user, stays || groups.contains(group.get(field::ID)));
             }
         }
         params.get("password").map(|password| set_password(host, user, password)).transpose()?;
@@ -98,8 +103,8 @@ fn change(request: &Request<'_>, params: &Params) -> Answer {
 fn remove(request: &Request<'_>, cfg: &mut UserCfg, user: &str) -> Answer {
     let names: Vec<String> = tokens::of(cfg, user).map(|(name, _)| name).collect();
     names.iter().try_for_each(|name| tokens::remove(request.host, cfg, &format!("{user}!{name}")))?;
-    cfg.remove("user", user, 3, user);
-    cfg.all_mut("group").for_each(|group| group.have(2, user, false));
+    cfg.remove("user", user, field::ACL_SUBJECT, user);
+    cfg.all_mut("group").for_each(|group| group.set_listed(field::GROUP_USERS, user, false));
     if realm_of(user) == "pve" {
         edit_lines(request.host, SHADOW_CFG, |line| !line.starts_with(&format!("{}:", name_of(user))), None)?;
     }
@@ -108,7 +113,7 @@ fn remove(request: &Request<'_>, cfg: &mut UserCfg, user: &str) -> Answer {
 
 fn fields(line: &Line) -> Value {
     let number = |at: usize| line.get(at).parse().unwrap_or(0u64);
-    let mut shown = json!({"enable": number(2), "expire": number(3)});
+    let mut shown = json!({"enable": number(field::USER_ENABLE), "expire": number(field::USER_EXPIRE)});
     for (at, key) in TEXTS.into_iter().filter(|(at, _)| !line.get(*at).is_empty()) {
         shown[key] = line.text(at).into();
     }
@@ -116,7 +121,7 @@ fn fields(line: &Line) -> Value {
 }
 
 fn listed(cfg: &UserCfg, line: &Line, is_full: bool) -> Value {
-    let (user, mut shown) = (line.get(1), fields(line));
+    let (user, mut shown) = (line.get(field::ID), fields(line));
     shown["userid"] = user.into();
     if ["pam", "pve"].contains(&realm_of(user)) {
         shown["realm-type"] = realm_of(user).into();

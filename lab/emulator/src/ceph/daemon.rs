@@ -34,7 +34,7 @@ impl Daemon<'_> {
     /// Makes the directory with the daemon's key in it.
     pub fn make_key(self, host: &Host, task: &Task, capabilities: &[&str]) -> Result<(), ApiError> {
         let command = json!({"prefix": "auth get-or-create", "entity": self.name(), "caps": capabilities, "format": "plain"});
-        let key = ask(host, task, &command)?.output;
+        let key = command_monitors(host, task, &command)?.output;
         host.write(&format!("{}/keyring", self.directory()), key.as_bytes(), 0o600)?;
         Ok(())
     }
@@ -88,12 +88,22 @@ pub fn try_to_show(host: &Host, task: &Task, argv: &[&str]) {
     }
 }
 
-/// Asks the monitors in a task.
-pub fn ask(host: &Host, task: &Task, command: &Value) -> Result<Answer, ApiError> {
-    let answers = monitors::ask_all(host, std::slice::from_ref(command)).map_err(|silence| {
+/// Sends the monitors a command, in a task.
+pub fn command_monitors(host: &Host, task: &Task, command: &Value) -> Result<Answer, ApiError> {
+    let answers = monitors::send_all(host, std::slice::from_ref(command)).map_err(|silence| {
         task.print(&silence.noise);
         silence.error()
     })?;
     let answer = answers.into_iter().next().ok_or_else(|| ApiError::die("got no answer\n"))?;
     monitors::succeeded(command, answer)
+}
+
+/// Signatures, then the first 200 MiB: whatever else is there, PVE has not seen it.
+pub fn wipe(host: &Host, task: &Task, device: &str) -> Result<(), ApiError> {
+    task.line(&format!("wiping block device {device}"));
+    show(host, task, &["wipefs", "--all", device])?;
+    let size = host.run(&["blockdev", "--getsize64", device]).stdout.trim().parse::<u64>().unwrap_or(0);
+    let count = format!("count={}", (size >> 20).min(200));
+    let output = format!("of={device}");
+    show(host, task, &["dd", "if=/dev/zero", &output, "bs=1M", "conv=fdatasync", &count])
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileTypeExt;
 
 use serde_json::{Map, Value, json};
 
-use super::volumes;
+use super::volumes::{self, Part};
 use crate::api::{Answer, ApiError};
 use crate::host::Host;
 
@@ -18,16 +18,6 @@ pub struct Disk {
     /// What lsblk finds on it, in PVE's words.
     pub usage: Option<String>,
     has_gpt: bool,
-}
-
-/// What an OSD has on a disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
-    /// As its link in the daemon's directory: `block`, `block.db` or `block.wal`.
-    pub kind: &'static str,
-    /// The daemon's number.
-    pub id: String,
-    pub is_encrypted: bool,
 }
 
 const COLUMNS: &str = "PATH,SIZE,TYPE,FSTYPE,PTTYPE,MOUNTPOINTS,PARTTYPE";

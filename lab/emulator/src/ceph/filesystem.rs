@@ -83,7 +83,7 @@ pub fn run_destroy_server(host: &Host, task: &Task, params: &Params) -> Result<(
         task.line(&format!("removing ceph-mds directory '{}'", mds.directory()));
         mds.remove_directory(host)?;
         task.line(&format!("removing ceph auth for '{}'", mds.name()));
-        daemon::ask(host, task, &json!({"prefix": "auth del", "entity": mds.name()}))?;
+        daemon::command_monitors(host, task, &json!({"prefix": "auth del", "entity": mds.name()}))?;
         let mut conf = CephConf::load(host);
         conf.remove(&mds.name());
         Ok(conf.save(host)?)
@@ -157,7 +157,7 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         pool::apply(host, task, &settings)?;
     }
     task.line(&format!("configuring new CephFS '{name}'"));
-    daemon::ask(
+    daemon::command_monitors(
         host,
         task,
         &json!({"prefix": "fs new", "fs_name": name, "metadata": metadata, "data": data}),
@@ -186,7 +186,7 @@ pub fn destroy(request: &Request<'_>, name: &str) -> Answer {
 
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    let all = daemon::ask(host, task, &json!({"prefix": "fs ls"}))?.json();
+    let all = daemon::command_monitors(host, task, &json!({"prefix": "fs ls"}))?.json();
     let Some(found) = all.as_array().and_then(|all| all.iter().find(|fs| fs["name"] == name)) else {
         return Err(ApiError::die(format!("no such cephfs '{name}'\n")));
     };
@@ -197,7 +197,11 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     if truth_of(params, "remove-storages") {
         storage::remove(host, name)?;
     }
-    daemon::ask(host, task, &json!({"prefix": "fs rm", "fs_name": name, "yes_i_really_mean_it": true}))?;
+    daemon::command_monitors(
+        host,
+        task,
+        &json!({"prefix": "fs rm", "fs_name": name, "yes_i_really_mean_it": true}),
+    )?;
     if truth_of(params, "remove-pools") {
         let data = found["data_pools"].as_array().cloned().unwrap_or_default();
         for pool in data.iter().chain([&found["metadata_pool"]]).filter_map(Value::as_str) {
@@ -205,7 +209,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
             let delete = json!({
                 "prefix": "osd pool delete", "pool": pool, "pool2": pool, "yes_i_really_really_mean_it": true,
             });
-            daemon::ask(host, task, &delete)?;
+            daemon::command_monitors(host, task, &delete)?;
         }
     }
     Ok(())

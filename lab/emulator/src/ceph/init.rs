@@ -208,7 +208,7 @@ pub fn fetch_bootstrap_keyring(host: &Host) -> Result<(), ApiError> {
     }
     let command =
         serde_json::json!({"prefix": "auth get", "entity": "client.bootstrap-osd", "format": "plain"});
-    let key = monitors::ask(host, &command)?.output;
+    let key = monitors::send(host, &command)?.output;
     host.create_dir("/var/lib/ceph/bootstrap-osd", 0o755)?;
     host.write(BOOTSTRAP_KEYRING, key.as_bytes(), 0o600)?;
     Ok(())

@@ -26,7 +26,7 @@ pub fn create(request: &Request<'_>, id: &str) -> Answer {
 }
 
 pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
-    daemon::ask(host, task, &json!({"prefix": "mgr stat"}))?;
+    daemon::command_monitors(host, task, &json!({"prefix": "mgr stat"}))?;
     make(host, task, &params["id"])
 }
 
@@ -62,13 +62,13 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     task.line(&format!("removing manager directory '{}'", mgr.directory()));
     mgr.remove_directory(host)?;
     task.line(&format!("removing authkeys for {}", mgr.name()));
-    daemon::ask(host, task, &json!({"prefix": "auth del", "entity": mgr.name()})).map(drop)
+    daemon::command_monitors(host, task, &json!({"prefix": "auth del", "entity": mgr.name()})).map(drop)
 }
 
 /// `GET /nodes/X/ceph/mgr`.
 pub fn list(host: &Host) -> Answer {
     let answers =
-        monitors::ask_all(host, &[json!({"prefix": "mgr dump"}), json!({"prefix": "mgr metadata"})])
+        monitors::send_all(host, &[json!({"prefix": "mgr dump"}), json!({"prefix": "mgr metadata"})])
             .map_err(|silence| silence.error())?;
     let [map, metadata] = answers.as_slice() else { return Err(ApiError::die("got no answer\n")) };
     let map = map.json();

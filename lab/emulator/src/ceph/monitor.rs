@@ -29,7 +29,7 @@ pub fn create(request: &Request<'_>, id: &str) -> Answer {
     init::check_initialised(host)?;
     init::link(host)?;
     let conf = CephConf::load(host);
-    let known = match monitors::ask_all(host, &[json!({"prefix": "mon dump"})]) {
+    let known = match monitors::send_all(host, &[json!({"prefix": "mon dump"})]) {
         Ok(answers) => answers.first().map(|answer| answer.json()).unwrap_or_default(),
         Err(_) if !conf.mon_hosts().is_empty() => {
             return Err(ApiError::die("Could not connect to ceph cluster despite configured monitors\n"));
@@ -191,17 +191,17 @@ fn settle_first(host: &Host, task: &Task, conf: &mut CephConf) -> Result<(), Api
         "prefix": "config set", "who": "mon", "name": "auth_allow_insecure_global_id_reclaim", "value": "false",
     });
     for _ in 1..FIRST_TRIES {
-        if monitors::ask_all(host, std::slice::from_ref(&reclaim)).is_ok() {
+        if monitors::send_all(host, std::slice::from_ref(&reclaim)).is_ok() {
             break;
         }
     }
-    daemon::ask(host, task, &reclaim)?;
+    daemon::command_monitors(host, task, &reclaim)?;
     task.line("Configuring keyring for ceph-crash.service");
     let key = json!({
         "prefix": "auth get-or-create", "entity": "client.crash", "format": "plain",
         "caps": ["mon", "profile crash", "mgr", "profile crash"],
     });
-    host.write(CRASH_KEYRING, daemon::ask(host, task, &key)?.output.as_bytes(), 0o640)?;
+    host.write(CRASH_KEYRING, daemon::command_monitors(host, task, &key)?.output.as_bytes(), 0o640)?;
     conf.set("client.crash", "keyring", "/etc/pve/ceph/$cluster.$name.keyring");
     Ok(conf.save(host)?)
 }
@@ -227,10 +227,10 @@ pub fn destroy(request: &Request<'_>, id: &str) -> Answer {
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let mon = daemon(&params["monid"]);
     with_cluster_lock(host, init::LOCK, || {
-        let known = daemon::ask(host, task, &json!({"prefix": "mon dump"}))?.json();
+        let known = daemon::command_monitors(host, task, &json!({"prefix": "mon dump"}))?.json();
         let mons = known["mons"].as_array().cloned().unwrap_or_default();
         let address = mons.iter().find(|known| known["name"] == mon.id).map(address_of).unwrap_or_default();
-        daemon::ask(host, task, &json!({"prefix": "mon remove", "name": mon.id}))?;
+        daemon::command_monitors(host, task, &json!({"prefix": "mon remove", "name": mon.id}))?;
         daemon::show(host, task, &["systemctl", "stop", &mon.unit()])?;
         daemon::show(host, task, &["systemctl", "disable", &mon.unit()])?;
         let mut conf = CephConf::load(host);
@@ -247,7 +247,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
 /// `GET /nodes/X/ceph/mon`.
 pub fn list(host: &Host) -> Answer {
     let answers =
-        monitors::ask_all(host, &[json!({"prefix": "quorum_status"}), json!({"prefix": "mon metadata"})])
+        monitors::send_all(host, &[json!({"prefix": "quorum_status"}), json!({"prefix": "mon metadata"})])
             .map_err(|silence| silence.error())?;
     let [status, metadata] = answers.as_slice() else { return Err(ApiError::die("got no answer\n")) };
     let (status, metadata) = (status.json(), metadata.json());

@@ -44,7 +44,7 @@ impl Silence {
 }
 
 /// Asks all `commands`: objects with `prefix` and arguments.
-pub fn ask_all(host: &Host, commands: &[Value]) -> Result<Vec<Answer>, Silence> {
+pub fn send_all(host: &Host, commands: &[Value]) -> Result<Vec<Answer>, Silence> {
     let asked: Vec<Value> = commands.iter().map(with_format).collect();
     let argv = ["python3", "-I", "-c", ASK];
     let printed = host.system.run(&argv, Some(Value::from(asked).to_string().as_bytes()));
@@ -71,9 +71,9 @@ fn with_format(command: &Value) -> Value {
     command
 }
 
-/// Asks one command, which must succeed.
-pub fn ask(host: &Host, command: &Value) -> Result<Answer, ApiError> {
-    let answers = ask_all(host, std::slice::from_ref(command)).map_err(|silence| {
+/// Sends one command, which must succeed.
+pub fn send(host: &Host, command: &Value) -> Result<Answer, ApiError> {
+    let answers = send_all(host, std::slice::from_ref(command)).map_err(|silence| {
         eprint!("{}", silence.noise);
         silence.error()
     })?;
@@ -90,9 +90,9 @@ pub fn succeeded(command: &Value, answer: Answer) -> Result<Answer, ApiError> {
     Err(ApiError::die(format!("error with '{prefix}': mon_command failed - {}\n", answer.message)))
 }
 
-/// Asks one command for its JSON.
+/// Sends one command for its JSON.
 pub fn json_of(host: &Host, prefix: &str) -> Result<Value, ApiError> {
-    ask(host, &json!({"prefix": prefix})).map(|answer| answer.json())
+    send(host, &json!({"prefix": prefix})).map(|answer| answer.json())
 }
 
 #[cfg(test)]

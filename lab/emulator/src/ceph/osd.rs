@@ -54,7 +54,7 @@ pub fn create(request: &Request<'_>) -> Answer {
         }
     }
     // Whatever the reason, PVE waits for its time to be up and gives no other.
-    monitors::ask_all(host, &[json!({"prefix": "mon stat"})])
+    monitors::send_all(host, &[json!({"prefix": "mon stat"})])
         .map_err(|_| ApiError::errno("got timeout\n", 4))?;
     let has_volumes = volumes::are_possible(host);
     for (name, path) in &wanted {
@@ -87,10 +87,10 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
     for (name, what) in [("db_dev", "block.db"), ("wal_dev", "block.wal")] {
         if let Some(path) = params.get(name) {
             task.line(&format!("using whole device '{path}' for {what}"));
-            wipe(host, task, path)?;
+            daemon::wipe(host, task, path)?;
         }
     }
-    wipe(host, task, device)?;
+    daemon::wipe(host, task, device)?;
     let mut prepare = vec!["ceph-volume", "raw", "prepare", "--bluestore", "--no-tmpfs", "--data", device];
     for (name, option) in
         [("db_dev", "--block.db"), ("wal_dev", "--block.wal"), ("class", "--crush-device-class")]
@@ -113,16 +113,6 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
     task.line(&format!("--> ceph-volume lvm create successful for: {device}"));
     daemon::try_to_show(host, task, &["udevadm", "trigger", device]);
     Ok(())
-}
-
-/// Signatures, then the first 200 MiB: whatever else is there, PVE has not seen it.
-pub fn wipe(host: &Host, task: &Task, device: &str) -> Result<(), ApiError> {
-    task.line(&format!("wiping block device {device}"));
-    daemon::show(host, task, &["wipefs", "--all", device])?;
-    let size = host.run(&["blockdev", "--getsize64", device]).stdout.trim().parse::<u64>().unwrap_or(0);
-    let count = format!("count={}", (size >> 20).min(200));
-    let output = format!("of={device}");
-    daemon::show(host, task, &["dd", "if=/dev/zero", &output, "bs=1M", "conv=fdatasync", &count])
 }
 
 /// `DELETE /nodes/X/ceph/osd/<id>`.
@@ -172,7 +162,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
         ),
     ] {
         task.line(&line);
-        daemon::ask(host, task, &command)?;
+        daemon::command_monitors(host, task, &command)?;
     }
     let cleanup = params.get("cleanup").and_then(|text| truth(text)) == Some(true);
     if volumes::are_possible(host) {
@@ -205,7 +195,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
 /// `POST /nodes/X/ceph/osd/<id>/in` and `out`.
 pub fn mark(request: &Request<'_>, id: &str, verb: &str) -> Answer {
     init::check_initialised(request.host)?;
-    monitors::ask(request.host, &json!({"prefix": format!("osd {verb}"), "ids": [id]}))?;
+    monitors::send(request.host, &json!({"prefix": format!("osd {verb}"), "ids": [id]}))?;
     Ok(Value::Null.into())
 }
 
@@ -216,7 +206,7 @@ pub fn tree(host: &Host) -> Answer {
             "osd df" => json!({"prefix": prefix, "output_method": "tree"}),
             _ => json!({"prefix": prefix}),
         });
-    let answers = monitors::ask_all(host, &commands).map_err(|silence| silence.error())?;
+    let answers = monitors::send_all(host, &commands).map_err(|silence| silence.error())?;
     let answers: Vec<Value> = answers.iter().map(monitors::Answer::json).collect();
     let [dump, usage, tree, metadata, latency] = answers.as_slice() else {
         return Err(ApiError::die("got no answer\n"));

@@ -112,13 +112,20 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
 /// A pool of the default size. One that exists is no error.
 pub fn make(host: &Host, task: &Task, name: &str, groups: &str) -> Result<(), ApiError> {
     let groups: u64 = groups.parse().unwrap_or(128);
-    daemon::ask(host, task, &json!({"prefix": "osd pool create", "pool": name, "pg_num": groups})).map(drop)
+    daemon::command_monitors(
+        host,
+        task,
+        &json!({"prefix": "osd pool create", "pool": name, "pg_num": groups}),
+    )
+    .map(drop)
 }
 
 /// Applies the settings that differ.
 pub fn apply(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    let now = daemon::ask(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?.json();
+    let now =
+        daemon::command_monitors(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?
+            .json();
     for setting in SETTINGS {
         let Some(value) = params.get(setting) else { continue };
         if same(&now[setting], value) {
@@ -138,7 +145,7 @@ pub fn apply(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> 
             }
             _ => json!({"prefix": "osd pool set", "pool": name, "var": setting, "val": value}),
         };
-        daemon::ask(host, task, &command)?;
+        daemon::command_monitors(host, task, &command)?;
     }
     Ok(())
 }
@@ -180,7 +187,7 @@ fn has_images(host: &Host, pool: &str) -> bool {
 
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    daemon::ask(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "size"}))?;
+    daemon::command_monitors(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "size"}))?;
     if truth_of(params, "remove_storages") {
         for storage in storage::of_pool(host, name) {
             storage::remove(host, &storage)?;
@@ -189,7 +196,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     let delete = json!({
         "prefix": "osd pool delete", "pool": name, "pool2": name, "yes_i_really_really_mean_it": true,
     });
-    daemon::ask(host, task, &delete).map(drop)
+    daemon::command_monitors(host, task, &delete).map(drop)
 }
 
 /// `GET /nodes/X/ceph/pool`.
@@ -197,7 +204,7 @@ pub fn list(host: &Host) -> Answer {
     init::check_initialised(host)?;
     let commands = ["osd dump", "df", "osd crush rule dump", "osd pool autoscale-status"];
     let answers =
-        monitors::ask_all(host, &commands.map(|prefix| json!({"prefix": prefix}))).map_err(|silence| {
+        monitors::send_all(host, &commands.map(|prefix| json!({"prefix": prefix}))).map_err(|silence| {
             eprint!("{}", silence.noise);
             silence.error()
         })?;
@@ -235,7 +242,7 @@ pub fn list(host: &Host) -> Answer {
 /// `GET /nodes/X/ceph/pool/<name>/status`.
 pub fn status(host: &Host, name: &str) -> Answer {
     init::check_initialised(host)?;
-    let now = monitors::ask(host, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?.json();
+    let now = monitors::send(host, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?.json();
     let mut map = Map::new();
     let flag = |value: &Value| value.as_bool().map_or(value.clone(), |flag| u8::from(flag).into());
     for key in [

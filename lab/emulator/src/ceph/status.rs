@@ -40,7 +40,7 @@ pub fn switch(host: &Host, verb: &str, service: Option<&str>) -> Result<(), ApiE
 }
 
 fn answers<const N: usize>(host: &Host, commands: [Value; N]) -> Result<[Value; N], ApiError> {
-    let answers = monitors::ask_all(host, &commands).map_err(|silence| {
+    let answers = monitors::send_all(host, &commands).map_err(|silence| {
         eprint!("{}", silence.noise);
         silence.error()
     })?;

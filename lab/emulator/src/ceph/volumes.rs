@@ -3,12 +3,21 @@
 use serde_json::Value;
 
 use super::daemon;
-use super::disks::Part;
 use super::init::new_uuid;
 use crate::api::schema::truth;
 use crate::api::{ApiError, Params};
 use crate::host::Host;
 use crate::tasks::Task;
+
+/// What an OSD has on a disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// As its link in the daemon's directory: `block`, `block.db` or `block.wal`.
+    pub kind: &'static str,
+    /// The daemon's number.
+    pub id: String,
+    pub is_encrypted: bool,
+}
 
 /// Whether this node's kernel can have them. `/dev/mapper/control` says nothing: LVM's programs make it where there is none.
 pub fn are_possible(host: &Host) -> bool {
@@ -73,7 +82,7 @@ pub fn create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError>
     if let Some(count) = count {
         add(&["--osds-per-device", count, "--yes", "--no-auto", "--", device]);
     }
-    super::osd::wipe(host, task, device)?;
+    daemon::wipe(host, task, device)?;
     daemon::show(host, task, &command.iter().map(String::as_str).collect::<Vec<_>>())?;
     daemon::try_to_show(host, task, &["udevadm", "trigger", device]);
     Ok(())

@@ -1,8 +1,12 @@
-//! `qm` and `pct`: list, config, status, start, shutdown, stop, migrate, and the features of a container.
+//! `qm` and `pct`: list, config, status, start, shutdown, stop, suspend, resume, migrate, and the features of a container.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
 
 use super::output::{print, print_error};
 use super::{Status, pmxcfs_refusal};
-use crate::api::ApiError;
+use crate::api::{ApiError, Params, resources};
 use crate::delays::Step;
 use crate::guests::{self, Guest};
 use crate::host::Host;
@@ -41,12 +45,8 @@ fn act(host: &Host, guest: &Guest, verb: &str, words: &[&str]) -> Result<String,
         at.is_some_and(|at| words.get(at + 1) != Some(&"0"))
     };
     match (verb, words) {
-        ("status", _) => {
-            let machine = guest.value("machine").unwrap_or("pc-i440fx-10.2+pve0");
-            let is_shown = has("verbose") && guests::is_running(host, guest.id);
-            let more = if is_shown { format!("running-machine: {machine}\n") } else { String::new() };
-            Ok(format!("status: {}\n{more}", status(host, guest.id)))
-        }
+        ("status", _) if has("verbose") => Ok(verbose_status(host, guest)),
+        ("status", _) => Ok(format!("status: {}\n", guests::qemu_state(host, guest.id))),
         ("config", _) => {
             let own = guest
                 .config
@@ -67,16 +67,50 @@ fn act(host: &Host, guest: &Guest, verb: &str, words: &[&str]) -> Result<String,
                 guest,
                 target,
                 Options { with_local_disks: has("with-local-disks"), force: has("force") },
+                &print,
             )
+            .map(|()| String::new())
         }
         ("set", [_, features]) => set_features(host, guest, features).map(|()| String::new()),
         ("set", _) => Err(ApiError::die("no options specified\n")),
-        _ => guests::switch(host, guest, verb),
+        _ => {
+            let after = words
+                .iter()
+                .flat_map(|word| word.split('='))
+                .skip_while(|word| word.trim_start_matches('-') != "timeout");
+            let timeout: Params =
+                after.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
+            guests::switch(host, guest, verb, &timeout)
+        }
     }
 }
 
-fn status(host: &Host, id: u32) -> &'static str {
-    if guests::is_running(host, id) { "running" } else { "stopped" }
+fn verbose_status(host: &Host, guest: &Guest) -> String {
+    let is_running = guests::is_running(host, guest.id);
+    let mut state = resources::state(guest, is_running);
+    state["qmpstatus"] = guests::qemu_state(host, guest.id).into();
+    if is_running {
+        state["running-machine"] = guest.value("machine").unwrap_or("pc-i440fx-10.2+pve0").into();
+        for kind in ["cpufull", "cpusome", "iofull", "iosome", "memoryfull", "memorysome"] {
+            state[format!("pressure{kind}")] = 0.into();
+        }
+        for (number, _) in guest.numbered("net") {
+            state["nics"][format!("tap{}i{number}", guest.id)] = json!({"netin": 0, "netout": 0});
+        }
+    }
+    indented(&state, "")
+}
+
+/// PVE/CLI/qm.pm, `status`, which leaves the load out.
+fn indented(object: &Value, tabs: &str) -> String {
+    let sorted: BTreeMap<_, _> =
+        object.as_object().into_iter().flatten().filter(|(key, _)| *key != "cpu").collect();
+    let line = |(key, value): (&String, &Value)| match value {
+        Value::Object(_) => format!("{tabs}{key}:\n{}", indented(value, &format!("{tabs}\t"))),
+        Value::String(text) => format!("{tabs}{key}: {text}\n"),
+        number => format!("{tabs}{key}: {number}\n"),
+    };
+    sorted.into_iter().map(line).collect()
 }
 
 fn list(host: &Host, is_container: bool) -> Status {
@@ -98,18 +132,18 @@ fn list(host: &Host, is_container: bool) -> Status {
         }
     );
     for guest in all {
-        let (id, status) = (guest.id, status(host, guest.id));
+        let (id, status) = (guest.id, if guests::is_running(host, guest.id) { "running" } else { "stopped" });
         if is_container {
             let (lock, name) =
                 (guest.value("lock").unwrap_or_default(), guest.value("hostname").unwrap_or_default());
             println!("{id:<10} {status:<10} {lock:<12} {name:<20}");
         } else {
             let name = guest.value("name").map_or_else(|| format!("VM {id}"), str::to_owned);
-            let pid = if status == "running" { 1000 + id } else { 0 };
+            let pid = resources::state(&guest, status == "running")["pid"].as_u64().unwrap_or(0);
             println!(
-                "{id:>10} {name:<20} {status:<10} {:<10} {:>12} {pid:<10}",
+                "{id:>10} {name:<20} {status:<10} {:<10} {:>12.2} {pid:<10}",
                 guest.value("memory").unwrap_or_default(),
-                "0.00"
+                guest.boot_disk_size() as f64 / f64::from(1 << 30)
             );
         }
     }

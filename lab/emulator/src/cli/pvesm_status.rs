@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::output;
-use crate::ceph;
 use crate::host::Host;
+use crate::{ceph, migration};
 
 /// Total, used and free bytes; None for a storage that does not answer.
 type Room = Option<[u64; 3]>;
@@ -19,10 +19,19 @@ pub fn run(host: &Host) -> super::Status {
     let mut text =
         line(width, ["Name", "Type", "Status", "Total (KiB)", "Used (KiB)", "Available (KiB)", "%"]);
     for storage in &storages {
+        if !migration::is_on(storage, &host.nodename())
+            || storage.setting("disable").is_some_and(|word| word != "0")
+        {
+            text.push_str(&line(width, [&storage.name, &storage.kind, "disabled", "0", "0", "0", "N/A"]));
+            continue;
+        }
+        let path = storage.setting("path").unwrap_or("/");
+        let needs_mount = storage.setting("is_mountpoint").is_some_and(|word| !["0", "no"].contains(&word));
         let room = match storage.kind.as_str() {
-            "dir" => storage.setting("path").and_then(|path| directory(host, path)),
             "rbd" => storage.setting("pool").and_then(|pool| pool_room(host, pool)),
-            _ => None,
+            _ if needs_mount && !host.run(&["mountpoint", "-q", path]).succeeded() => None,
+            // PVE makes a folder that is missing. Other kinds are not there in the lab, and have the room of the root disk.
+            _ => directory(host, path).or_else(|| directory(host, "/")),
         };
         let [total, used, free] = room.unwrap_or_default().map(|bytes| (bytes / 1024).to_string());
         let share =

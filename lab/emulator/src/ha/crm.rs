@@ -38,7 +38,7 @@ impl Crm {
         let lrms: BTreeMap<String, LrmStatus> =
             members.iter().map(|member| (member.name.clone(), lrm_status(host, &member.name))).collect();
         status.master_node = Some(host.nodename());
-        self.see(members, &lrms, &mut status);
+        self.update_nodes(members, &lrms, &mut status);
         let limit = host.delays.length(Step::HaSilence);
         let is_lost =
             |name: &&String| self.last_online.get(*name).is_some_and(|since| since.elapsed() >= limit);
@@ -53,10 +53,10 @@ impl Crm {
         };
         let configured = resources(host);
         if status.disarm.is_none() {
-            round.take_up(&configured, &mut status);
+            round.update_resources(&configured, &mut status);
         }
-        round.obey(&mut status);
-        if !round.rest(&mut status) {
+        round.run_commands(&mut status);
+        if !round.hold_while_disarmed(&mut status) {
             round.decide(&configured, &mut status);
             round.fence(&mut status);
         }
@@ -65,7 +65,7 @@ impl Crm {
     }
 
     /// How each node is (PVE/HA/NodeStatus.pm).
-    fn see(
+    fn update_nodes(
         &mut self,
         members: &[MemberState],
         lrms: &BTreeMap<String, LrmStatus>,
@@ -94,12 +94,13 @@ impl Crm {
 
 impl Service {
     /// Another state, and with it another word for what is to be done.
-    fn turn(&mut self, state: &str, target: Option<&str>) {
+    fn change_state(&mut self, state: &str, target: Option<&str>) {
         *self = Service {
             state: state.to_owned(),
             node: self.node.clone(),
             uid: new_uid(state),
             maintenance_node: self.maintenance_node.clone(),
+            failed_nodes: self.failed_nodes.clone(),
             target: target.map(str::to_owned),
             ..Service::default()
         };
@@ -126,7 +127,7 @@ impl Round<'_> {
     }
 
     /// New resources come in, and those that are not configured any more go.
-    fn take_up(&self, configured: &[Section], status: &mut ManagerStatus) {
+    fn update_resources(&self, configured: &[Section], status: &mut ManagerStatus) {
         let homes = guests::all(self.host);
         let managed: BTreeMap<String, &Section> =
             configured.iter().filter(|one| one.state() != "ignored").map(|one| (one.sid(), one)).collect();
@@ -136,14 +137,14 @@ impl Round<'_> {
             };
             let state = if section.state() == "started" { "request_start" } else { "request_stop" };
             let mut service = Service { node: home.clone(), ..Service::default() };
-            service.turn(state, None);
+            service.change_state(state, None);
             status.service_status.insert(sid.clone(), service);
         }
         status.service_status.retain(|sid, _| managed.contains_key(sid));
     }
 
     /// Commands, which nobody answers.
-    fn obey(&self, status: &mut ManagerStatus) {
+    fn run_commands(&self, status: &mut ManagerStatus) {
         if text(self.host, COMMANDS).is_empty() {
             return;
         }
@@ -181,7 +182,7 @@ impl Round<'_> {
     }
 
     /// While high availability is disarmed, everything stays where it is. Resources on their way arrive first.
-    fn rest(&self, status: &mut ManagerStatus) -> bool {
+    fn hold_while_disarmed(&self, status: &mut ManagerStatus) -> bool {
         let Some(disarm) = &mut status.disarm else { return false };
         let is_on_the_way = |service: &Service| {
             service.is_moving() || ["fence", "recovery"].contains(&service.state.as_str())
@@ -191,7 +192,7 @@ impl Round<'_> {
         }
         for service in status.service_status.values_mut() {
             if disarm.mode == "freeze" && !["freeze", "error"].contains(&service.state.as_str()) {
-                service.turn("freeze", None);
+                service.change_state("freeze", None);
             }
         }
         let mut lrms = self.lrms.iter().filter(|(name, _)| self.is_online(name));
@@ -224,28 +225,32 @@ impl Round<'_> {
         let wants = if config.state() == "started" { "started" } else { "request_stop" };
         let mode = self.lrms.get(&node).map_or("", |lrm| lrm.mode.as_str());
         match service.state.as_str() {
-            "request_start" => service.turn("started", None),
+            "request_start" => service.change_state("started", None),
             "request_stop" | "migrate" | "relocate" if self.lost.contains(&node) => {
-                service.turn("fence", None)
+                service.change_state("fence", None)
             }
-            "request_stop" if result.is_some() => service.turn("stopped", None),
+            "request_stop" if result.is_some() => service.change_state("stopped", None),
             "migrate" | "relocate" => {
                 if let Some(result) = result {
                     if result.exit_code == 0 {
                         service.node = service.target.clone().unwrap_or(node);
                     }
-                    service.turn(wants, None);
+                    service.change_state(wants, None);
                 }
             }
             "stopped" if config.state() == "disabled" => {}
-            "stopped" if self.lost.contains(&node) => service.turn("fence", None),
-            "stopped" if config.state() == "started" => service.turn("request_start", None),
-            "freeze" if mode == "active" => service.turn(wants, None),
+            "stopped" if self.lost.contains(&node) => service.change_state("fence", None),
+            "stopped" if config.state() == "started" => service.change_state("request_start", None),
+            "freeze" if mode == "active" => service.change_state(wants, None),
+            "error" if config.state() == "disabled" => {
+                service.failed_nodes.clear();
+                service.change_state("stopped", None);
+            }
             "recovery" => {
                 if let Some(target) = self.place(sid, &service, status, true) {
                     let _ = guests::steal(self.host, sid, &node, &target);
                     service.node = target;
-                    service.turn(wants, None);
+                    service.change_state(wants, None);
                 }
             }
             "started" => self.next_of_started(sid, config, &mut service, result, status),
@@ -265,7 +270,7 @@ impl Round<'_> {
         let node = service.node.clone();
         let is_in_maintenance = status.node_status.get(&node).is_some_and(|state| state == "maintenance");
         if self.lost.contains(&node) {
-            return service.turn("fence", None);
+            return service.change_state("fence", None);
         }
         if !self.is_online(&node) && !is_in_maintenance {
             return;
@@ -274,23 +279,34 @@ impl Round<'_> {
             service.maintenance_node = Some(node.clone());
         }
         if config.state() != "started" {
-            return service.turn("request_stop", None);
+            return service.change_state("request_stop", None);
         }
         if let [order, target] = &std::mem::take(&mut service.cmd)[..] {
             if self.is_online(target) {
-                service.turn(order, Some(target));
+                service.change_state(order, Some(target));
             }
             return;
         }
-        if result.is_some_and(|result| result.exit_code == 0) {
+        let has_failed = result.is_some_and(|result| result.exit_code != 0);
+        if has_failed {
+            service.running = None;
+            service.failed_nodes.push(node.clone());
+            if service.failed_nodes.len()
+                > config.value("max_relocate").and_then(|text| text.parse().ok()).unwrap_or(1)
+            {
+                return service.change_state("error", None);
+            }
+        } else if result.is_some() {
             service.running = Some(1);
+            service.failed_nodes.clear();
         }
-        match self.place(sid, service, status, false) {
+        match self.place(sid, service, status, has_failed) {
             Some(target) if target != node => {
                 if service.maintenance_node.as_ref().is_some_and(|home| *home != node) {
                     service.maintenance_node = None;
                 }
-                service.turn(if sid.starts_with("ct:") { "relocate" } else { "migrate" }, Some(&target));
+                service
+                    .change_state(if sid.starts_with("ct:") { "relocate" } else { "migrate" }, Some(&target));
             }
             Some(_) if service.maintenance_node.as_ref() == Some(&node) => service.maintenance_node = None,
             _ => {}
@@ -303,13 +319,14 @@ impl Round<'_> {
         sid: &str,
         service: &Service,
         status: &ManagerStatus,
-        is_recovery: bool,
+        must_leave: bool,
     ) -> Option<String> {
         let mut places = places(&self.rules, sid, &self.online);
         let with = |affinity: &str| -> BTreeSet<&str> {
             let others = self
                 .rules
                 .iter()
+                .filter(|rule| rule.kind == "resource-affinity")
                 .filter(|rule| rule.value("affinity") == Some(affinity) && rule.value("disable").is_none())
                 .map(|rule| rule.list("resources"))
                 .filter(|resources| resources.contains(&sid))
@@ -323,15 +340,24 @@ impl Round<'_> {
             places.retain(|place, _| place == node);
         }
         let best = *places.values().max()?;
-        let best: Vec<&String> =
+        let mut best: Vec<&String> =
             places.iter().filter(|(_, grade)| **grade == best).map(|(node, _)| node).collect();
+        best.retain(|node| !must_leave || !service.failed_nodes.contains(node));
         if let Some(home) = service.maintenance_node.as_ref().filter(|home| best.contains(home)) {
             return Some(home.clone());
         }
-        if !is_recovery && best.contains(&&service.node) {
+        if !must_leave && best.contains(&&service.node) {
             return Some(service.node.clone());
         }
-        let load = |node: &String| status.service_status.values().filter(|other| other.node == *node).count();
+        // Guests that run without high availability count too (`recompute_online_node_usage`).
+        let mut others = guests::of_cluster(self.host);
+        others.retain(|(node, guest)| {
+            !status.service_status.contains_key(&guest.sid()) && guests::runs_on(self.host, node, guest.id)
+        });
+        let used = || {
+            status.service_status.values().map(|other| &other.node).chain(others.iter().map(|(node, _)| node))
+        };
+        let load = |node: &String| used().filter(|other| *other == node).count();
         best.into_iter().min_by_key(|node| (load(node), (*node).clone())).cloned()
     }
 
@@ -357,7 +383,7 @@ impl Round<'_> {
             status.node_status.insert(node.clone(), state.to_owned());
             for service in status.service_status.values_mut().filter(|one| is_over && one.node == node) {
                 if service.state == "fence" {
-                    service.turn("recovery", None);
+                    service.change_state("recovery", None);
                 }
             }
         }

@@ -18,11 +18,13 @@ use crate::tasks::epoch;
 
 /// Where it is written down that the node reset itself, and when.
 const RESETS: &str = "/var/lib/pve-lab/resets";
+/// While it is there, a round begins only when it has a word, and empties it: so a test sees every state, however slow it is.
+const STEPS: &str = "/var/lib/pve-lab/ha-steps";
 
 /// Until it is asked to end.
 pub fn run(host: &Host) -> ExitCode {
-    let is_reported = Arc::new(AtomicBool::new(false));
-    if let Err(error) = signal_hook::flag::register(SIGTERM, is_reported.clone()) {
+    let is_terminated = Arc::new(AtomicBool::new(false));
+    if let Err(error) = signal_hook::flag::register(SIGTERM, is_terminated.clone()) {
         eprintln!("pve-ha-crm: {error}");
         return ExitCode::FAILURE;
     }
@@ -30,13 +32,15 @@ pub fn run(host: &Host) -> ExitCode {
     let mut fed: Option<Instant> = None;
     loop {
         let begin = Instant::now();
-        while begin.elapsed() < host.delays.length(Step::HaRound) {
-            if is_reported.load(Ordering::Relaxed) {
+        let is_held = || host.exists(STEPS) && host.read_text(STEPS).unwrap_or_default().is_empty();
+        while begin.elapsed() < host.delays.length(Step::HaRound) || is_held() {
+            if is_terminated.load(Ordering::Relaxed) {
                 resign(host);
                 return ExitCode::SUCCESS;
             }
             std::thread::sleep(Duration::from_millis(100));
         }
+        let is_step = host.exists(STEPS);
         match round(host, &mut crm, &mut lrm) {
             Some(is_holding) => fed = is_holding.then(Instant::now),
             None if fed.is_some_and(|fed| fed.elapsed() >= host.delays.length(Step::HaSilence)) => {
@@ -46,6 +50,9 @@ pub fn run(host: &Host) -> ExitCode {
                 fed = None;
             }
             None => {}
+        }
+        if is_step {
+            let _ = host.write(STEPS, b"", 0o644);
         }
     }
 }

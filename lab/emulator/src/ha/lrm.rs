@@ -1,7 +1,7 @@
 //! The local resource manager (LRM): does on its node what the master wants of it, and holds the node's watchdog while it has resources
 //! (PVE/HA/LRM.pm).
 
-use super::{LrmStatus, ManagerStatus, Outcome, Service, lrm_status, manager, reported};
+use super::{LrmStatus, ManagerStatus, Outcome, Service, lrm_status, manager, to_json};
 use crate::guests::{self, Guest};
 use crate::host::Host;
 use crate::migration::{self, Options};
@@ -69,7 +69,7 @@ fn serve(host: &Host, own: &str, sid: &str, service: &Service, lrm: &mut LrmStat
     let all: Vec<Guest> = [false, true].into_iter().flat_map(|kind| guests::of_node(host, kind)).collect();
     let Some(guest) = all.iter().find(|guest| guest.sid() == sid) else { return };
     let done = match service.state.as_str() {
-        "started" => guests::is_running(host, guest.id) || guests::start(host, guest.id).is_ok(),
+        "started" => guests::is_running(host, guest.id) || guests::start(host, guest).is_ok(),
         "request_stop" | "stopped" => {
             guests::stop(host, guest.id);
             true
@@ -83,7 +83,7 @@ fn serve(host: &Host, own: &str, sid: &str, service: &Service, lrm: &mut LrmStat
             let options = Options { with_local_disks: true, force: true };
             // Its own sign must not stop for so long.
             std::thread::scope(|scope| {
-                let way = scope.spawn(|| migration::migrate(host, guest, target, options).is_ok());
+                let way = scope.spawn(|| migration::migrate(host, guest, target, options, &|_| ()).is_ok());
                 while !way.is_finished() {
                     publish(host, own, lrm);
                     std::thread::sleep(std::time::Duration::from_millis(500));
@@ -102,5 +102,5 @@ fn serve(host: &Host, own: &str, sid: &str, service: &Service, lrm: &mut LrmStat
 fn publish(host: &Host, own: &str, lrm: &mut LrmStatus) {
     lrm.timestamp = epoch();
     let _ =
-        host.write(&format!("/etc/pve/nodes/{own}/lrm_status"), reported(lrm).to_string().as_bytes(), 0o640);
+        host.write(&format!("/etc/pve/nodes/{own}/lrm_status"), to_json(lrm).to_string().as_bytes(), 0o640);
 }

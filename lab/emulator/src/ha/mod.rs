@@ -63,6 +63,9 @@ pub struct Service {
     pub target: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance_node: Option<String>,
+    /// Where it did not start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_nodes: Vec<String>,
     /// What somebody asked for: `migrate` or `relocate`, and where to.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cmd: Vec<String>,
@@ -146,6 +149,6 @@ pub fn lrm_status(host: &Host, node: &str) -> LrmStatus {
 }
 
 /// Anything of these as the API reports it.
-fn reported(value: impl Serialize) -> Value {
+fn to_json(value: impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }

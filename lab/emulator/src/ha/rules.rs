@@ -204,8 +204,13 @@ pub fn places(rules: &[Section], sid: &str, online: &[String]) -> BTreeMap<Strin
         .map(|node| node.split_once(':').map_or((node, 0), |(name, p)| (name, p.parse().unwrap_or(0))))
         .collect();
     let is_strict = rule.is_some_and(|rule| rule.value("strict") == Some("1"));
-    let place = |node: &String| match named.get(node.as_str()) {
-        Some(priority) => Some((node.clone(), *priority)),
+    // Since pve-ha-manager 5.2.5 a rule may name the nodes to avoid.
+    let priority = |node: &str| match rule.and_then(|rule| rule.value("affinity")) {
+        Some("negative") => (!named.contains_key(node)).then_some(0),
+        _ => named.get(node).copied(),
+    };
+    let place = |node: &String| match priority(node) {
+        Some(priority) => Some((node.clone(), priority)),
         None if is_strict => None,
         None => Some((node.clone(), -1)),
     };
@@ -216,6 +221,13 @@ pub fn places(rules: &[Section], sid: &str, online: &[String]) -> BTreeMap<Strin
 mod tests {
     use super::*;
     use crate::ha::config::sections;
+
+    #[test]
+    fn a_negative_rule_names_the_nodes_to_avoid() {
+        let rules =
+            sections("node-affinity: a\n\taffinity negative\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n");
+        assert_eq!(places(&rules, "vm:100", &["pve1".into(), "pve2".into()]), [("pve2".into(), 0)].into());
+    }
 
     #[test]
     fn a_comment_may_hold_anything() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::config::{Section, resources};
-use super::{LrmStatus, ManagerStatus, Service, lrm_status, manager, reported};
+use super::{LrmStatus, ManagerStatus, Service, lrm_status, manager, to_json};
 use crate::corosync;
 use crate::host::Host;
 use crate::http::message::http_date;
@@ -45,8 +45,8 @@ pub fn rows(host: &Host) -> Vec<Value> {
     for node in status.node_status.keys() {
         let lrm = lrm_status(host, node);
         let is_busy = status.service_status.values().any(|one| one.node == *node && one.state != "stopped");
-        let reported = format!("{node} ({}, {})", lrm_word(&lrm, is_busy), date(lrm.timestamp));
-        rows.push(json!({"id": format!("lrm:{node}"), "node": node, "status": reported, "timestamp": lrm.timestamp, "type": "lrm"}));
+        let text = format!("{node} ({}, {})", lrm_word(&lrm, is_busy), date(lrm.timestamp));
+        rows.push(json!({"id": format!("lrm:{node}"), "node": node, "status": text, "timestamp": lrm.timestamp, "type": "lrm"}));
     }
     let sids: BTreeSet<String> =
         status.service_status.keys().cloned().chain(configured.iter().map(Section::sid)).collect();
@@ -144,9 +144,9 @@ pub fn whole(host: &Host) -> Value {
         "quorum": {"node": host.nodename(), "quorate": if corosync::has_quorum(host) { "1" } else { "" }},
     });
     for node in status.node_status.keys() {
-        whole["lrm_status"][node] = reported(lrm_status(host, node));
+        whole["lrm_status"][node] = to_json(lrm_status(host, node));
     }
-    whole["manager_status"] = reported(status);
+    whole["manager_status"] = to_json(status);
     if let Some(map) = whole["manager_status"].as_object_mut() {
         // Perl makes the key that it asks for, and no other.
         map.retain(|key, value| {

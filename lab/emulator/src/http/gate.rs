@@ -1,15 +1,13 @@
 //! From an HTTP request to an API call and back: who is it, may it, and in which words it is refused.
 
-use serde_json::{Map, Value};
+use serde_json::Map;
 
-use super::message::{Answer, Request, percent_decode};
+use super::message::{Answer, Request, failure, json_answer, percent_decode};
 use super::proxy;
-use crate::api::{self, ApiError, Caller, Reply, tokens};
+use crate::api::{self, Caller, Reply, tokens};
 use crate::auth;
 use crate::delays::Step;
 use crate::host::Host;
-
-pub const JSON: &str = "application/json;charset=UTF-8";
 
 /// Answers a request for this node.
 pub fn answer(host: &Host, request: &Request) -> Answer {
@@ -84,25 +82,4 @@ fn success(reply: Reply) -> Answer {
         body.insert("total".to_owned(), total.into());
     }
     json_answer(200, "OK", body)
-}
-
-pub fn failure(error: &ApiError) -> Answer {
-    let mut body = Map::new();
-    body.insert("data".to_owned(), Value::Null);
-    body.insert("message".to_owned(), error.message.as_str().into());
-    if !error.errors.is_empty() {
-        let errors = error.errors.iter().map(|(key, text)| (key.clone(), Value::from(text.as_str())));
-        body.insert("errors".to_owned(), Value::Object(errors.collect()));
-    }
-    let reason = error.message.lines().next().unwrap_or_default();
-    json_answer(error.status.unwrap_or(500), reason, body)
-}
-
-fn json_answer(status: u16, reason: &str, body: Map<String, Value>) -> Answer {
-    Answer {
-        status,
-        reason: reason.to_owned(),
-        content_type: Some(JSON),
-        body: Value::Object(body).to_string().into_bytes(),
-    }
 }

@@ -1,7 +1,13 @@
 //! HTTP/1.1 messages, as far as the API needs them: request and answer, forms, cookies.
 
+use serde_json::{Map, Value};
+
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
+
+use crate::api::ApiError;
+
+pub const JSON: &str = "application/json;charset=UTF-8";
 
 const MAX_HEAD: usize = 64 * 1024;
 const MAX_BODY: usize = 2 * 1024 * 1024;
@@ -207,14 +213,10 @@ impl Answer {
     }
 }
 
-/// `Sun, 22 Nov 2026 14:53:18 GMT` (RFC 9110) from seconds since 1970.
-pub fn http_date(epoch: u64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let days = epoch / 86400;
+/// Year, month and day in UTC.
+pub fn civil_date(epoch: u64) -> (u64, u64, u64) {
     // Civil date from days: years of 400, counted from 1 March of year 0.
-    let shifted = days + 719_468;
+    let shifted = epoch / 86400 + 719_468;
     let era = shifted / 146_097;
     let of_era = shifted % 146_097;
     let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
@@ -223,6 +225,16 @@ pub fn http_date(epoch: u64) -> String {
     let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
     let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
     let year = era * 400 + year_of_era + u64::from(month <= 2);
+    (year, month, day)
+}
+
+/// `Sun, 22 Nov 2026 14:53:18 GMT` (RFC 9110) from seconds since 1970.
+pub fn http_date(epoch: u64) -> String {
+    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+    const MONTHS: [&str; 12] =
+        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    let days = epoch / 86400;
+    let (year, month, day) = civil_date(epoch);
     let time = epoch % 86400;
     format!(
         "{}, {day:02} {} {year} {:02}:{:02}:{:02} GMT",
@@ -232,6 +244,27 @@ pub fn http_date(epoch: u64) -> String {
         time / 60 % 60,
         time % 60
     )
+}
+
+pub fn failure(error: &ApiError) -> Answer {
+    let mut body = Map::new();
+    body.insert("data".to_owned(), Value::Null);
+    body.insert("message".to_owned(), error.message.as_str().into());
+    if !error.errors.is_empty() {
+        let errors = error.errors.iter().map(|(key, text)| (key.clone(), Value::from(text.as_str())));
+        body.insert("errors".to_owned(), Value::Object(errors.collect()));
+    }
+    let reason = error.message.lines().next().unwrap_or_default();
+    json_answer(error.status.unwrap_or(500), reason, body)
+}
+
+pub fn json_answer(status: u16, reason: &str, body: Map<String, Value>) -> Answer {
+    Answer {
+        status,
+        reason: reason.to_owned(),
+        content_type: Some(JSON),
+        body: Value::Object(body).to_string().into_bytes(),
+    }
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@
 use std::io::Write;
 
 use super::client::{self, ClientError};
-use super::gate::{JSON, failure};
-use super::message::{self, Answer, Request};
+use super::message::{self, Answer, JSON, Request, failure};
 use crate::api::ApiError;
 use crate::certificates;
 use crate::corosync;

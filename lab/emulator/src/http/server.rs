@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use super::message::{self, Answer, Request};
+use super::message::{self, Request};
 use super::{gate, tls};
 use crate::certificates;
 use crate::corosync;
@@ -205,49 +205,16 @@ fn serve(socket: TcpStream, config: Arc<ServerConfig>, host: &Host) -> io::Resul
     let connection = ServerConnection::new(config).map_err(io::Error::other)?;
     let mut stream = StreamOwned::new(connection, socket);
     while let Some(request) = message::read_request(&mut stream)? {
-        let path = request.path.trim_start_matches("/api2/json");
-        if let Some(fault) = host.faults.api(&request.method, path) {
-            std::thread::sleep(Duration::from_millis(fault.delay_ms));
-            if fault.drop {
-                return Ok(());
-            }
-            if fault.hang {
-                return hold(&stream.sock);
-            }
-            if let Some(status) = fault.status {
-                let reason = fault.message.unwrap_or_else(|| "injected fault".to_owned());
-                let body = serde_json::json!({"data": null, "message": format!("{reason}\n")});
-                let answer = Answer {
-                    status,
-                    reason,
-                    content_type: Some("application/json;charset=UTF-8"),
-                    body: body.to_string().into_bytes(),
-                };
-                return reply(&mut stream, &answer, false);
-            }
-        }
         let keep_alive = wants_keep_alive(&request);
         let answer = gate::answer(host, &request);
         let stays = keep_alive && answer.status != 401;
-        reply(&mut stream, &answer, stays)?;
+        answer.write(&mut stream, &message::http_date(epoch()), stays)?;
         if !stays {
             break;
         }
     }
     stream.conn.send_close_notify();
     stream.flush()
-}
-
-fn reply(stream: &mut impl Write, answer: &Answer, keep_alive: bool) -> io::Result<()> {
-    answer.write(stream, &message::http_date(epoch()), keep_alive)
-}
-
-/// Keeps the connection without a word until the client closes it.
-fn hold(socket: &TcpStream) -> io::Result<()> {
-    socket.set_read_timeout(None)?;
-    let mut rest = [0; 1024];
-    while io::Read::read(&mut &*socket, &mut rest)? > 0 {}
-    Ok(())
 }
 
 fn wants_keep_alive(request: &Request) -> bool {

@@ -159,6 +159,24 @@ const SETTINGS: &[(&str, &str, &str)] = &[
     (r"creation-qemu=[0-9.]+", "creation-qemu=<VERSION>", "the recorded node had Debian's QEMU"),
 ];
 
+/// What is another each time where virtual machines run.
+const MACHINES: &[(&str, &str, &str)] = &[
+    (r"(?m)^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d ", "<TIME> ", "time goes on"),
+    (r"(duration|downtime) [\d:]+", "$1 <TIME>", "another machine is faster or slower"),
+    (
+        r"(?m)^(\t*(?:netin|pid|uptime|pressure\w+)): [\d.]+$",
+        "$1: <NUMBER>",
+        "nothing runs in an emulated guest",
+    ),
+    (r"(?m)( running .* )[1-9]\d* *$", "$1<PID>", "processes are numbered by the kernel"),
+    (r"(?m)^running-machine: .*\n", "", "other installations print more fields than the recorded one"),
+    (
+        r"(lrm pve[12] \()(?:(?:idle|wait_for_agent_lock), watchdog standby|active, watchdog active)",
+        "$1<AT WORK>",
+        "a node stays active for some time after its last resource has left",
+    ),
+];
+
 /// Transcripts that show counters of pmxcfs, which count every event since the daemon started.
 const COUNTERS: &[(&str, &str, &str)] = &[
     (r#"(?m)^"version": \d+(,?)$"#, r#""version": <COUNT>$1"#, "pmxcfs counts every change that it sees"),
@@ -224,6 +242,7 @@ static TEXT_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TEXTS));
 static PAST_RULES: LazyLock<Rules> = LazyLock::new(|| compile(PAST));
 static CEPH_RULES: LazyLock<Rules> = LazyLock::new(|| compile(CEPH));
 static SETTINGS_RULES: LazyLock<Rules> = LazyLock::new(|| compile(SETTINGS));
+static MACHINE_RULES: LazyLock<Rules> = LazyLock::new(|| compile(MACHINES));
 static COUNTER_RULES: LazyLock<Rules> = LazyLock::new(|| compile(COUNTERS));
 
 /// What of an outcome must agree.
@@ -248,6 +267,9 @@ fn stream(path: &str, text: &str) -> String {
     }
     if fits("60-ceph/*", path) {
         text = apply(&CEPH_RULES, text);
+    }
+    if fits("70-vm/*", path) {
+        text = apply(&MACHINE_RULES, text);
     }
     if fits("80-api/*", path) {
         text = apply(&SETTINGS_RULES, text);

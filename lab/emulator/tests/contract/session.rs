@@ -30,6 +30,9 @@ pub struct Session<'a> {
 /// With this file a node is as those of the transcripts 01 to 70, whose status daemon reported nothing of them.
 pub const NO_STATUS: &str = "/var/lib/pve-lab/no-status";
 
+/// With this file, high availability of a node waits for a word in it before each round.
+pub const HA_STEPS: &str = "/var/lib/pve-lab/ha-steps";
+
 /// What a node may take to become a member that is quorate.
 pub const SETTLE: Duration = Duration::from_secs(60);
 
@@ -40,6 +43,25 @@ impl<'a> Session<'a> {
 
     /// Runs one transcript.
     pub fn case(&mut self, path: &str) {
+        self.compare(path, Duration::ZERO, |_| ());
+    }
+
+    /// Repeats a transcript that changes nothing until it agrees: for a state that the nodes come to, and stay in.
+    pub fn reaches(&mut self, path: &str) {
+        self.compare(path, SETTLE, |_| ());
+    }
+
+    /// The same for a state that passes: high availability makes one round on each of these nodes between two looks.
+    pub fn passes(&mut self, path: &str, nodes: &[&str]) {
+        self.compare(path, 3 * SETTLE, |session| {
+            for node in nodes {
+                session.must(node, &format!("echo go >{HA_STEPS}"));
+                session.until(node, &format!("test ! -s {HA_STEPS}"));
+            }
+        });
+    }
+
+    fn compare(&mut self, path: &str, limit: Duration, advance: impl Fn(&Self)) {
         match self.listing.kind(path) {
             Some(Kind::Genuine) if !self.bench.is_genuine() => return,
             Some(Kind::Outside) => panic!("{path} is listed as never modelled, yet a scenario runs it"),
@@ -49,9 +71,15 @@ impl<'a> Session<'a> {
         let recorded = normalise::outcome(path, &transcript.outcome());
         check_sharpness(path, &transcript.outcome(), &recorded);
         let begin = Instant::now();
-        let found = compare::run(self.bench.as_ref(), &mut self.known, &transcript);
+        let found = loop {
+            let found =
+                normalise::outcome(path, &compare::run(self.bench.as_ref(), &mut self.known, &transcript));
+            if found == recorded || begin.elapsed() >= limit {
+                break found;
+            }
+            advance(self);
+        };
         let took = begin.elapsed();
-        let found = normalise::outcome(path, &found);
         let is_listed = self.listing.kind(path) == Some(Kind::Deviates);
         let verdict = match (found == recorded, is_listed) {
             (true, false) => Verdict::Same,

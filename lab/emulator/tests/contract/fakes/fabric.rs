@@ -37,7 +37,11 @@ pub fn announce(node: &str) -> io::Result<Flock<File>> {
         let _ = fs::remove_file(file(node, stale));
     }
     let lock = OpenOptions::new().write(true).create(true).truncate(false).open(file(node, "alive"))?;
-    Flock::lock(lock, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno.into())
+    if is_running(node) {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
+    // Whoever looks whether it runs holds the lock for a moment.
+    Flock::lock(lock, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
 }
 
 /// What this node's corosync runs with now. Renamed into place: who reads half a key takes a running member for gone.

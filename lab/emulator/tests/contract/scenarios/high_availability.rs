@@ -102,7 +102,7 @@ pub fn disarming(session: &mut Session<'_>) {
 }
 
 /// What the unit pve-ha-crm runs on a node of the lab.
-fn manage(session: &Session<'_>, node: &str) {
+pub fn manage(session: &Session<'_>, node: &str) {
     session.must(node, "setsid pve-ha-crm start >/dev/null 2>&1 </dev/null &");
 }
 

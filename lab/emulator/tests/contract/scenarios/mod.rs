@@ -6,6 +6,7 @@ mod create;
 mod filesystem;
 mod high_availability;
 mod join;
+mod machines;
 mod members;
 mod removal;
 mod standalone;
@@ -19,6 +20,7 @@ pub type Scenario = (&'static str, fn(&mut Session<'_>));
 /// All of them, the longest first so that they end together.
 pub const ALL: &[Scenario] = &[
     ("ceph", ceph::cluster),
+    ("vm-recovery", machines::recovery),
     ("without-quorum", members::without_quorum),
     ("join-refusals", join::refusals),
     ("removal", removal::removal),
@@ -30,6 +32,7 @@ pub const ALL: &[Scenario] = &[
     ("power-loss", high_availability::power_loss),
     ("maintenance", high_availability::maintenance),
     ("disarming", high_availability::disarming),
+    ("vm-commands", machines::commands),
     ("join", join::success),
     ("join-ssh", join::over_ssh),
     ("two-links", two_links::two_links),

@@ -1,11 +1,14 @@
 //! What Proxmox VE asks before it moves a guest, and what still stops it on the way (PVE/QemuMigrate.pm, PVE/LXC/Migrate.pm).
 
+mod log;
+
 use crate::api::ApiError;
 use crate::ceph::{Storage, storages};
 use crate::delays::Step;
 use crate::guests::{self, Guest};
 use crate::host::Host;
 use crate::{corosync, ha};
+use log::Log;
 
 /// How a migration is asked for.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,22 +34,29 @@ pub fn check(host: &Host, guest: &Guest, target: &str, may_run: bool) -> Result<
     }
     match (guests::is_running(host, guest.id) && !may_run, guest.is_container) {
         (true, true) => Err(ApiError::die("can't migrate running container without --online or --restart\n")),
-        (true, false) => Err(ApiError::die("can't migrate running VM without --online\n")),
+        (true, false) => Err(ApiError::errno("can't migrate running VM without --online\n", 25)),
         _ => Ok(()),
     }
 }
 
-/// Moves a guest, or asks high availability to. Returns what is printed.
-pub fn order(host: &Host, guest: &Guest, target: &str, options: Options) -> Result<String, ApiError> {
+/// Moves a guest, or asks high availability to.
+pub fn order(
+    host: &Host,
+    guest: &Guest,
+    target: &str,
+    options: Options,
+    print: &dyn Fn(&str),
+) -> Result<(), ApiError> {
     if ha::is_managed(host, &guest.sid()) {
         ha::command(host, &format!("migrate {} {target}", guest.sid()))?;
-        return Ok(format!("Requesting HA migration for {} to node {target}\n", guest.title()));
+        print(&format!("Requesting HA migration for {} to node {target}\n", guest.title()));
+        return Ok(());
     }
     let members = corosync::cluster_state(host).map(|state| state.members).unwrap_or_default();
     if !members.iter().any(|member| member.name == target && member.is_online) {
         return Err(ApiError::die(format!("migration aborted: node '{target}' is offline\n")));
     }
-    migrate(host, guest, target, options).map(|()| String::new()).map_err(ApiError::die)
+    migrate(host, guest, target, options, print).map_err(ApiError::die)
 }
 
 /// Something that a guest has on a storage, or a file of the node.
@@ -74,13 +84,19 @@ fn volumes(config: &str) -> Vec<Volume<'_>> {
         let path = value.split(',').next().unwrap_or_default().trim_start_matches("file=");
         let has = |option: &str| value.split(',').any(|part| part == option);
         // A path that other nodes are said to have too, an empty drive, and what is recreated at each start.
-        if has("shared=1") || path == "none" || path.contains("cloudinit") {
+        if has("shared=1") || path == "none" || is_cloud_init_drive(path) {
             continue;
         }
         let storage = path.split_once(':').map(|(storage, _)| storage).filter(|_| !path.starts_with('/'));
         found.push(Volume { key, path, storage, is_cd: has("media=cdrom"), is_earlier });
     }
     found
+}
+
+/// `local:100/vm-100-cloudinit.qcow2` (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
+fn is_cloud_init_drive(path: &str) -> bool {
+    let name = path.rsplit([':', '/']).next().and_then(|file| file.split('.').next()).unwrap_or_default();
+    name == "cloudinit" || name.starts_with("vm-") && name.ends_with("-cloudinit")
 }
 
 pub fn is_shared(storage: &Storage) -> bool {
@@ -95,7 +111,6 @@ pub fn is_on(storage: &Storage, node: &str) -> bool {
 /// node has its own of.
 fn devices<'a>(host: &Host, guest: &'a Guest) -> (Vec<&'a str>, Vec<&'a str>) {
     let pci = host.read_text("/etc/pve/mapping/pci.cfg").unwrap_or_default();
-    let lines = guest.config.lines().take_while(|line| !line.starts_with('['));
     let is_device = |(key, value): &(&str, &str)| match kind(key) {
         "ivshmem" | "parallel" | "virtiofs" | "hostpci" | "amd-sev" | "intel-tdx" => true,
         "usb" => !value.contains("spice"),
@@ -103,7 +118,7 @@ fn devices<'a>(host: &Host, guest: &'a Guest) -> (Vec<&'a str>, Vec<&'a str>) {
         _ => false,
     };
     let (mut own, mut mapped) = (Vec::new(), Vec::new());
-    for (key, value) in lines.filter_map(|line| line.split_once(": ")).filter(is_device) {
+    for (key, value) in guest.settings().filter(is_device) {
         match value.split(',').find_map(|part| part.strip_prefix("mapping=")) {
             None => own.push(key),
             Some(id) if kind(key) == "hostpci" && moves_live(&pci, id) => {}
@@ -128,7 +143,7 @@ fn old_machine(guest: &Guest) -> Option<&str> {
 }
 
 /// What it asks while the guest still runs.
-fn refusal(host: &Host, guest: &Guest, target: &str, options: Options) -> Result<(), String> {
+fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Result<(), String> {
     let word = if guest.is_container { "CT" } else { "VM" };
     if let Some(lock) = guest.value("lock") {
         return Err(format!("{word} is locked ({lock})"));
@@ -188,7 +203,7 @@ fn owner(path: &str) -> Option<u32> {
 }
 
 /// What it finds when it looks at the disks: a container has been shut down by then.
-fn stuck(host: &Host, guest: &Guest, options: Options) -> Result<(), String> {
+fn scan_volumes(host: &Host, guest: &Guest, options: Options, log: &Log<'_>) -> Result<(), String> {
     let all = storages(host);
     let is_online = !guest.is_container && guests::is_running(host, guest.id);
     let mut faults = Vec::new();
@@ -196,6 +211,10 @@ fn stuck(host: &Host, guest: &Guest, options: Options) -> Result<(), String> {
         let storage = volume.storage.and_then(|id| all.iter().find(|storage| storage.name == id));
         if storage.is_some_and(is_shared) {
             continue;
+        }
+        if !volume.is_cd && !volume.is_earlier {
+            let usage = if kind(volume.key) == "unused" { "unused" } else { "attached" };
+            log.line(&format!("found local disk '{}' ({usage})", volume.path));
         }
         let keeps_snapshots =
             storage.is_some_and(|storage| ["zfspool", "btrfs"].contains(&storage.kind.as_str()));
@@ -219,36 +238,20 @@ fn stuck(host: &Host, guest: &Guest, options: Options) -> Result<(), String> {
         } else {
             continue;
         };
-        faults.push(format!("can't migrate local disk '{}': {fault}\n", volume.path));
+        faults.push(format!("can't migrate local disk '{}': {fault}", volume.path));
     }
-    match faults.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
-            "{}can't migrate {} - check log",
-            faults.concat(),
-            if guest.is_container { "CT" } else { "VM" }
-        )),
-    }
+    faults.iter().for_each(|fault| log.line(fault));
+    let error = match (faults.is_empty(), guest.is_container) {
+        (true, _) => return Ok(()),
+        (_, true) => "can't migrate CT - check log",
+        (_, false) => "Problem found while scanning volumes - can't migrate VM - check log",
+    };
+    Err(error.to_owned())
 }
 
 /// What keeps it from starting on the other node, which only that one knows.
-fn lacks(host: &Host, guest: &Guest, target: &str) -> Option<String> {
-    let lines = guest.config.lines().take_while(|line| !line.starts_with('['));
-    let cards = lines.filter_map(|line| line.split_once(": ")).filter(|(key, _)| kind(key) == "net");
-    let bridges = cards.flat_map(|(_, card)| card.split(',')).filter_map(|part| part.strip_prefix("bridge="));
-    let mut wanted: Vec<(String, String)> = bridges
-        .map(|bridge| (format!("/sys/class/net/{bridge}"), format!("bridge '{bridge}' does not exist")))
-        .collect();
-    let script = guest.value("hookscript").and_then(|volume| volume.split_once(':'));
-    let storage = script.and_then(|(id, _)| storages(host).into_iter().find(|storage| storage.name == id));
-    if let (Some((_, file)), Some(path)) =
-        (script, storage.as_ref().and_then(|storage| storage.setting("path")))
-    {
-        let volume = guest.value("hookscript").unwrap_or_default();
-        let fault =
-            format!("hookscript error for {} on pre-start: script '{volume}' does not exist", guest.id);
-        wanted.push((format!("{path}/{file}"), fault));
-    }
+fn start_error_on(host: &Host, guest: &Guest, target: &str) -> Option<String> {
+    let wanted = guests::needs(host, guest, true);
     if wanted.is_empty() {
         return None;
     }
@@ -275,33 +278,47 @@ fn lacks(host: &Host, guest: &Guest, target: &str) -> Option<String> {
 
 /// Takes a guest to another node: a virtual machine runs on while its memory travels, a container is off for so long. Where the other
 /// node can't start it, a virtual machine runs on where it was; a container has gone, and is off there.
-pub fn migrate(host: &Host, guest: &Guest, target: &str, options: Options) -> Result<(), String> {
-    refusal(host, guest, target, options)?;
+pub fn migrate(
+    host: &Host,
+    guest: &Guest,
+    target: &str,
+    options: Options,
+    print: &dyn Fn(&str),
+) -> Result<(), String> {
+    check_guest(host, guest, target, options)?;
     let was_running = guests::is_running(host, guest.id);
-    if was_running && guest.is_container {
+    let (is_live, is_restarted) = (was_running && !guest.is_container, was_running && guest.is_container);
+    let log = Log::begin(host, guest, target, is_live, print);
+    if is_restarted {
         guests::stop(host, guest.id);
     }
+    let abort = |why: String| {
+        if is_restarted {
+            let _ = guests::mark_running(host, guest.id);
+        }
+        log.aborted(&why)
+    };
     host.delays.take(Step::Migration);
-    let is_faulty = host.faults.now().migration_fails.contains(&guest.id);
-    let stopped = if is_faulty { Err("migration aborted".to_owned()) } else { stuck(host, guest, options) };
-    let missing = if was_running { lacks(host, guest, target) } else { None };
-    let stays = match (stopped, &missing) {
-        (Err(why), _) => Some(why),
-        (Ok(()), Some(why)) if !guest.is_container => Some(format!("online migrate failure - {why}")),
-        _ => None,
-    };
-    let moved = match stays {
-        Some(why) => Err(why),
-        None => guests::move_to(host, guest, target, was_running && missing.is_none())
-            .map_err(|error| format!("Failed to move config to node '{target}' - rename failed: {error}")),
-    };
-    if moved.is_err() && was_running {
-        let _ = guests::start(host, guest.id);
+    scan_volumes(host, guest, options, &log).map_err(abort)?;
+    if host.faults.now().migration_fails.contains(&guest.id) {
+        return Err(abort("interrupted by signal".to_owned()));
     }
-    match missing {
-        Some(why) if moved.is_ok() => Err(format!("{why}\nstart container on target node failed")),
-        _ => moved,
+    let start_error = if was_running { start_error_on(host, guest, target) } else { None };
+    if is_live {
+        log.line(&format!("starting {} on remote node '{target}'", guest.title()));
+        if let Some(why) = start_error {
+            return Err(log.had_problems(&format!("online migrate failure - {why}")));
+        }
+        log.memory_sent(guest);
     }
+    guests::move_to(host, guest, target, was_running && start_error.is_none()).map_err(|error| {
+        abort(format!("Failed to move config to node '{target}' - rename failed: {error}"))
+    })?;
+    if let Some(why) = start_error {
+        return Err(log.had_problems(&format!("{why}\nstart container on target node failed")));
+    }
+    log.succeeded();
+    Ok(())
 }
 
 #[cfg(test)]
@@ -365,9 +382,11 @@ mod tests {
         write(root.path(), &format!("etc/pve/nodes/pve3/{directory}/100.conf"), config);
         fs::create_dir_all(root.path().join(format!("etc/pve/nodes/pve1/{directory}"))).unwrap();
         let host = Host::new(root.path(), Arc::new(Machine));
-        guests::start(&host, 100).unwrap();
+        guests::mark_running(&host, 100).unwrap();
         let guest = guests::of_node(&host, is_container).remove(0);
-        let output = migrate(&host, &guest, "pve1", options).err().unwrap_or_default();
+        let log = std::cell::RefCell::new(String::new());
+        let error = migrate(&host, &guest, "pve1", options, &|line| log.borrow_mut().push_str(line)).err();
+        let output = error.map(|error| log.take() + &error).unwrap_or_default();
         let runs =
             |node: &str| root.path().join(format!("var/lib/pve-lab/shared/running/{node}/100")).exists();
         (output, runs("pve3"), runs("pve1"))
@@ -386,7 +405,7 @@ mod tests {
             (true, "mp0: /srv,mp=/srv\n".to_owned(), "cannot migrate local bind mount point 'mp0'"),
             (false, snapshot("scsi0: thin:vm-100-disk-0"), "if non-replicated snapshot exists"),
             (true, snapshot("rootfs: thin:vm-100-disk-0"), "non-migratable snapshot exists"),
-            (false, "ide2: local:iso/a.iso,media=cdrom\n".to_owned(), "local cdrom image"),
+            (false, "ide2: local:iso/cloudinit-seed.iso,media=cdrom\n".to_owned(), "local cdrom image"),
             (
                 false,
                 "ide2: none,media=cdrom\n\n[clean]\nide2: cdrom,media=cdrom\n".to_owned(),
