@@ -10,7 +10,6 @@
   vars:
     __pve_name: "{{ pve_scenario | default('default') }}"
     __pve_folder: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'molecule', __pve_name] | ansible.builtin.path_join }}"
-    __pve_is_there: "{{ (__pve_folder ~ '/molecule.yml') is exists }}"
   tasks:
     - name: Check the names of the variables
       sddc.pve.pve_site:
@@ -22,7 +21,7 @@
         dest: "{{ __pve_folder }}/"
         mode: "0644"
         force: false
-      when: not __pve_is_there
+      when: (__pve_folder ~ '/molecule.yml') is not exists
       register: __pve_written
 
     - name: Show the next step

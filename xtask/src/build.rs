@@ -6,14 +6,21 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
+use elf::endian::AnyEndian;
+use elf::{ElfBytes, abi};
 
 use crate::command::Cmd;
-use crate::elf::Elf;
 use crate::project::Project;
-use crate::{stage, tool};
+use crate::tool;
+
+/// The program that travels to the nodes.
+pub const NODES: &str = "pve";
+
+/// The variable that names a checkout whose collection was staged just now: asking cargo again would wait for whatever it compiles.
+pub const STAGED: &str = "SDDC_PVE_STAGED";
 
 /// All programs of the collection.
-pub const PROGRAMS: [&str; 3] = ["pve", "pve-provision", LAB];
+pub const PROGRAMS: [&str; 3] = [NODES, "pve-provision", LAB];
 /// The one that has the lab and the emulator.
 pub const LAB: &str = "pve-lab-host";
 /// What the binary may weigh: each node receives it once.
@@ -53,14 +60,14 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 
 /// Builds the program of the nodes for a target, or for this machine, and checks what came out.
 pub fn build(project: &Project, target: Option<&str>) -> Result<Binary> {
-    build_program(project, PROGRAMS[0], target)
+    build_program(project, NODES, target)
 }
 
 /// The same for any program.
 pub fn build_program(project: &Project, program: &'static str, target: Option<&str>) -> Result<Binary> {
     let binary = compile(project, program, target)?;
     let bytes = fs::read(&binary.path)?;
-    if program == PROGRAMS[0] && has(&bytes, WEB_SERVER) {
+    if program == NODES && has(&bytes, WEB_SERVER) {
         bail!(
             "{} has the web server of installations in it, which nodes need not carry",
             binary.path.display()
@@ -97,7 +104,7 @@ pub fn developed(project: &Project, name: &str) -> Result<PathBuf> {
 pub fn develop(project: &Project) -> Result<()> {
     static IS_BUILT: Mutex<bool> = Mutex::new(false);
     let mut is_built = IS_BUILT.lock().unwrap_or_else(PoisonError::into_inner);
-    if !*is_built && !stage::is_fresh(project) {
+    if !*is_built && !is_fresh(project) {
         development(project, "build")?.args(["--bins", "--examples"]).run()?;
         *is_built = true;
     }
@@ -122,7 +129,7 @@ pub fn for_installing(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
 
 /// Only the program of the nodes, for a checkout of an earlier release.
 pub fn of_release(project: &Project) -> Result<Binary> {
-    let program = PROGRAMS[0];
+    let program = NODES;
     let settings = ["profile.dev.strip=true", "profile.dev.debug=false", "profile.dev.incremental=false"];
     let settings = settings.into_iter().flat_map(|setting| ["--config", setting]);
     development(project, "build")?.args(["--bin", program]).args(settings).run()?;
@@ -131,7 +138,7 @@ pub fn of_release(project: &Project) -> Result<Binary> {
 
 /// Builds an example of the workspace, and returns its path.
 pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
-    if !stage::is_fresh(project) {
+    if !is_fresh(project) {
         development(project, "build")?.args(["--example", name]).run()?;
     }
     developed(project, &format!("examples/{name}"))
@@ -139,7 +146,7 @@ pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
 
 /// The crate of a program.
 pub(crate) fn package(program: &str) -> &'static str {
-    if program == LAB { "lab-modules" } else { "pve-modules" }
+    if program == LAB { "lab-modules" } else { "programs" }
 }
 
 fn compile(project: &Project, program: &'static str, target: Option<&str>) -> Result<Binary> {
@@ -164,11 +171,22 @@ fn compile(project: &Project, program: &'static str, target: Option<&str>) -> Re
 
 fn checked(program: &'static str, path: PathBuf) -> Result<Binary> {
     let bytes = fs::read(&path).with_context(|| format!("can't read {}", path.display()))?;
-    let elf = Elf::parse(&bytes).with_context(|| path.display().to_string())?;
-    if !elf.is_static() {
-        bail!("{} is not static: {elf:?}", path.display());
+    let machine = machine_of_static(&bytes).with_context(|| path.display().to_string())?;
+    Ok(Binary { program, path, machine, size: bytes.len() })
+}
+
+/// `uname -m` of the machines that a program runs on; it must ask them for no loader and no library.
+fn machine_of_static(bytes: &[u8]) -> Result<&'static str> {
+    let file = ElfBytes::<AnyEndian>::minimal_parse(bytes)?;
+    let has_loader = file.segments().into_iter().flatten().any(|segment| segment.p_type == abi::PT_INTERP);
+    if has_loader || file.dynamic()?.into_iter().flatten().any(|entry| entry.d_tag == abi::DT_NEEDED) {
+        bail!("the program is not static");
     }
-    Ok(Binary { program, path, machine: elf.machine, size: bytes.len() })
+    match file.ehdr.e_machine {
+        abi::EM_X86_64 => Ok("x86_64"),
+        abi::EM_AARCH64 => Ok("aarch64"),
+        other => bail!("machine type {other} is not known"),
+    }
 }
 
 /// Static, and the same bytes wherever the checkout and cargo's home are.
@@ -204,9 +222,30 @@ pub(crate) fn host() -> Result<String> {
     host.map(str::to_owned).context("rustc -vV names no host")
 }
 
+/// Whether the test command has just built this checkout.
+pub fn is_fresh(project: &Project) -> bool {
+    std::env::var_os(STAGED).is_some_and(|root| root == project.root())
+}
+
+/// The program that has a module.
+pub fn program_of(module: &str) -> &'static str {
+    match module {
+        _ if module.starts_with("pve_provision") => "pve-provision",
+        _ if module.starts_with("pve_lab") => LAB,
+        _ => NODES,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dynamic_program_or_a_script_is_refused() {
+        let refusal = machine_of_static(&fs::read("/bin/ls").unwrap()).unwrap_err();
+        assert_eq!(refusal.to_string(), "the program is not static");
+        assert!(machine_of_static(b"#!/bin/sh\n").is_err());
+    }
 
     #[test]
     fn a_look_up_of_names_is_seen() {

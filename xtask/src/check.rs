@@ -1,14 +1,14 @@
-//! `cargo xtask check`: what a person runs after an edit. Formats, invariants, and the unit tests of the areas that differ from
+//! `cargo xtask check`: what a person runs after an edit. Formats, invariants, and the unit tests of the crates that differ from
 //! the last commit; needs neither root nor Docker.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, change, test, tidy, venv};
+use crate::{change, test, tidy, venv};
 
 /// The command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
@@ -28,24 +28,24 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             venv::program(project, program).arg(option).args(files).run()?;
         }
     }
-    let areas: BTreeSet<(&str, &str)> = changed.iter().filter_map(|path| area(path)).collect();
-    if areas.is_empty() {
+    let manifests: BTreeSet<PathBuf> =
+        with(".rs").into_iter().filter_map(|path| manifest(project, path)).collect();
+    if manifests.is_empty() {
         println!("no Rust has changed: `cargo xtask test` plays the playbooks");
-        return Ok(());
     }
-    let cargo = build::development(project, "test")?.args(["--quiet", "--no-fail-fast"]);
-    let targets: BTreeSet<&str> = areas.iter().flat_map(|(targets, _)| targets.split(' ')).collect();
-    let cargo = cargo.args(targets).arg("--").args(areas.iter().map(|(_, filter)| filter));
-    cargo.env_remove("SDDC_PVE_LAB").env("TMPDIR", test::memory_or_disk()).run()
+    for manifest in manifests {
+        let cargo = Cmd::cargo()
+            .args(["test", "--locked", "--quiet", "--no-fail-fast", "--manifest-path"])
+            .arg(manifest);
+        cargo.dir(project.root()).env_remove("SDDC_PVE_LAB").env("TMPDIR", test::memory_or_disk()).run()?;
+    }
+    Ok(())
 }
 
-/// The targets that have the tests of a source file, and a word in their names: the first module below the crate. `ceph` so finds
-/// the tests of the modules `pve_ceph…` too.
-fn area(path: &str) -> Option<(&'static str, &str)> {
-    let (package, below) = path.split_once("/src/").filter(|_| path.ends_with(".rs"))?;
-    let module = Path::new(below.split('/').next()?).file_stem()?.to_str()?;
-    let targets = if package.starts_with("modules/") { "--lib" } else { "--lib --bins" };
-    Some((targets, if ["lib", "main"].contains(&module) { "" } else { module }))
+/// Of the crate that has this file.
+fn manifest(project: &Project, path: &str) -> Option<PathBuf> {
+    let folders = Path::new(path).ancestors().filter(|folder| !folder.as_os_str().is_empty());
+    folders.map(|folder| project.root().join(folder).join("Cargo.toml")).find(|manifest| manifest.exists())
 }
 
 #[cfg(test)]
@@ -53,10 +53,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_has_the_tests_of_its_first_module() {
-        assert_eq!(area("modules/pve/src/ceph/plan/osds.rs"), Some(("--lib", "ceph")));
-        assert_eq!(area("xtask/src/rota.rs"), Some(("--lib --bins", "rota")));
-        assert_eq!(area("modules/pve/src/lib.rs"), Some(("--lib", "")));
-        assert_eq!(area("collection/roles/ha/tasks/main.yml"), None);
+    fn a_file_has_the_tests_of_its_crate() {
+        let project = Project::locate().unwrap();
+        assert_eq!(
+            manifest(&project, "modules/ceph/src/plan/disks.rs"),
+            Some(project.path("modules/ceph/Cargo.toml"))
+        );
+        assert_eq!(manifest(&project, "docs/example.rs"), None);
     }
 }

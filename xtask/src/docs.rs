@@ -1,20 +1,16 @@
-//! What follows from the modules' SPECs in the staged collection: a documentation file and an action for each module, the action
-//! group that `module_defaults` names, and the page of all checks.
+//! What follows from the modules' SPECs in the staged collection: a documentation file and an action for each module, and the
+//! action group that `module_defaults` names.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use serde::Deserialize;
 
+use crate::build;
 use crate::command::Cmd;
-use crate::project::Project;
 use crate::tree::Entry;
 use crate::venv::TESTED;
-use crate::{build, stage};
-
-/// The page of all checks in the collection.
-const PAGE: &str = "docs/checks.md";
 
 /// The release that the oldest ansible-core of the tests belongs to.
 const REQUIRES_ANSIBLE: &str = ">=2.19.0";
@@ -24,27 +20,14 @@ const REQUIRES_ANSIBLE: &str = ">=2.19.0";
 struct Rendered {
     /// The documentation file of each module.
     modules: BTreeMap<String, String>,
-    /// The page of all checks.
-    page: String,
     /// Today's name for each former one.
     renamed: BTreeMap<String, String>,
 }
 
-/// The command: `docs` prints the page of all checks, `docs --check` only shows that everything renders.
-pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let example = || build::example(project, "docs");
-    match args {
-        [] => print!("{}", render(&example()?)?.page),
-        [flag] if flag == "--check" => println!("{} files render", files(&example()?)?.len()),
-        _ => bail!("usage: cargo xtask docs [--check]"),
-    }
-    Ok(())
-}
-
 /// The files of the collection that follow from the SPECs, relative to its top, by the built example `docs`.
 pub fn files(example: &Path) -> Result<BTreeMap<PathBuf, Entry>> {
-    let Rendered { modules, page, renamed } = render(example)?;
-    let texts = files_of(&modules, &renamed).into_iter().chain([(PAGE.into(), page)]);
+    let Rendered { modules, renamed } = render(example)?;
+    let texts = files_of(&modules, &renamed).into_iter();
     // For those who copy a module into a role.
     let links = renamed
         .iter()
@@ -79,8 +62,8 @@ fn routing(renamed: &BTreeMap<String, String>) -> String {
 }
 
 fn action(name: &str) -> String {
-    let program = match stage::program(name) {
-        stage::NODES => String::new(),
+    let program = match build::program_of(name) {
+        build::NODES => String::new(),
         other => format!("\n    program = \"{other}\"\n"),
     };
     format!(

@@ -2,15 +2,15 @@
 //! Knows nothing of the lab but its number, and nothing of what is tested.
 
 pub mod build;
-pub mod docs;
+mod docs;
 pub mod duration;
-mod elf;
 pub mod lab_number;
 mod licences;
 pub mod newcomer;
 pub mod package;
 mod pages;
 pub mod project;
+pub mod reference;
 pub mod report;
 pub mod rota;
 pub mod stage;

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use xtask::{
-    build, command, docs, duration, lab_number, newcomer, package, project, report, stage, tool, tree,
+    build, command, duration, lab_number, newcomer, package, project, reference, report, stage, tool, tree,
     unable, venv,
 };
 
@@ -33,7 +33,7 @@ cargo xtask COMMAND
   lab COMMAND               the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
 
   build [--target TRIPLE]   the static binary `pve`, its size and linkage checked
-  docs [--check]            the page of all checks, as the staged collection has it
+  docs                      writes the reference in docs/: modules, variables, checks
   stage [--target TRIPLE…]  the installable collection under target/collections, as it is shipped
   stage --quick | --pip     the same as tests build it, or as pip does
   package                   wheel and Galaxy tarball under target/packages
@@ -61,7 +61,7 @@ fn run(args: &[String]) -> Result<()> {
     let project = Project::locate()?;
     match name {
         "build" => build::run(&project, rest),
-        "docs" => docs::run(&project, rest),
+        "docs" => reference::run(&project, rest),
         "stage" => stage::run(&project, rest),
         "package" => package::run(&project, rest),
         "venv" => venv::run(&project, rest),

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::command::Cmd;
 use crate::project::Project;
 use crate::tree::{self, list};
-use crate::{stage, venv};
+use crate::{build, stage, venv};
 
 /// What was packed.
 pub struct Packages {
@@ -57,7 +57,7 @@ fn wheel(project: &Project, place: &Path, time: &str) -> Result<PathBuf> {
         .args(["-m", "hatchling", "build", "--target", "wheel", "--directory"])
         .arg(place)
         .env("SOURCE_DATE_EPOCH", time)
-        .env(stage::STAGED, project.root())
+        .env(build::STAGED, project.root())
         .read()?;
     list(place)?.pop().context("hatchling made no wheel")
 }

@@ -1,23 +1,47 @@
-//! The project's pages as an installed collection carries them: there, what is in `collection` is at the top, and the sources
-//! are missing. Knows nothing of what the pages say.
+//! The project's pages as the collection carries them: there, what is in `collection` is at the top, and the sources are missing.
+//! Knows nothing of what the pages say.
 
-/// A page, named by its path in the project, with links that lead somewhere in the collection. Of a link to what is not there,
-/// the text stays.
+/// The address in `galaxy.yml`, unless it is the placeholder.
+pub fn repository(galaxy: &str) -> Option<&str> {
+    let address = galaxy.lines().find_map(|line| line.strip_prefix("repository: "))?;
+    Some(address.trim_end_matches('/')).filter(|address| !address.starts_with("https://example.org/"))
+}
+
+/// Where the collection has a file of the project.
+pub fn place(path: &str) -> &str {
+    path.strip_prefix("collection/").unwrap_or(path)
+}
+
+/// A page, named by its path in the project, with links to this version's tag in the repository. Galaxy serves no file of a
+/// collection and gives headings no ids, so no other link leads anywhere there.
+pub fn published(page: &str, text: &str, repository: &str) -> String {
+    relinked(page, text, |path, heading| {
+        let view = if path.ends_with(".png") { "raw" } else { "blob" };
+        Some(format!("{repository}/{view}/v{}/{path}{heading}", env!("CARGO_PKG_VERSION")))
+    })
+}
+
+/// The same with links to the files of the collection. Of a link to what is not there, the text stays.
 pub fn in_collection(page: &str, text: &str, is_there: impl Fn(&str) -> bool) -> String {
+    let top = "../".repeat(place(page).matches('/').count());
+    relinked(page, text, |path, heading| {
+        is_there(place(path)).then(|| format!("{top}{}{heading}", place(path)))
+    })
+}
+
+/// Gives each link within the project the target that follows from its path there and its `#heading`.
+fn relinked(page: &str, text: &str, target_of: impl Fn(&str, &str) -> Option<String>) -> String {
     let mut moved = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("](") {
+        let Some((target, behind)) = after.split_once(')') else { break };
         moved.push_str(before);
-        let Some((target, behind)) = after.split_once(')') else {
-            moved.push_str("](");
-            rest = after;
-            break;
-        };
         rest = behind;
-        let file = target.split('#').next().unwrap_or_default();
-        let is_elsewhere = file.is_empty() || file.contains("://") || file.contains(' ');
-        if is_elsewhere || is_there(&path_in_collection(page, file)) {
-            let target = target.replacen("collection/", "", usize::from(!is_elsewhere));
+        let (file, heading) = target.split_at(target.find('#').unwrap_or(target.len()));
+        let is_elsewhere = file.contains("://") || file.contains(' ');
+        let target =
+            if is_elsewhere { Some(target.to_owned()) } else { target_of(&beside(page, file), heading) };
+        if let Some(target) = target {
             moved.extend(["](", &target, ")"]);
         } else if let Some(opening) = moved.rfind('[') {
             moved.remove(opening);
@@ -26,8 +50,11 @@ pub fn in_collection(page: &str, text: &str, is_there: impl Fn(&str) -> bool) ->
     moved + rest
 }
 
-/// Where a link of a page leads in the collection.
-fn path_in_collection(page: &str, file: &str) -> String {
+/// Where a link of a page leads in the project.
+fn beside(page: &str, file: &str) -> String {
+    if file.is_empty() {
+        return page.to_owned();
+    }
     let mut parts: Vec<&str> = page.split('/').collect();
     parts.pop();
     for part in file.split('/') {
@@ -36,8 +63,7 @@ fn path_in_collection(page: &str, file: &str) -> String {
             part => parts.push(part),
         }
     }
-    let path = parts.join("/");
-    path.strip_prefix("collection/").map(str::to_owned).unwrap_or(path)
+    parts.join("/")
 }
 
 #[cfg(test)]
@@ -46,17 +72,23 @@ mod tests {
 
     #[test]
     fn links_lead_to_what_is_in_the_collection() {
-        let is_there = |path: &str| ["docs/checks.md", "docs/a.md", "README.md"].contains(&path);
-        let page = "[a](../collection/docs/checks.md#x), [b](a.md), [the *lab*](../molecule/README.md) and\n\
-                    [c](#here), [d](https://example.com/collection/x), [e](../README.md), x[0](";
+        let is_there = |path: &str| ["roles/r/README.md", "docs/a.md"].contains(&path);
+        let page = "[a](../collection/roles/r/README.md#x), [the *lab*](../molecule/README.md), [d](https://example.com/x), x[0](";
         assert_eq!(
-            in_collection("docs/b.md", page, is_there),
-            "[a](../docs/checks.md#x), [b](a.md), the *lab* and\n\
-             [c](#here), [d](https://example.com/collection/x), [e](../README.md), x[0]("
+            in_collection("docs/a.md", page, is_there),
+            "[a](../roles/r/README.md#x), the *lab*, [d](https://example.com/x), x[0]("
         );
+        let of_role = in_collection("collection/roles/r/README.md", "[a](../../../docs/a.md)", is_there);
+        assert_eq!(of_role, "[a](../../docs/a.md)");
+    }
+
+    #[test]
+    fn a_published_page_links_to_its_version_in_the_repository() {
+        assert_eq!(repository("repository: https://example.org/sddc/pve\n"), None);
+        let address = repository("name: pve\nrepository: https://git.test/r/\n").unwrap();
         assert_eq!(
-            in_collection("README.md", "[a](collection/docs/checks.md)", is_there),
-            "[a](docs/checks.md)"
+            published("docs/a.md", "[a](#b) ![c](d.png)", address).replace(env!("CARGO_PKG_VERSION"), "N"),
+            "[a](https://git.test/r/blob/vN/docs/a.md#b) ![c](https://git.test/r/raw/vN/docs/d.png)"
         );
     }
 }

@@ -3,9 +3,9 @@
 
 use anyhow::Result;
 
+use crate::build;
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, stage};
 
 /// Says that the test command has built the program: asking cargo again would wait for whatever it compiles.
 pub const BUILT: &str = "SDDC_PVE_PROOF";
@@ -17,7 +17,7 @@ pub fn build(project: &Project) -> Result<()> {
 
 /// The program, ready for its arguments.
 pub fn program(project: &Project) -> Result<Cmd> {
-    if std::env::var_os(BUILT).is_none() && !stage::is_fresh(project) {
+    if std::env::var_os(BUILT).is_none() && !build::is_fresh(project) {
         build(project)?;
     }
     Ok(Cmd::new(build::developed(project, "proof")?))

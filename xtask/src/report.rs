@@ -204,6 +204,16 @@ impl Browser {
         serde_json::from_str(&result).with_context(|| format!("measure.html says {result:?}"))
     }
 
+    /// The top of a report as a picture, for the documentation.
+    pub fn first_screen(&self, report: &Path, picture: &Path) -> Result<()> {
+        self.command(Scheme::Light)
+            .arg("--window-size=1100,750")
+            .arg(format!("--screenshot={}", picture.display()))
+            .arg(format!("file://{}", report.display()))
+            .read()
+            .map(drop)
+    }
+
     /// The whole of a report as a picture, for people.
     fn picture(&self, rendering: &Rendering, scheme: Scheme) -> Result<()> {
         let Rendering { name, width, height, .. } = rendering;

@@ -7,19 +7,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::build::Binary;
+use crate::build::{Binary, NODES, is_fresh};
 use crate::project::Project;
 use crate::tree::{Entry, Tree, list};
 use crate::{build, docs, licences, pages};
 
 /// Below the collection: where the binaries are, a directory a machine type.
 const BINARIES: &str = "plugins/plugin_utils/_bin";
-/// The program that travels to the nodes.
-pub const NODES: &str = "pve";
 /// The variable that has tests use the optimised programs that users get.
 pub const SHIPPED: &str = "SDDC_PVE_SHIPPED";
-/// The variable that names a checkout whose collection was staged just now: asking cargo again would wait for whatever it compiles.
-pub const STAGED: &str = "SDDC_PVE_STAGED";
 /// The machine whose binary the links in `plugins/modules` point to.
 const LINKED_MACHINE: &str = "x86_64";
 /// Pages and files from outside of `collection` that an installed collection carries: the README and what it links to.
@@ -61,11 +57,6 @@ pub fn for_tests(project: &Project) -> Result<()> {
     if std::env::var_os(SHIPPED).is_some() { stage(project, &[None]) } else { assemble(project, programs) }
 }
 
-/// Whether the test command has just built this checkout.
-pub fn is_fresh(project: &Project) -> bool {
-    std::env::var_os(STAGED).is_some_and(|root| root == project.root())
-}
-
 /// Builds for each target (none: this machine) and assembles the collection.
 pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
     let mut binaries = Vec::new();
@@ -80,15 +71,6 @@ pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
 /// The staged program of the nodes.
 pub fn staged_program(project: &Project) -> PathBuf {
     project.staged().join(BINARIES).join(std::env::consts::ARCH).join(NODES)
-}
-
-/// The program that has a module.
-pub fn program(module: &str) -> &'static str {
-    match module {
-        _ if module.starts_with("pve_provision") => "pve-provision",
-        _ if module.starts_with("pve_lab") => build::LAB,
-        _ => NODES,
-    }
 }
 
 /// Puts a checkout's collection together with these binaries.
@@ -123,7 +105,7 @@ fn assemble_with(
         tree.put(at, Entry::File { source: binary.path, mode: 0o755 });
     }
     for name in modules(&tree) {
-        let program = Path::new(BINARIES).join(LINKED_MACHINE).join(program(&name));
+        let program = Path::new(BINARIES).join(LINKED_MACHINE).join(build::program_of(&name));
         // A release before this one has a single program.
         let program = if tree.paths().any(|path| path == program) { program.file_name() } else { None };
         tree.put(
@@ -153,14 +135,22 @@ fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
         let path = project.path(name);
         pages.extend(if path.is_dir() { list(&path)? } else { vec![path] });
     }
-    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
+    pages.extend(
+        list(&project.path("collection/roles"))?.into_iter().filter(|path| path.ends_with("README.md")),
+    );
     let name = |page: &Path| page.strip_prefix(project.root()).unwrap_or(page).to_string_lossy().into_owned();
-    let there: BTreeSet<PathBuf> =
-        tree.paths().map(Path::to_owned).chain(pages.iter().map(|page| name(page).into())).collect();
+    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md" || extension == "png"));
+    pages.iter().try_for_each(|page| tree.put_file(pages::place(&name(page)), page))?;
+    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
+    let there: BTreeSet<PathBuf> = tree.paths().map(Path::to_owned).collect();
+    let galaxy = fs::read_to_string(project.path("collection/galaxy.yml")).context("galaxy.yml")?;
     for page in &pages {
         let text = fs::read_to_string(page).with_context(|| format!("can't read {}", page.display()))?;
-        let text = pages::in_collection(&name(page), &text, |path| there.contains(Path::new(path)));
-        tree.put(name(page), Entry::Text(text));
+        let text = match pages::repository(&galaxy) {
+            Some(repository) => pages::published(&name(page), &text, repository),
+            None => pages::in_collection(&name(page), &text, |path| there.contains(Path::new(path))),
+        };
+        tree.put(pages::place(&name(page)), Entry::Text(text));
     }
     Ok(())
 }

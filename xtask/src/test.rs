@@ -27,9 +27,9 @@ use xtask::unable;
 use crate::command::Cmd;
 use crate::duration::clock;
 use crate::project::Project;
-use crate::{change, lab_number, proof, stage, tool};
+use crate::{build, change, lab_number, proof, stage, tool};
 use choice::{Change, Choice, Job};
-use lanes::Lane;
+use layers::Lane;
 use layers::Layer;
 pub use layers::memory_or_disk;
 use progress::Progress;
@@ -183,7 +183,7 @@ impl Run<'_> {
             .env("NO_COLOR", "1")
             .env("TERM", "dumb")
             .envs(self.environment(job.lane))
-            .envs(job.needs.contains(&"build").then(|| (stage::STAGED, self.project.root().into())))
+            .envs(job.needs.contains(&"build").then(|| (build::STAGED, self.project.root().into())))
             .envs(self.choice.has("shipped").then(|| (stage::SHIPPED, "1".into())))
             .dir(self.project.root())
             .log(&log)?;

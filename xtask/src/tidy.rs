@@ -5,7 +5,6 @@ mod ansible;
 mod boundaries;
 mod commands;
 mod documents;
-mod folders;
 mod shape;
 mod sources;
 mod templates;
@@ -35,17 +34,12 @@ struct Rule {
 }
 
 const RULES: &[Rule] = &[
-    Rule { name: "protocol-knows-no-pve", check: boundaries::protocol_knows_no_pve },
-    Rule { name: "pve-knows-no-ansible", check: boundaries::pve_knows_no_ansible },
-    Rule { name: "programs-through-host-seam", check: boundaries::programs_through_host_seam },
+    Rule { name: "only-modules-know-ansible", check: boundaries::only_modules_know_ansible },
     Rule { name: "files-through-host-seam", check: boundaries::files_through_host_seam },
-    Rule { name: "time-through-host-seam", check: boundaries::time_through_host_seam },
-    Rule { name: "imports-run-down", check: folders::imports_run_down },
     Rule { name: "file-header", check: shape::file_header },
     Rule { name: "telling-names", check: shape::telling_names },
     Rule { name: "no-silenced-lints", check: shape::no_silenced_lints },
     Rule { name: "no-registry-hosts", check: shape::no_registry_hosts },
-    Rule { name: "locked-dependencies", check: shape::locked_dependencies },
     Rule { name: "roles-orchestrate", check: ansible::roles_orchestrate },
     Rule { name: "plays-in-step", check: ansible::plays_in_step },
     Rule { name: "few-template-programs", check: ansible::few_template_programs },

@@ -8,6 +8,7 @@ Knows nothing of what the steps do, and decides nothing.
 
 from __future__ import annotations
 
+import json
 import secrets
 from typing import Any
 
@@ -26,21 +27,24 @@ _inventory.our_variables()
 IGNORED = "pve_spelling_ignore"
 # The groups of hosts beside the nodes that our roles run on, as they are called by default.
 OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
+# The fields of results that steps read.
+READ = ("share", "failed", "msg", "cause", "checks", "view", "looks")
 # Files of the role `cluster`, one of which a plan names.
 PHASES = ("resume", "ready", "form", "sources", "keep")
 
 
-def results(name: str, task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, Any]:
-    """Return what each host that is still in the play shares in a registered result, and its message.
+def results(names: list[str], task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, str]:
+    """Return what steps read of the results that each host that is still in the play has registered.
 
-    With `of_all` also of those that have left it, which are marked.
+    With `of_all` also of those that have left it, which are marked. As JSON: core would copy each value again.
     """
-    found, left = {}, set(task_vars["ansible_play_hosts"])
+    found, left, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
+    # A result has no templates, which core would look for in each value.
+    untemplated = getattr(variables, "raw_get", variables.get)
     for host in task_vars["ansible_play_hosts_all" if of_all else "ansible_play_hosts"]:
-        result = task_vars["hostvars"][host].get(name, {})
-        found[host] = {key: result[key] for key in ("share", "msg") if key in result}
-        if host not in left:
-            found[host]["has_left"] = True
+        own = untemplated(host)
+        read = {key: own[name][key] for name in names for key in READ if key in own.get(name, {})}
+        found[host] = json.dumps(read if host in left else {**read, "has_left": True})
     return found
 
 
@@ -65,10 +69,9 @@ class ActionModule(BinaryAction):
         args.update(RUN, host=task_vars["inventory_hostname"])
         if roles := args.get("roles"):
             args["variables"] = self._variables(roles, task_vars)
-        if name := args.get("after"):
-            args["results"] = results(name, task_vars, of_all=args.get("step") == "summarise")
-        if args.get("reconnect"):
-            self._connection.reset()
+        if after := args.get("after"):
+            names = [after] if isinstance(after, str) else list(after)
+            args["results"] = results(names, task_vars, of_all=args.get("step") == "summarise")
         first = latest = super()._run_module(task_vars)
         if named := overreach(first, task_vars):
             return {"failed": True, "msg": f"the answer of a node names {named}: do not trust that node"}
@@ -79,6 +82,8 @@ class ActionModule(BinaryAction):
                 latest = super()._run_module(task_vars)
             except AnsibleConnectionFailure as error:
                 latest = {"failed": True, "msg": f"{failure}\n  {error}"}
+        if args.get("disconnect"):
+            self._connection.reset()
         return latest if latest.get("failed") else with_each_diff_once(first, self._task, args["host"])
 
     def _begin(self, named: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:

@@ -24,6 +24,7 @@ from ansible.module_utils.common.json import Direction, get_module_encoder
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import show, warn, without_bulk
+from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_in_step, takes_input
 
 if TYPE_CHECKING:
     from ansible.plugins.connection import ConnectionBase
@@ -207,6 +208,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
         """Run the module named like the task's action."""
         result: dict[str, Any] = super().run(tmp, task_vars)
         task_vars = task_vars or {}
+        ensure_in_step(self._task, task_vars)
         try:
             result.update(self._run_module(task_vars))
         except AnsibleConnectionFailure as error:
@@ -258,7 +260,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
         is_plain = (
             not self._task.async_val
             and not constants.DEFAULT_KEEP_REMOTE_FILES
-            and connection.has_pipelining
+            and takes_input(connection)
             and not has_forced_tty(connection)
             and (not connection.become or connection.become.pipelining)
             and getattr(connection._shell, "SHELL_FAMILY", None) == "sh"  # noqa: SLF001

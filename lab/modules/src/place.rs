@@ -1,6 +1,5 @@
 //! Which lab a task means: the options that both modules have.
 
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use ansible_module::{Kind, Opt, Ret};
@@ -9,23 +8,21 @@ use lab_nodes::access::Access;
 use lab_nodes::engine::{self, Engine};
 use lab_nodes::image::Recipe;
 use lab_nodes::layout;
-use serde::Deserialize;
 
 pub const NUMBER: Opt = Opt::new(
     "number",
     Kind::Int,
     &[
-        "Which of this machine's labs, 0 to 9. Lab 0 has the networks 10.88.0.0/24 and 10.89.0.0/24, lab 1 has 10.90.0.0/24 and \
+        "Which of this machine's labs. Lab 0 has the networks 10.88.0.0/24 and 10.89.0.0/24, lab 1 has 10.90.0.0/24 and \
      10.91.0.0/24, and so on. By default what the environment variable E(SDDC_PVE_LAB) says, or else 0, and with Podman 1.",
     ],
-);
+).range(0..=9);
 pub const ENGINE: Opt = Opt::new(
     "engine",
     Kind::Str,
     &["What runs the containers. V(auto) takes Docker if it answers, else Podman."],
 )
-.default_text("auto")
-.choices(&["auto", "docker", "podman"]);
+.default_text("auto");
 pub const DIRECTORY: Opt = Opt::new(
     "directory",
     Kind::Str,
@@ -44,50 +41,33 @@ pub const REQUIREMENTS: &[&str] = &[
 /// What the path of one of Ansible's ssh sockets adds to the directory, and what it may have in all (unix(7)).
 const SOCKET: (usize, usize) = ("/cp/pve99/0123456789.0123456789abcdef".len(), 107);
 
-/// Checked arguments.
-#[derive(Deserialize)]
-pub struct Place {
-    number: Option<i64>,
-    engine: String,
-    directory: Option<String>,
-}
-
-impl Place {
-    /// Has this process work on that lab. Returns its directory.
-    pub fn choose(&self) -> Result<PathBuf> {
-        let engine = engine::choose(match self.engine.as_str() {
-            "docker" => Some(Engine::Docker),
-            "podman" => Some(Engine::Podman),
-            _ => None,
-        })?;
-        let number = match (self.number, std::env::var("SDDC_PVE_LAB").unwrap_or_default().as_str()) {
-            (Some(number), _) => number,
-            // Podman keeps 10.88.0.0/16 for its default network.
-            (None, "") => i64::from(engine == Engine::Podman),
-            (None, word) => {
-                word.parse().with_context(|| format!("SDDC_PVE_LAB is {word:?}: labs are numbered 0 to 9"))?
-            }
-        };
-        layout::choose(within("number", number, 0..=9)?)?;
-        let usual = format!("~/.ansible/sddc-pve-lab{number}");
-        let directory = absolute(self.directory.as_deref().unwrap_or(&usual))?;
-        check_for_ssh(&directory)?;
-        Access::at(&directory).check_ours()?;
-        Ok(directory)
-    }
+/// Has this process work on the lab that these options name. Returns its directory.
+pub fn choose(number: Option<u8>, engine: &str, directory: Option<&str>) -> Result<PathBuf> {
+    let engine = engine::choose(match engine {
+        "docker" => Some(Engine::Docker),
+        "podman" => Some(Engine::Podman),
+        _ => None,
+    })?;
+    let number = match (number, std::env::var("SDDC_PVE_LAB").unwrap_or_default().as_str()) {
+        (Some(number), _) => number,
+        // Podman keeps 10.88.0.0/16 for its default network.
+        (None, "") => u8::from(engine == Engine::Podman),
+        (None, word) => {
+            let number = word.parse().ok().filter(|number| *number <= 9);
+            number.with_context(|| format!("SDDC_PVE_LAB is {word:?}: labs are numbered 0 to 9"))?
+        }
+    };
+    layout::choose(number)?;
+    let usual = format!("~/.ansible/sddc-pve-lab{number}");
+    let directory = absolute(directory.unwrap_or(&usual))?;
+    check_for_ssh(&directory)?;
+    Access::at(&directory).check_ours()?;
+    Ok(directory)
 }
 
 /// With this very program as the emulator.
 pub fn recipe() -> Recipe<'static> {
     Recipe::new(|| Ok("/proc/self/exe".into()))
-}
-
-/// The value of an option, if it is in its range.
-pub fn within<T: TryFrom<i64>>(option: &str, value: i64, range: RangeInclusive<i64>) -> Result<T> {
-    let fitting = T::try_from(value).ok().filter(|_| range.contains(&value));
-    fitting.with_context(|| {
-        format!("option {option:?} is {value}: it must be from {} to {}", range.start(), range.end())
-    })
 }
 
 /// A path as a shell would take it.
@@ -123,12 +103,5 @@ mod tests {
         for path in ["/home/a b/lab", "/home/%h/lab", "/a\"b", "/{{x}}", &"/long".repeat(15)] {
             assert!(check_for_ssh(Path::new(path)).is_err(), "{path}");
         }
-    }
-
-    #[test]
-    fn a_number_out_of_range_is_named() {
-        assert_eq!(within::<u8>("nodes", 99, 1..=99).unwrap(), 99);
-        let error = within::<u8>("nodes", -1, 1..=99).unwrap_err().to_string();
-        assert_eq!(error, "option \"nodes\" is -1: it must be from 1 to 99");
     }
 }

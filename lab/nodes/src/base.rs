@@ -9,7 +9,6 @@ use command::Cmd;
 use sha2::{Digest, Sha256};
 
 use crate::engine::{self, client};
-use crate::image::{Recipe, short};
 use crate::{rights, say};
 
 /// The release of Debian.
@@ -56,20 +55,26 @@ pub(crate) fn name(packages: &[String]) -> String {
     format!("{NAME}:{}", short(hash))
 }
 
-/// Gives the engine the layer, unless it has it. `dir` is for files on the way.
-pub(crate) fn ensure(dir: &Path, recipe: &Recipe<'_>, packages: &[String]) -> Result<()> {
+/// Gives the engine the layer, unless it has it. `dir` is for files on the way, `cache` keeps the layer for engines that begin
+/// empty, and `debian` is the image in which it is made.
+pub(crate) fn ensure(
+    dir: &Path,
+    cache: Option<&Path>,
+    debian: Option<&str>,
+    packages: &[String],
+) -> Result<()> {
     let name = name(packages);
     if engine::exists("image", &name) {
         return Ok(());
     }
-    let folder = recipe.cache.as_deref().unwrap_or(dir);
+    let folder = cache.unwrap_or(dir);
     let archive = folder.join(format!("{}.tar", name.replace(':', "-")));
     if !archive.exists() {
         say(&format!("making the base layer {name}: Debian {SUITE}"));
         fs::create_dir_all(folder).with_context(|| format!("can't make {}", folder.display()))?;
         let draft = archive.with_extension("part");
         let file = File::create(&draft).with_context(|| format!("can't write {}", draft.display()))?;
-        let made = mmdebstrap(dir, recipe, packages).and_then(|cmd| cmd.write_to(file));
+        let made = mmdebstrap(dir, debian, packages).and_then(|cmd| cmd.write_to(file));
         made.inspect_err(|_| drop(fs::remove_file(&draft))).context("can't make the nodes' image")?;
         fs::rename(&draft, &archive)?;
     }
@@ -78,23 +83,23 @@ pub(crate) fn ensure(dir: &Path, recipe: &Recipe<'_>, packages: &[String]) -> Re
         .arg(&name)
         .read()
         .with_context(|| format!("can't load {}: if it is damaged, remove it", archive.display()))?;
-    if recipe.cache.is_none() {
+    if cache.is_none() {
         fs::remove_file(&archive)?;
     }
     Ok(())
 }
 
 /// This machine's own where it has one, which needs no registry.
-fn mmdebstrap(dir: &Path, recipe: &Recipe<'_>, packages: &[String]) -> Result<Cmd> {
+fn mmdebstrap(dir: &Path, debian: Option<&str>, packages: &[String]) -> Result<Cmd> {
     let is_able = rights::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
-    if let (true, None, Ok(mirror)) = (is_able, &recipe.debian, mirror()) {
+    if let (true, None, Ok(mirror)) = (is_able, debian, mirror()) {
         let options = dir.join("apt.conf");
         fs::write(&options, apt_options()?)?;
         let cmd = Cmd::new("mmdebstrap").args(["--quiet", "--format=tar", &format!("--keyring={KEYRING}")]);
         let cmd = cmd.args(packages).args(ARGUMENTS).arg(format!("--aptopt={}", options.display()));
         return Ok(cmd.args([SUITE, "-", &mirror]));
     }
-    let debian = recipe.debian.clone().unwrap_or_else(|| format!("debian:{SUITE}"));
+    let debian = debian.map_or_else(|| format!("debian:{SUITE}"), str::to_owned);
     Ok(engine::container("run")
         .args(["--rm", "--network=host", "--log-driver=none", "--cap-add=SYS_ADMIN", "--cap-add=MKNOD"])
         .args([
@@ -140,6 +145,10 @@ pub fn apt_options() -> Result<String> {
         ["acquire::http", "acquire::check-"].iter().any(|start| key.starts_with(start))
     };
     Ok(dump.lines().filter(wanted).map(|line| format!("{line}\n")).collect())
+}
+
+pub(crate) fn short(hash: Sha256) -> String {
+    hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 
+use crate::base::short;
 use crate::engine::{self, client};
 use crate::{base, layout, say};
 
@@ -107,7 +108,7 @@ pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
         return Ok(image);
     }
     fs::create_dir_all(dir).with_context(|| format!("can't make {}", dir.display()))?;
-    base::ensure(dir, recipe, &packages)?;
+    base::ensure(dir, recipe.cache.as_deref(), recipe.debian.as_deref(), &packages)?;
     say(&format!("making the image {image}"));
     let context = tempfile::tempdir()?;
     write(context.path(), &files)?;
@@ -128,11 +129,7 @@ pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
 
 /// Makes only the layer below the image.
 pub(crate) fn build_base(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<()> {
-    base::ensure(dir, recipe, &packages(recipe, kind))
-}
-
-pub(crate) fn short(hash: Sha256) -> String {
-    hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
+    base::ensure(dir, recipe.cache.as_deref(), recipe.debian.as_deref(), &packages(recipe, kind))
 }
 
 fn text(name: &str) -> &'static str {

@@ -60,6 +60,7 @@ mod stuck;
 mod together;
 mod trail;
 mod trust;
+mod tutorial;
 mod undone;
 mod update;
 mod upgrade;
@@ -340,6 +341,7 @@ const LISTS: &[&[Scenario]] = &[
     SCENARIOS,
     commands::SCENARIOS,
     documented::SCENARIOS,
+    tutorial::SCENARIOS,
     killed::SCENARIOS,
     concurrent::SCENARIOS,
     together::SCENARIOS,

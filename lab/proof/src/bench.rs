@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::thread;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::calm::{self, IDLE};
 use crate::lab::Node;
 use crate::page::insert;
 use crate::steps;
 use xtask::project::Project;
-use xtask::{command::Cmd, stage, tree, venv};
+use xtask::{stage, tree, venv};
 
 const MARKS: [&str; 2] = ["<!-- bench:begin -->\n", "<!-- bench:end -->"];
 const FOLDER: &str = "lab/proof/bench";
@@ -60,7 +60,6 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let bench = Bench::prepare(project)?;
     let mut columns = Vec::new();
     let mut idle = Vec::new();
-    let load = load()?;
     for (hosts, tasks) in SIZES {
         lab.up(hosts)?;
         let mut times: Vec<Vec<f64>> = WAYS.iter().map(|_| Vec::new()).collect();
@@ -75,14 +74,14 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         columns.push(times.iter().map(|times| median(times)).collect::<Result<Vec<f64>>>()?);
     }
     let table = table(&columns);
-    let conditions = conditions(project, rounds, &idle, &load)?;
+    let conditions = conditions(project, rounds)?;
     let is_busy = idle.iter().filter(|idle| **idle >= IDLE).count() * 2 < idle.len();
     let warning = if is_busy { BUSY } else { "" };
     let verdict = verdict(&columns) + warning;
     print!("{table}\n{verdict}\n{conditions}");
     if is_write {
         let path = project.path("BENCHMARKS.md");
-        let text = format!("{INTRODUCTION}\n{table}\n{verdict}\n{conditions}");
+        let text = format!("{INTRODUCTION}\n{table}{warning}\n{conditions}");
         let document = insert(&fs::read_to_string(&path)?, MARKS, &text)?;
         fs::write(&path, document).with_context(|| format!("can't write {}", path.display()))?;
     }
@@ -153,11 +152,6 @@ impl<'a> Bench<'a> {
     }
 }
 
-fn load() -> Result<String> {
-    let load = fs::read_to_string("/proc/loadavg")?;
-    Ok(load.split_whitespace().next().unwrap_or("?").to_owned())
-}
-
 fn median(values: &[f64]) -> Result<f64> {
     let mut values = values.to_vec();
     values.sort_by(f64::total_cmp);
@@ -196,36 +190,19 @@ fn verdict(columns: &[Vec<f64>]) -> String {
     )
 }
 
-fn conditions(project: &Project, rounds: usize, idle: &[f64], load_before: &str) -> Result<String> {
+fn conditions(project: &Project, rounds: usize) -> Result<String> {
     let first_line = |text: String| text.lines().next().unwrap_or_default().trim().to_owned();
     let cpu = fs::read_to_string("/proc/cpuinfo")?;
     let model =
         cpu.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or("an unnamed processor");
-    let ssh = Cmd::new("ssh").arg("-V").output()?;
     let core = venv::program(project, "ansible-playbook").arg("--version").read()?;
-    let versions: Value = json!({
-        "date": first_line(Cmd::new("date").arg("+%F").read()?),
-        "machine": format!("{} × {}", thread::available_parallelism()?, model.trim_start_matches(['\t', ' ', ':'])),
-        "kernel": first_line(Cmd::new("uname").arg("-r").read()?),
-        "ansible": first_line(core),
-        "python": first_line(venv::program(project, "python").arg("--version").read()?),
-        "ssh": first_line(String::from_utf8_lossy(&ssh.stderr).into_owned()),
-    });
-    let calm = idle.iter().filter(|idle| **idle >= IDLE).count();
-    let mut text = String::from("| | |\n|---|---|\n");
-    for (name, value) in versions.as_object().into_iter().flatten() {
-        let _ = writeln!(text, "| {name} | {} |", value.as_str().unwrap_or_default());
-    }
-    let _ = writeln!(text, "| rounds | {rounds}, all ways in turn |");
-    let _ = writeln!(text, "| load average | {load_before} before, {} after |", load()?);
-    let _ = writeln!(
-        text,
-        "| other work | {calm} of {} plays began on a machine that was at least {:.0} % idle; the median one on {:.0} % |",
-        idle.len(),
-        IDLE * 100.0,
-        median(idle)? * 100.0
-    );
-    Ok(text)
+    Ok(format!(
+        "Version {} on {} × {}, with {}. Rounds: {rounds}.\n",
+        env!("CARGO_PKG_VERSION"),
+        thread::available_parallelism()?,
+        model.trim_start_matches(['\t', ' ', ':']),
+        first_line(core)
+    ))
 }
 
 #[cfg(test)]

@@ -26,7 +26,12 @@ pub fn run(project: &Project, hosts: &[String]) -> Result<()> {
     let page = page(project)?;
     let mut count = 0;
     for host in hosts {
-        let ssh = Cmd::new("ssh").args(["-o", "BatchMode=yes", host, &view::script(&page)]);
+        let ssh = Cmd::new("ssh").args([
+            "-o",
+            "BatchMode=yes",
+            host,
+            &view::script(&page.files_elsewhere(), &page.limited_units()),
+        ]);
         let findings = page.findings(&read(host, &ssh.output()?)?);
         println!("{host}: {}", if findings.is_empty() { "as the page says" } else { "differs" });
         findings.iter().for_each(|finding| println!("  {finding}"));
@@ -39,7 +44,7 @@ pub fn run(project: &Project, hosts: &[String]) -> Result<()> {
 /// Every node of the lab that runs is as the page says.
 pub fn of_lab(project: &Project) -> Result<()> {
     let page = page(project)?;
-    let script = view::script(&page);
+    let script = view::script(&page.files_elsewhere(), &page.limited_units());
     let mut all = Vec::new();
     for node in Lab::running()? {
         let output = lab::exec(&node.container(), &["sh", "-c", &script], SECONDS)?;

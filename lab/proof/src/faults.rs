@@ -119,7 +119,7 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
                 threads.spawn(move || -> Result<()> {
                     let mut group = Group::new(program, lab, number);
                     group.recognise()?;
-                    while let Some((row, column)) = take(queue, group.members(), number, workers) {
+                    while let Some((row, column)) = next_cell(queue, group.members(), number, workers) {
                         let began = Instant::now();
                         let mut cell = played(&mut group, row, column);
                         (cell.product, cell.date) = (product.clone(), date.to_owned());
@@ -151,7 +151,7 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
 }
 
 /// The next cell: one that begins as the last one ended, if there is any. Every other group plays with two nodes first.
-fn take(
+fn next_cell(
     queue: &Mutex<Queue>,
     members: Option<usize>,
     number: usize,

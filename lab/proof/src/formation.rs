@@ -92,7 +92,7 @@ fn form(project: &Project, count: u8, vars: &serde_json::Value) -> Result<(Durat
     lab.delays(true)?;
     prepare(project, count)?;
     let given = project.lab().join("formation.json");
-    put(&given, vars)?;
+    write_json(&given, vars)?;
     let forks = count.to_string();
     quorum_watch::start(&lab, &nodes, WATCH)?;
     let load = fs::read_to_string("/proc/loadavg").unwrap_or_default();
@@ -110,7 +110,7 @@ fn form(project: &Project, count: u8, vars: &serde_json::Value) -> Result<(Durat
 pub fn prepare(project: &Project, count: u8) -> Result<()> {
     let path = project.lab().join("prepare.yml");
     let play = json!([{"hosts": "proxmox_nodes", "gather_facts": false, "roles": ["sddc.pve.node_prepare"]}]);
-    put(&path, &play)?;
+    write_json(&path, &play)?;
     venv::program(project, "ansible-playbook")
         .args(["--forks", &count.to_string(), "-i"])
         .arg(project.lab_inventory())
@@ -119,7 +119,7 @@ pub fn prepare(project: &Project, count: u8) -> Result<()> {
         .run()
 }
 
-fn put(path: &Path, value: &serde_json::Value) -> Result<()> {
+fn write_json(path: &Path, value: &serde_json::Value) -> Result<()> {
     fs::write(path, value.to_string()).with_context(|| format!("can't write {}", path.display()))
 }
 

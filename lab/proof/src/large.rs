@@ -1,5 +1,5 @@
 //! `cargo xtask large [--write]`: `site.yml`, run by Ansible itself for more nodes than a machine carries, and what each node
-//! costs the controller. The nodes are `modules/pve-modules/examples/simulated.rs`.
+//! costs the controller. The nodes are `modules/programs/examples/simulated.rs`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -98,7 +98,11 @@ impl<'a> Simulation<'a> {
         let mut inventory = "[proxmox_nodes]\n".to_owned();
         for number in 1..=count {
             fs::write(self.state(&format!("nodes/pve{number}")), "")?;
-            writeln!(inventory, "pve{number} ansible_host=10.88.0.{}", 10 + number)?;
+            writeln!(
+                inventory,
+                "pve{number} ansible_host=10.88.0.{} ansible_target_log_info=pve{number}",
+                10 + number
+            )?;
         }
         inventory += "[proxmox_nodes:vars]\ncluster_name=oracle\nansible_connection=local\n";
         Ok(fs::write(self.state("hosts.ini"), inventory)?)
@@ -109,7 +113,7 @@ impl<'a> Simulation<'a> {
         Ok(fs::write(self.state("ha"), "")?)
     }
 
-    /// Has a call fail: `HOST MODULE STATE`, with `-` for no state.
+    /// Has a call fail: `HOST MODULE`, and its state if it has one.
     pub fn fail(&self, call: &str) -> Result<()> {
         Ok(fs::write(self.state(call), "")?)
     }

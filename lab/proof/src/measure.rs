@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::demo::playbook;
 use crate::lab::{CLUSTER, LINKS, Lab, Node};
-use crate::page::insert;
+use crate::page::insert_or_append;
 use crate::steps::{self, Step};
 use crate::{against, formation, second_opinion};
 use xtask::command::Cmd;
@@ -134,7 +134,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     print!("{table}");
     if is_write {
         let path = project.path("BENCHMARKS.md");
-        let page = insert(&fs::read_to_string(&path)?, MARKS, &table)?;
+        let page =
+            insert_or_append(&fs::read_to_string(&path)?, MARKS, "\n## Durations in the lab\n\n", &table)?;
         fs::write(&path, page).with_context(|| format!("can't write {}", path.display()))?;
     }
     Ok(())

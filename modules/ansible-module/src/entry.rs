@@ -119,8 +119,8 @@ fn serve(
     let Checked { params, given, problems, .. } = checked;
     let mut warnings = Vec::new();
 
-    let first = problems.into_iter().next();
-    let refused = first.filter(|p| !(p.class == Class::Unsupported && invocation.ignore_unknown_opts));
+    let refused =
+        problems.into_iter().find(|p| !(p.class == Class::Unsupported && invocation.ignore_unknown_opts));
     let mut fields = if let Some(problem) = refused {
         let msg = match problem.class {
             Class::Unsupported => {

@@ -19,14 +19,14 @@ fn of_program(program: &str, modules: &[&Module]) -> String {
          \x20      {program} --version\n\nModules:\n"
     );
     for module in modules {
-        text.push_str(&format!("  {:28} {}\n", module.spec.name, plain(module.spec.short_description)));
+        text.push_str(&format!("  {:28} {}\n", module.spec.name, plain(&module.spec.summary())));
     }
     text
 }
 
 fn of_module(module: &Module) -> String {
     let spec = module.spec;
-    let mut text = format!("{}: {}\n\n", spec.name, plain(spec.short_description));
+    let mut text = format!("{}: {}\n\n", spec.name, plain(&spec.summary()));
     for paragraph in spec.description {
         text.push_str(&format!("{}\n", plain(paragraph)));
     }
@@ -54,6 +54,9 @@ fn options(text: &mut String, options_of: &[Opt], indent: usize) {
         }
         if !opt.choices.is_empty() {
             facts.push_str(&format!(", one of {}", opt.choices.join(" ")));
+        }
+        if let Some((lowest, highest)) = opt.range {
+            facts.push_str(&format!(", {lowest} to {highest}"));
         }
         let star = if opt.required { "*" } else { "" };
         text.push_str(&format!("{:indent$}{}{star} ({facts})\n", "", opt.name));

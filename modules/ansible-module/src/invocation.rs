@@ -4,13 +4,14 @@
 
 use std::path::PathBuf;
 
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::manual::Spec;
+use crate::options::Options;
 use crate::outcome::{Failure, Outcome};
-use crate::validate::{boolean, validate};
-use crate::{journal, redact};
+use crate::redact;
+use crate::spec::{Kind, Opt, Relations};
+use crate::validate::{Class, boolean, in_type, validate};
 
 /// One module of a multi-call binary.
 #[derive(Debug)]
@@ -49,7 +50,8 @@ pub struct Invocation {
     pub(crate) ignore_unknown_opts: bool,
     pub(crate) inject_invocation: bool,
     pub(crate) syslog_facility: String,
-    pub(crate) target_log_info: Option<String>,
+    /// What the inventory calls this host in its log.
+    pub target_log_info: Option<String>,
     /// Options that `module_defaults` sets for whole groups of modules.
     pub(crate) defaults_of_groups: Vec<String>,
     /// What `module_defaults` sets for the modules that this one calls: by their names, and under `*` for all that have the option.
@@ -57,47 +59,34 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// The arguments as a type of the module's own. An unknown field is not an error, so that a struct may hold
-    /// fewer options than the table.
+    /// The arguments as the module's own type.
     ///
     /// # Errors
     /// The type and the table disagree: a defect of the module, said as one.
-    pub fn args<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        T::deserialize(&self.params).map_err(|error| {
-            Failure::new(format!(
-                "internal error in {}: checked arguments do not fit the module's type: {error}: please report it",
-                self.module_name
-            ))
-        })
+    pub fn args<T: Options>(&self) -> Result<T, Failure> {
+        typed(&self.module_name, &self.params, &self.given)
     }
 
-    /// Runs another module as part of this call: its arguments are checked, kept secret and logged as if it had been called itself.
+    /// The arguments of another module that this one calls, for `Args { a, b, ..defaults }`: the defaults of its table, and
+    /// over them the user's `module_defaults`. A required option that has neither is empty, zero or its first choice.
+    /// Ranges are left to [`Options::check_ranges`], since the caller may yet replace a number.
     ///
     /// # Errors
-    /// The arguments are refused, or the module fails.
-    pub fn call(
-        &self,
-        module: &Module,
-        args: Map<String, Value>,
-        check_mode: bool,
-    ) -> Result<Outcome, Failure> {
-        let spec = module.spec;
-        let checked = validate(spec.options, &spec.relations, self.with_defaults(spec, args));
-        checked.secrets.iter().for_each(|secret| redact::add(secret));
-        if let Some(problem) = checked.problems.first() {
-            return Err(Failure::new(format!("{}: {}", spec.name, problem.msg)));
+    /// A value of `module_defaults` is refused.
+    pub fn defaults<T: Options>(&self, spec: &Spec) -> Result<T, Failure> {
+        let mut args = self.with_defaults(spec, Map::new());
+        for option in spec.options.iter().filter(|option| option.required) {
+            args.entry(option.name).or_insert_with(|| neutral(option));
         }
-        let collection = self.module_name.rfind('.').map_or("", |dot| &self.module_name[..=dot]);
-        let module_name = format!("{collection}{}", spec.name);
-        let call = Invocation {
-            module_name,
-            params: checked.params,
-            given: checked.given,
-            check_mode,
-            ..self.clone()
-        };
-        let warnings = journal::log_invocation(&call, spec.options, &call.params);
-        (module.run)(&call).map(|outcome| warnings.into_iter().fold(outcome, Outcome::warn))
+        let checked = validate(spec.options, &Relations::NONE, args);
+        checked.secrets.iter().for_each(|secret| redact::add(secret));
+        let args = typed(spec.name, &checked.params, &checked.given);
+        match checked.problems.first() {
+            Some(problem) if problem.class != Class::Range || args.is_err() => {
+                Err(Failure::new(format!("{}: {}", spec.name, problem.msg)))
+            }
+            _ => args,
+        }
     }
 
     fn with_defaults(&self, spec: &Spec, args: Map<String, Value>) -> Map<String, Value> {
@@ -152,42 +141,73 @@ impl Invocation {
     }
 }
 
+fn typed<T: Options>(module: &str, params: &Map<String, Value>, given: &[String]) -> Result<T, Failure> {
+    let mut args = T::deserialize(params).map_err(|error| {
+        Failure::new(format!(
+            "internal error in {module}: checked arguments do not fit the module's type: {error}: please report it"
+        ))
+    })?;
+    args.note_given(given);
+    Ok(args)
+}
+
+/// A value that the option's type takes, and that says as little as it can.
+fn neutral(option: &Opt) -> Value {
+    match (option.kind, option.choices.first()) {
+        (Kind::List, _) => Value::Array(Vec::new()),
+        (kind, Some(choice)) => in_type(kind, choice),
+        (Kind::Str, _) => "".into(),
+        (Kind::Int | Kind::Float, _) => 0.into(),
+        (Kind::Bool, _) => false.into(),
+        (Kind::Dict, _) => Value::Object(Map::new()),
+        (Kind::Raw, _) => Value::Null,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::spec::{Kind, Opt};
+    use crate::{Options, OrDefault};
 
-    const OPTIONS: &[Opt] = &[
-        Opt::new("timeout", Kind::Int, &[]).default("10"),
-        Opt::new("name", Kind::Str, &[]),
-        Opt::new("size", Kind::Int, &[]),
-    ];
-    static SPEC: Spec = Spec { options: OPTIONS, ..Spec::new("inner", "", &[]) };
-    static INNER: Module = Module {
-        spec: &SPEC,
-        run: |call| Ok(Outcome::new(call.check_mode, &call.module_name).with_fields(&call.params)),
-    };
+    #[derive(Debug, serde::Deserialize, Options)]
+    struct Args {
+        /// Its name.
+        name: String,
+        /// Seconds.
+        #[option(default = 10, range = 1..=60)]
+        timeout: OrDefault<u64>,
+        /// Its size.
+        #[option(default = 5)]
+        size: OrDefault<u8>,
+    }
 
-    fn call(internal: Value, args: Value) -> Result<Outcome, Failure> {
-        let outer = Invocation::from_raw(&mut internal.as_object().cloned().unwrap()).unwrap();
-        Invocation { no_log: true, ..outer }.call(&INNER, args.as_object().cloned().unwrap(), true)
+    fn defaults(of_modules: Value) -> Result<Args, Failure> {
+        let outer = Invocation { defaults_of_modules: of_modules, ..Invocation::default() };
+        outer.defaults(&Spec { options: Args::OPTIONS, ..Spec::new("inner", "", &[]) })
     }
 
     #[test]
-    fn a_module_that_another_calls_gets_the_users_defaults_below_its_arguments() {
-        let defaults = json!({ "*": { "timeout": "30", "size": 1, "of_others": 1 }, "inner": { "size": 2, "name": "default" } });
-        let internal =
-            json!({ "_ansible_module_name": "a.b.outer", "_ansible_defaults_of_modules": defaults });
-        let outcome = call(internal, json!({ "name": "given" })).unwrap();
-        assert_eq!((outcome.changed, outcome.msg.as_str()), (true, "a.b.inner"));
-        assert_eq!(Value::from(outcome.data), json!({ "timeout": 30, "size": 2, "name": "given" }));
+    fn typed_defaults_are_the_tables_below_the_users() {
+        let args = defaults(json!({ "*": { "timeout": 20, "of_others": 1 }, "inner": { "timeout": "30" } }))
+            .unwrap();
+        assert_eq!((args.name.as_str(), args.timeout), ("", OrDefault { value: 30, is_given: true }));
+        assert_eq!(args.size, OrDefault { value: 5, is_given: false });
     }
 
     #[test]
-    fn its_arguments_are_checked_by_its_own_table() {
-        let msg = call(json!({}), json!({ "size": "large" })).unwrap_err().msg;
+    fn a_users_default_out_of_range_is_refused_unless_the_caller_replaces_it() {
+        let args = defaults(json!({ "*": { "timeout": 61 } })).unwrap();
+        assert_eq!(args.check_ranges().unwrap_err().msg, "option \"timeout\" is 61: it must be from 1 to 60");
+        assert!(Args { timeout: 60.into(), ..args }.check_ranges().is_ok());
+        let msg = defaults(json!({ "*": { "timeout": -1 } })).unwrap_err().msg;
+        assert_eq!(msg, "inner: option \"timeout\" is -1: it must be from 1 to 60");
+    }
+
+    #[test]
+    fn a_users_default_is_checked_by_the_table() {
+        let msg = defaults(json!({ "inner": { "size": "large" } })).unwrap_err().msg;
         assert!(msg.starts_with("inner: argument 'size' is of type str"), "{msg}");
     }
 }

@@ -124,6 +124,8 @@ pub struct Spec {
     pub name: &'static str,
     /// A name that it had, and still answers to.
     pub former_name: Option<&'static str>,
+    /// It serves the roles of its collection, and is not meant for the plays of others.
+    pub is_internal: bool,
     /// One line without a full stop.
     pub short_description: &'static str,
     /// One paragraph an entry, in Ansible's markup.
@@ -169,6 +171,7 @@ impl Spec {
         Spec {
             name,
             former_name: None,
+            is_internal: false,
             short_description,
             description,
             options: &[],
@@ -186,6 +189,12 @@ impl Spec {
             author: &[],
             version_added: "0.1.0",
         }
+    }
+
+    /// The line that lists of modules show.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        format!("{}{}", if self.is_internal { "Internal: " } else { "" }, self.short_description)
     }
 
     /// Without what only documentation files show, unless they are to be rendered (feature `docs`): examples,

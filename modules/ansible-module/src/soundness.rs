@@ -8,7 +8,7 @@ use crate::journal::looks_secret;
 use crate::manual::{Ret, Spec};
 use crate::python::equal;
 use crate::spec::{Kind, Opt, Preset, Relations};
-use crate::validate::{in_type, preset};
+use crate::validate::{in_type, out_of_range, preset};
 
 /// What is wrong with the table, each with its place. Empty for a sound one.
 #[must_use]
@@ -54,6 +54,9 @@ fn option(opt: &Opt) -> Vec<String> {
     if !opt.options.is_empty() && inner != Kind::Dict {
         defects.push("only a dict, or a list of dicts, has suboptions".to_owned());
     }
+    if opt.range.is_some() && inner != Kind::Int {
+        defects.push("only an int, or a list of ints, has a range".to_owned());
+    }
     for choice in opt.choices {
         let value = serde_json::Value::from(*choice);
         if !convert(inner, &value).is_ok_and(|converted| equal(&converted, &in_type(inner, choice))) {
@@ -73,6 +76,10 @@ fn option(opt: &Opt) -> Vec<String> {
         match convert(opt.kind, &value) {
             Err(why) => defects.push(format!("the default is no {}: {why}", opt.kind.word())),
             Ok(value) => {
+                let alone = serde_json::Map::from_iter([(opt.name.to_owned(), value.clone())]);
+                if out_of_range(&[*opt], &alone).is_some() {
+                    defects.push("the default is out of range".to_owned());
+                }
                 let items = value.as_array().cloned().unwrap_or_else(|| vec![value]);
                 let is_choice = |item| opt.choices.iter().any(|choice| equal(item, &in_type(inner, choice)));
                 if !opt.choices.is_empty() && !items.iter().all(is_choice) {
@@ -140,6 +147,8 @@ mod tests {
             Opt::new("mode", Kind::Str, &["x"]).choices(&["a", "b"]).default_text("c"),
             Opt::new("level", Kind::Int, &[]).choices(&["one"]),
             Opt::new("password", Kind::Str, &["x"]),
+            Opt::new("size", Kind::Int, &["x"]).default("0").range(1..=2),
+            Opt::new("word", Kind::Str, &["x"]).range(1..=2),
             Opt::new("items", Kind::List, &["x"]),
             Opt::new("map", Kind::Str, &["x"]).options(&[Opt::new("inner", Kind::Str, &["x"])]),
         ];
@@ -165,6 +174,8 @@ mod tests {
                 "option level: no description",
                 "option level: the choice \"one\" is no int",
                 "option password: looks like a secret: say no_log or not_secret",
+                "option size: the default is out of range",
+                "option word: only an int, or a list of ints, has a range",
                 "option items: a list needs elements, and only a list has them",
                 "option map: only a dict, or a list of dicts, has suboptions",
                 "relations of mode: \"z\" is no choice",

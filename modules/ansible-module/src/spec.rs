@@ -4,6 +4,8 @@
 //! documentation. This file owns the shape of that table and how it is written down; what the table means for
 //! given arguments is `validate`, how it is rendered is `docs` and `help`.
 
+use std::ops::RangeInclusive;
+
 /// The type of an option, as `type:` and `elements:` name it in an Ansible argument spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -92,6 +94,8 @@ pub struct Opt {
     pub default: Option<Preset>,
     /// The only values allowed, in the option's own type.
     pub choices: &'static [&'static str],
+    /// The lowest and the highest value of a whole number, or of each of a list.
+    pub range: Option<(i64, i64)>,
     /// Secret, known not to be secret, or not said.
     pub no_log: Option<bool>,
     /// Options of a mapping, or of each element of a list of mappings.
@@ -115,12 +119,36 @@ impl Opt {
             required: false,
             default: None,
             choices: &[],
+            range: None,
             no_log: None,
             options: &[],
             shorthand: None,
             description,
             version_added: None,
         }
+    }
+
+    /// A list of such values.
+    #[must_use]
+    pub const fn list(self) -> Opt {
+        Opt { kind: Kind::List, elements: Some(self.kind), ..self }
+    }
+
+    /// With the text, default, range and secrecy of an option that several modules have.
+    ///
+    /// # Panics
+    /// That option has another type. In a table this is an error of the build.
+    #[must_use]
+    pub const fn like(self, shared: Opt) -> Opt {
+        assert!(self.kind as u8 == shared.kind as u8, "the shared option has another type");
+        let Opt { description, default, range, no_log, .. } = shared;
+        Opt { description, default, range, no_log, ..self }
+    }
+
+    /// It must be given, unless it has a default.
+    #[must_use]
+    pub const fn required_without_default(self) -> Opt {
+        Opt { required: self.default.is_none(), ..self }
     }
 
     /// It must be given.
@@ -145,6 +173,12 @@ impl Opt {
     #[must_use]
     pub const fn choices(self, choices: &'static [&'static str]) -> Opt {
         Opt { choices, ..self }
+    }
+
+    /// What a whole number, or each of a list, must be within. ansible-core has no such thing.
+    #[must_use]
+    pub const fn range(self, range: RangeInclusive<i64>) -> Opt {
+        Opt { range: Some((*range.start(), *range.end())), ..self }
     }
 
     /// The value is a secret: never logged, never returned.

@@ -5,8 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use xtask::rota::{self, Entry, Rota};
 
-use super::lanes::Lane;
-use super::layers::{LAYERS, Layer, ON_NODES, When};
+use super::layers::{LAYERS, Lane, Layer, ON_NODES, When};
 
 const USAGE: &str = "usage: cargo xtask test [--ci | --full | --slice NUMBER | NAME…]";
 /// Against hangs: no test fails for being slow.

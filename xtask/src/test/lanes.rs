@@ -6,29 +6,7 @@ use std::thread;
 
 use super::Verdict;
 use super::choice::Job;
-
-/// Layers that take turns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
-    /// They would wait for cargo's lock on its directory anyway.
-    Cargo,
-    /// Python's and Ansible's tools.
-    Tools,
-    /// On the lab that the caller has chosen.
-    Lab,
-    /// On the lab beside it.
-    SecondLab,
-}
-
-impl Lane {
-    /// Each of them.
-    pub const ALL: [Lane; 4] = [Lane::Cargo, Lane::Tools, Lane::Lab, Lane::SecondLab];
-
-    /// Whether its layers leave nodes behind.
-    pub fn has_lab(self) -> bool {
-        matches!(self, Lane::Lab | Lane::SecondLab)
-    }
-}
+use super::layers::Lane;
 
 /// How layers ended.
 pub type Verdicts = Vec<(&'static str, Verdict)>;

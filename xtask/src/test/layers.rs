@@ -9,11 +9,33 @@ use serde_json::Value;
 use xtask::unable::Unable;
 
 use self::When::{Always, Ci, Rota};
-use super::lanes::Lane;
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, lab_number, proof, report, stage, tidy, tool, venv};
+use crate::{build, lab_number, proof, reference, report, stage, tidy, tool, venv};
+
+/// Layers that take turns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// They would wait for cargo's lock on its directory anyway.
+    Cargo,
+    /// Python's and Ansible's tools.
+    Tools,
+    /// On the lab that the caller has chosen.
+    Lab,
+    /// On the lab beside it.
+    SecondLab,
+}
+
+impl Lane {
+    /// Each of them.
+    pub const ALL: [Lane; 4] = [Lane::Cargo, Lane::Tools, Lane::Lab, Lane::SecondLab];
+
+    /// Whether its layers leave nodes behind.
+    pub fn has_lab(self) -> bool {
+        matches!(self, Lane::Lab | Lane::SecondLab)
+    }
+}
 
 /// A part of the whole test.
 pub struct Layer {
@@ -90,6 +112,12 @@ pub const LAYERS: &[Layer] = &[
     },
     cargo(Always, "unit", "plans, parsers, modules over a fake root", unit),
     staged(Always, "action", "the plugins", collection::action),
+    staged(
+        Always,
+        "reference",
+        "the pages of modules, variables and checks are current",
+        reference::is_fresh,
+    ),
     Layer {
         when: Always,
         ..played("playbooks", "each playbook, on a cluster in the lab", |project, _| {
@@ -207,7 +235,7 @@ fn unit(project: &Project, _: bool) -> Result<()> {
 fn parsers(project: &Project, _: bool) -> Result<()> {
     tool::linker()?;
     Cmd::cargo()
-        .args(["test", "--locked", "--profile", "quick", "--package", "pve", "--test", "parsers"])
+        .args(["test", "--locked", "--profile", "quick", "--package", "programs", "--test", "parsers"])
         .env("PROPTEST_CASES", "20000")
         .env("PARSER_MIB", "32")
         .dir(project.root())

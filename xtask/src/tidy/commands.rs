@@ -206,7 +206,7 @@ f("run \"ceph osd in {id} --now\"");
 f("run sddc.pve.remove -e pve_gone=true");
 f("run sddc.pve.site with -e pve_remove=NAME");"#;
         let sources = [
-            ("modules/pve/src/x.rs", module),
+            ("modules/ceph/src/x.rs", module),
             ("collection/roles/a/files/a.yml", "cmd: ceph -v\ndescription: See \"ceph -s\" there."),
             ("lab/proof/commands/ceph.sh", "typed 'ceph osd in {}' {}=0\nceph -s"),
             ("lab/proof/src/acceptance/a.rs", "play(\"remove.yml\").args([\"-e\", \"pve_remove=pve2\"])"),

@@ -26,7 +26,8 @@ pub fn telling_names(sources: &[Source]) -> Vec<Finding> {
     empty.collect()
 }
 
-/// The lints of the workspace hold everywhere; tests in their own files may unwrap.
+/// The lints of the workspace hold everywhere; tests in their own files may unwrap. An option that several modules share has
+/// its text in one place, not at each of their fields: there `soundness` refuses one without a text.
 pub fn no_silenced_lints(sources: &[Source]) -> Vec<Finding> {
     let lints = ["unwrap_used", "unsafe_code", "warnings", "clippy::all", "missing_docs"];
     let sources = sources.iter().filter(|source| source.is("rs"));
@@ -34,7 +35,8 @@ pub fn no_silenced_lints(sources: &[Source]) -> Vec<Finding> {
     let silenced = lines.filter_map(|(source, (number, line))| {
         let inside = line.split_once("allow(")?.1;
         let lint = lints.iter().find(|lint| line.starts_with("#") && inside.contains(**lint))?;
-        Some(finding(source, number, format!("silences {lint}")))
+        let is_shared_option = *lint == "missing_docs" && source.path.ends_with("/spec.rs");
+        (!is_shared_option).then(|| finding(source, number, format!("silences {lint}")))
     });
     silenced.collect()
 }
@@ -64,14 +66,6 @@ pub fn no_registry_hosts(sources: &[Source]) -> Vec<Finding> {
     named.collect()
 }
 
-/// The same dependencies everywhere.
-pub fn locked_dependencies(sources: &[Source]) -> Vec<Finding> {
-    if sources.iter().any(|source| source.path == "Cargo.lock") {
-        return Vec::new();
-    }
-    vec![Finding { path: "Cargo.lock".into(), line: 1, what: "is not in the repository".into() }]
-}
-
 fn finding(source: &Source, line: usize, what: String) -> Finding {
     Finding { path: source.path.clone(), line, what }
 }
@@ -86,33 +80,35 @@ mod tests {
 
     #[test]
     fn a_rust_file_without_header_is_found() {
-        assert_eq!(found(file_header, "modules/pve/src/a.rs", "use std::fs;\n"), 1);
-        assert_eq!(found(file_header, "modules/pve/src/a.rs", "//! Owns a.\n"), 0);
+        assert_eq!(found(file_header, "modules/ceph/src/a.rs", "use std::fs;\n"), 1);
+        assert_eq!(found(file_header, "modules/ceph/src/a.rs", "//! Owns a.\n"), 0);
     }
 
     #[test]
     fn an_empty_name_is_found_in_files_and_folders() {
-        assert_eq!(found(telling_names, "modules/pve/src/utils.rs", ""), 1);
-        assert_eq!(found(telling_names, "modules/pve/src/common/a.rs", ""), 1);
+        assert_eq!(found(telling_names, "modules/ceph/src/utils.rs", ""), 1);
+        assert_eq!(found(telling_names, "modules/ceph/src/common/a.rs", ""), 1);
         assert_eq!(found(telling_names, "collection/plugins/plugin_utils/_binary.py", ""), 0);
     }
 
     #[test]
     fn a_silenced_lint_is_found() {
-        assert_eq!(found(no_silenced_lints, "modules/pve/src/a.rs", "#![allow(clippy::unwrap_used)]\n"), 1);
-        assert_eq!(found(no_silenced_lints, "modules/pve/tests/a.rs", "#![allow(clippy::unwrap_used)]\n"), 0);
-        assert_eq!(found(no_silenced_lints, "modules/pve/src/a.rs", "#[allow(clippy::too_many_lines)]\n"), 0);
+        let in_file = |path| found(no_silenced_lints, path, "#![allow(missing_docs)]\n");
+        assert_eq!(["modules/ha/src/plan.rs", "modules/ha/src/modules/pve_ha/spec.rs"].map(in_file), [1, 0]);
+        assert_eq!(found(no_silenced_lints, "modules/ceph/src/a.rs", "#![allow(clippy::unwrap_used)]\n"), 1);
+        assert_eq!(
+            found(no_silenced_lints, "modules/ceph/tests/a.rs", "#![allow(clippy::unwrap_used)]\n"),
+            0
+        );
+        assert_eq!(
+            found(no_silenced_lints, "modules/ceph/src/a.rs", "#[allow(clippy::too_many_lines)]\n"),
+            0
+        );
     }
 
     #[test]
     fn a_registry_host_is_found() {
         assert_eq!(found(no_registry_hosts, "README.md", concat!("from https://", "pypi.", "org/simple")), 1);
         assert_eq!(found(no_registry_hosts, "README.md", "the package docker.io"), 0);
-    }
-
-    #[test]
-    fn a_missing_lock_file_is_found() {
-        assert_eq!(found(locked_dependencies, "Cargo.toml", ""), 1);
-        assert_eq!(found(locked_dependencies, "Cargo.lock", ""), 0);
     }
 }

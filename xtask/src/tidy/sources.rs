@@ -66,6 +66,9 @@ pub fn read(project: &Project) -> Result<Vec<Source>> {
         // A file that is deleted but still in the index, a link, a binary fixture: nothing to read.
         if let Ok(text) = std::fs::read_to_string(project.path(path)) {
             sources.push(Source { path: path.to_owned(), text });
+        } else if path.ends_with(".png") && project.path(path).exists() {
+            // Pages link to it.
+            sources.push(Source { path: path.to_owned(), text: String::new() });
         }
     }
     Ok(sources)
@@ -83,9 +86,9 @@ mod tests {
     #[test]
     fn tests_and_comments_are_no_program() {
         let text = "a();\n// b\nc(); // d\n#[cfg(test)]\nmod tests {\n    e();\n}\n";
-        assert_eq!(numbers("modules/pve/src/x.rs", text), [1, 3]);
+        assert_eq!(numbers("modules/ceph/src/x.rs", text), [1, 3]);
         for path in
-            ["modules/pve/tests/x.rs", "modules/pve/src/x/tests.rs", "modules/pve/src/fake/machine.rs"]
+            ["modules/ceph/tests/x.rs", "modules/ceph/src/x/tests.rs", "modules/base/fake/src/machine.rs"]
         {
             assert_eq!(numbers(path, text), Vec::<usize>::new(), "{path}");
         }
@@ -93,6 +96,6 @@ mod tests {
 
     #[test]
     fn the_declaration_of_a_test_file_ends_nothing() {
-        assert_eq!(numbers("modules/pve/src/x.rs", "#[cfg(test)]\nmod tests;\na();\n"), [1, 2, 3]);
+        assert_eq!(numbers("modules/ceph/src/x.rs", "#[cfg(test)]\nmod tests;\na();\n"), [1, 2, 3]);
     }
 }

@@ -5,7 +5,7 @@ use super::sources::Source;
 /// What people read of the product itself, each text with the line on which it begins.
 pub fn of_product(source: &Source) -> Vec<(usize, String)> {
     let is_below = |folders: &[&str]| folders.iter().any(|folder| source.path.starts_with(folder));
-    let texts = if source.is("rs") && is_below(&["modules/pve/src/", "modules/pve-modules/src/"]) {
+    let texts = if source.is("rs") && is_below(&["modules/"]) && !is_below(&["modules/ansible-module/"]) {
         literals(source)
     } else if source.is("py") && is_below(&["collection/plugins/"]) {
         let code = source

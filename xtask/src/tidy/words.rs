@@ -136,9 +136,10 @@ pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
 /// The names that a file gives to users.
 fn defined(source: &Source) -> Vec<String> {
     match source.path.split('/').collect::<Vec<_>>()[..] {
-        ["modules", "pve-modules", "src", module, "spec.rs"] => {
+        ["modules", _, "src", "modules", module, "spec.rs"] => {
             vec![module.to_owned(), format!("sddc.pve.{module}")]
         }
+        ["modules", "site", "src", "spec.rs"] => vec!["pve_site".to_owned(), "sddc.pve.pve_site".to_owned()],
         ["collection", "roles", role, "meta", "argument_specs.yml"] => {
             let keys = source.lines().filter_map(|(_, line)| Some(line.trim().split_once(':')?.0.to_owned()));
             keys.chain([format!("sddc.pve.{role}")]).collect()
@@ -209,7 +210,7 @@ fn begins_with(words: &[String], pattern: &str) -> bool {
 mod tests {
     use super::*;
 
-    const MODULE: &str = "modules/pve/src/provision/x.rs";
+    const MODULE: &str = "modules/machines/src/provision/x.rs";
 
     fn found(rule: fn(&[Source]) -> Vec<Finding>, path: &str, text: &str) -> Vec<usize> {
         let sources = [(path, text), ("playbooks/remove.yml", "a: \"{{ pve_remove | default([]) }}\"")]

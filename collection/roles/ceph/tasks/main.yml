@@ -36,5 +36,5 @@
   when: pve_ceph_destroy | length > 0
 
 - name: Set up Ceph on the nodes
-  ansible.builtin.include_tasks: have.yml
+  ansible.builtin.include_tasks: converge.yml
   when: pve_ceph_destroy | length == 0

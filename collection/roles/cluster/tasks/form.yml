@@ -1,19 +1,13 @@
 ---
 # The cluster is to be created, or nodes are to join it. Nothing changes before all nodes have passed their checks.
 - name: Check the nodes
-  sddc.pve.pve_site:
-    step: check
-    plan: "{{ __pve_plan.document }}"
-    logs_in: "{{ inventory_hostname in __pve_plan.tries_password }}"
-  when: inventory_hostname in __pve_plan.acts.check
-  register: __pve_step
-  any_errors_fatal: true
+  ansible.builtin.import_tasks: check.yml
 
 - name: Go ahead if every node passes and no other controller is at work
   sddc.pve.pve_site:
     step: judge
     plan: "{{ __pve_plan.document }}"
-    after: __pve_step
+    after: [__pve_step, __pve_tried]
   delegate_to: "{{ __pve_plan.first }}"
   run_once: true
   register: __pve_checked
@@ -71,9 +65,15 @@
               any_errors_fatal: true
 
         - name: Create the cluster
-          sddc.pve.pve_site:
-            step: create
-            plan: "{{ __pve_plan.document }}"
+          sddc.pve.pve_cluster_create:
+            cluster_name: "{{ cluster_name }}"
+            links: "{{ __pve_plan.creation.links }}"
+            nodeid: "{{ __pve_plan.creation.nodeid | default(omit) }}"
+            votes: "{{ __pve_plan.creation.votes | default(omit) }}"
+            token_coefficient: "{{ pve_token_coefficient | default(omit) }}"
+            claim: "{{ __pve_plan.creation.claim }}"
+            audit: "{{ pve_audit }}"
+            timeout: "{{ pve_create_timeout }}"
           when: inventory_hostname in __pve_plan.acts.create
           any_errors_fatal: true
 

@@ -1,6 +1,6 @@
 ---
-# Facts of all nodes, one plan, each node's part of it, one look at the result. These files hold the order of the steps; who acts and
-# with which arguments is decided in the plan (modules/pve-modules/src/pve_site/plan).
+# Facts of all nodes, one plan, each node's part of it, one look at the result. The public modules check (check.yml), create
+# (form.yml), join (join.yml) and validate (validate.yml). The steps of pve_site between them plan, and keep the nodes in step.
 - name: Look at the nodes and make the plan
   ansible.builtin.import_role:
     name: sddc.pve.node_prepare

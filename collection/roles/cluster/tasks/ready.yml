@@ -1,19 +1,13 @@
 ---
 # Your script is due, or a member was off while the cluster changed. Either may change what the plan was made of.
 - name: Check the nodes
-  sddc.pve.pve_site:
-    step: check
-    plan: "{{ __pve_plan.document }}"
-    logs_in: "{{ inventory_hostname in __pve_plan.tries_password }}"
-  when: inventory_hostname in __pve_plan.acts.check
-  register: __pve_step
-  any_errors_fatal: true
+  ansible.builtin.import_tasks: check.yml
 
 - name: Go ahead if every node passes
   sddc.pve.pve_site:
     step: judge
     plan: "{{ __pve_plan.document }}"
-    after: __pve_step
+    after: [__pve_step, __pve_tried]
   run_once: true
   any_errors_fatal: true
 

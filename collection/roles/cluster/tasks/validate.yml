@@ -3,15 +3,19 @@
   sddc.pve.pve_site:
     step: trust
     plan: "{{ __pve_plan.document }}"
-  when: inventory_hostname in __pve_plan.acts.trust
+    # Ansible keeps connections open, and would not notice that nobody gets in any more.
+    disconnect: "{{ __pve_plan.phase == 'form' }}"
+  when: inventory_hostname in __pve_plan.patience
 
 - name: Validate the cluster as each member sees it
-  sddc.pve.pve_site:
-    step: validate
-    plan: "{{ __pve_plan.document }}"
-    # Ansible keeps connections open, and would not notice that nobody gets in any more.
-    reconnect: "{{ __pve_plan.phase == 'form' }}"
-  when: inventory_hostname in __pve_plan.acts.validate
+  sddc.pve.pve_cluster_validate:
+    cluster_name: "{{ cluster_name }}"
+    nodes: "{{ __pve_plan.members }}"
+    absent: "{{ __pve_plan.absent }}"
+    skip: "{{ __pve_plan.not_validated }}"
+    stable_for: "{{ __pve_plan.patience[inventory_hostname].stable_for }}"
+    timeout: "{{ __pve_plan.patience[inventory_hostname].timeout }}"
+  when: inventory_hostname in __pve_plan.patience
   register: __pve_step
   any_errors_fatal: true
 
@@ -20,6 +24,6 @@
     step: compare
     plan: "{{ __pve_plan.document }}"
     after: __pve_step
-  when: inventory_hostname in __pve_plan.acts.validate
+  when: inventory_hostname in __pve_plan.patience
   register: __pve_step
   any_errors_fatal: true

@@ -44,7 +44,7 @@
 
 - name: Install the program
   ansible.builtin.copy:
-    src: "{{ __pve_admin_binary }}"
+    src: "{{ role_path }}/../../plugins/plugin_utils/_bin/{{ __pve_admin_platform.ansible_facts.ansible_architecture }}/pve"
     dest: "{{ __pve_admin_program }}"
     owner: root
     group: root
@@ -54,7 +54,7 @@
 - name: Create the user
   ansible.builtin.user:
     name: "{{ pve_admin_user }}"
-    comment: "{{ __pve_admin_comment }}"
+    comment: Admits nodes to the cluster
     system: true
     # No password, and yet an account that sshd lets in.
     password: "*"

@@ -4,10 +4,8 @@ __pve_admin_program: /usr/local/lib/sddc-pve/admin/pve
 __pve_admin_command: "{{ __pve_admin_program }} admit"
 # Its own, whatever the user is called: removing it takes nobody else's files.
 __pve_admin_home: /var/lib/sddc-pve-admin
-__pve_admin_comment: Admits nodes to the cluster
 __pve_admin_rule: /etc/sudoers.d/sddc-pve-cluster-admin
 __pve_admin_directory: /etc/sddc-pve/admin
-__pve_admin_binary: "{{ role_path }}/../../plugins/plugin_utils/_bin/{{ __pve_admin_platform.ansible_facts.ansible_architecture }}/pve"
 # One key each, whatever file they were read from: of two in one text the second would have no command of its own.
 __pve_admin_further_keys: >-
   {{ [pve_admin_keys] | flatten | map('regex_replace', '[\u00ad\u200b-\u200f\u2060\ufeff]', '') | map('regex_findall', '[^\r\n]+')

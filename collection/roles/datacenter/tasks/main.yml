@@ -47,7 +47,7 @@
     nodes: "{{ __pve_nodes_with_keys }}"
     migration_network: "{{ pve_migration_network }}"
     wait: "{{ __pve_waits | default(false) }}"
-    ignore: "{{ __pve_address_ignored }}"
+    ignore: "{{ __pve_datacenter_ignored | select('match', 'address-') | list }}"
     audit: "{{ pve_audit }}"
   when: pve_api_address | length > 0
   check_mode: true

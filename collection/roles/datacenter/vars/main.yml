@@ -10,5 +10,4 @@ __pve_mail: >-
 # With -e it is text. Each module takes the ids of its own checks.
 __pve_datacenter_ignored: "{{ [pve_datacenter_ignore] | flatten | join(',') | split(',') | map('trim') | select | list }}"
 __pve_settings_ignored: "{{ __pve_datacenter_ignored | reject('match', 'address-') | list }}"
-__pve_address_ignored: "{{ __pve_datacenter_ignored | select('match', 'address-') | list }}"
 __pve_address_holders: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_address.holder')).values() | unique | list }}"

@@ -20,8 +20,7 @@ __pve_has_limit: "{{ __pve_limit.rc == 0 }}"
 # Whether somebody had the exporter before this collection came, who keeps it.
 __pve_exporter_is_foreign: "{{ 'was there before' in __pve_limit.stdout if __pve_has_limit else __pve_exporter.stat.exists }}"
 # Hosts that ask the nodes, by their addresses.
-__pve_monitors: "{{ groups.monitoring | default([]) }}"
-__pve_monitor_addresses: "{{ __pve_monitors | sddc.pve.collect(hostvars, ['pve_address', 'ansible_host', 'inventory_hostname']) }}"
+__pve_monitor_addresses: "{{ groups.monitoring | default([]) | sddc.pve.collect(hostvars, ['pve_address', 'ansible_host', 'inventory_hostname']) }}"
 # As text it may be several, too: one wrong address would lock out who may ask today.
 __pve_scrapers: >-
   {{ [pve_monitoring_from | default([])] | flatten | join(',') | split(',') | map('trim') | select | list + __pve_monitor_addresses.values() | list }}

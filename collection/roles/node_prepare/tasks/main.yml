@@ -6,9 +6,9 @@
 
 - name: Check that every node can have the package sources
   sddc.pve.pve_site:
-    step: check
+    step: try
     plan: "{{ __pve_plan.document }}"
-  when: inventory_hostname in __pve_plan.acts.check
+  when: inventory_hostname in __pve_plan.acts.try
   any_errors_fatal: true
 
 - name: Prepare the nodes

@@ -26,6 +26,6 @@
 
 - name: Remember that this content has run
   ansible.builtin.copy:
-    content: "{{ __pve_post_install_done_text }}"
+    content: "{{ pve_post_install_script | basename }} has run\n"
     dest: "{{ __pve_post_install_done }}"
     mode: "0644"

@@ -7,8 +7,8 @@ __pve_qnetd_address: >-
 
 # Nodes that the cluster lists, as this one knows, and those that this play reached.
 __pve_qdevice_listed: "{{ (__pve_info.info.cluster | default({}, true)).nodes | default([]) | map(attribute='name') }}"
-__pve_qdevice_name_of: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.node') }}"
-__pve_qdevice_host_of: "{{ __pve_qdevice_name_of | dict2items | items2dict(key_name='value', value_name='key') }}"
+__pve_qdevice_host_of: >-
+  {{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.node') | dict2items | items2dict(key_name='value', value_name='key') }}
 
 # What the members and the QNetd host would do.
 __pve_qdevice_due: "{{ ansible_play_hosts | map('extract', hostvars, ['__pve_qdevice_look', 'done']) | flatten + __pve_qnetd_look.done }}"

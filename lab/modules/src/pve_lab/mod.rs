@@ -1,46 +1,46 @@
 //! `pve_lab`: nodes in containers, and their inventory.
 
 mod plan;
-mod spec;
+pub mod spec;
 
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use ansible_module::{Invocation, Module, Outcome};
+use ansible_module::{Module, Outcome};
 use anyhow::{Context, Result, bail, ensure};
 use lab_nodes::access::{self, HEADING};
 use lab_nodes::image::Recipe;
 use lab_nodes::layout::Node;
-use lab_nodes::{Fault, Lab, disks, engine, lock, rights};
+use lab_nodes::{Fault, Lab, engine, lock, rights};
 
-use crate::place::{self, absolute, within};
+use crate::place::{self, absolute};
 use plan::{Change, Found};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| Ok(run(call, &call.args()?)?) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| Ok(run(&call.args()?, call.check_mode)?) };
 
-fn run(call: &Invocation, args: &Args) -> Result<Outcome> {
-    let directory = args.place.choose()?;
+fn run(args: &Args, is_check: bool) -> Result<Outcome> {
+    let directory = place::choose(args.number, &args.engine, args.directory.as_deref())?;
     let inventory = args.inventory.as_deref().map(absolute).transpose()?;
     let written = inventory.as_deref().map(read_ours).transpose()?.flatten();
-    let _lock = (!call.check_mode).then(|| lock::take(&directory)).transpose()?;
+    let _lock = (!is_check).then(|| lock::take(&directory)).transpose()?;
     match args.state.as_str() {
-        "present" => start(call, args, &directory, inventory.as_deref(), written),
-        _ => remove(call, args.force, &directory, inventory.as_deref().filter(|_| written.is_some())),
+        "present" => start(is_check, args, &directory, inventory.as_deref(), written),
+        _ => remove(is_check, args.force, &directory, inventory.as_deref().filter(|_| written.is_some())),
     }
 }
 
 fn start(
-    call: &Invocation,
+    is_check: bool,
     args: &Args,
     directory: &Path,
     inventory: Option<&Path>,
     written: Option<String>,
 ) -> Result<Outcome> {
-    let count = within("nodes", args.nodes, 1..=99)?;
-    let disks = within("disks", args.disks, 0..=disks::MOST.into())?;
+    let Args { nodes: count, disks, .. } = *args;
     let recipe = Recipe {
         packages: args.packages.clone(),
         cache: args.cache.as_deref().map(absolute).transpose()?,
@@ -64,7 +64,7 @@ fn start(
         ));
     }
     let mut stale = Vec::new();
-    if !call.check_mode {
+    if !is_check {
         access::Access::prepare(directory)?;
         stale = lab.up(count)?;
         if args.cluster {
@@ -75,14 +75,14 @@ fn start(
     let text = fs::read_to_string(lab.inventory()).ok();
     if let Some(path) = inventory.filter(|_| text.is_none() || text != written) {
         lines.push(Change(["write", "wrote"], path.display().to_string()));
-        if !call.check_mode {
+        if !is_check {
             fs::create_dir_all(path.parent().unwrap_or(path))
                 .with_context(|| format!("can't write {}", path.display()))?;
             access::replace(path, &text.context("the lab has no inventory")?)?;
         }
     }
-    let outcome =
-        outcome(call, &lines, "the lab is running").with("inventory", inventory.unwrap_or(lab.inventory()));
+    let outcome = outcome(is_check, &lines, "the lab is running")
+        .with("inventory", inventory.unwrap_or(lab.inventory()));
     let warning = |node: Node| {
         format!("{node} has other packages, or is of another release: take the lab down to renew it")
     };
@@ -99,7 +99,7 @@ fn gather(lab: &Lab<'_>) -> Result<Vec<Found>> {
     Lab::nodes()?.into_iter().map(found).collect()
 }
 
-fn remove(call: &Invocation, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
+fn remove(is_check: bool, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
     let lab = Lab::at(directory, place::recipe());
     if !is_forced {
         lab.check_ours()?;
@@ -108,21 +108,21 @@ fn remove(call: &Invocation, is_forced: bool, directory: &Path, inventory: Optio
     things.extend(engine::names("network")?);
     things.extend(engine::names("volume")?);
     things.extend(inventory.map(|path| path.display().to_string()));
-    if !call.check_mode {
+    if !is_check {
         // First: it may be the lab's own, which goes with it.
         inventory.map(fs::remove_file).transpose().context("can't remove the inventory")?;
         lab.down(false)?;
     }
     let lines =
         Vec::from_iter((!things.is_empty()).then(|| Change(["remove", "removed"], things.join(", "))));
-    Ok(outcome(call, &lines, "there is no lab"))
+    Ok(outcome(is_check, &lines, "there is no lab"))
 }
 
-fn outcome(call: &Invocation, lines: &[Change], otherwise: &str) -> Outcome {
+fn outcome(is_check: bool, lines: &[Change], otherwise: &str) -> Outcome {
     if lines.is_empty() {
         Outcome::unchanged(otherwise)
     } else {
-        Outcome::changed(plan::sentence(lines, call.check_mode))
+        Outcome::changed(plan::sentence(lines, is_check))
     }
 }
 

@@ -1,22 +1,23 @@
 //! `pve_lab_fault`: one fault of one node.
 
-mod spec;
+pub mod spec;
 
-use ansible_module::{Invocation, Module, Outcome};
+use ansible_module::{Module, Outcome};
 use anyhow::{Context, Result, ensure};
 use lab_nodes::layout::{Link, Node};
 use lab_nodes::{Fault, Lab, lock};
 
-use crate::place::{self, within};
+use crate::place;
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| Ok(run(call, &call.args()?)?) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| Ok(run(&call.args()?, call.check_mode)?) };
 
-fn run(call: &Invocation, args: &Args) -> Result<Outcome> {
+fn run(args: &Args, is_check: bool) -> Result<Outcome> {
     let (node, fault): (Node, Fault) = (args.node.parse()?, fault(args)?);
-    let directory =
-        args.place.choose().context("this module runs where the lab is: use delegate_to: localhost")?;
+    let directory = place::choose(args.number, &args.engine, args.directory.as_deref())
+        .context("this module runs where the lab is: use delegate_to: localhost")?;
     ensure!(
         Lab::nodes()?.contains(&node),
         "the lab has no {node}: start it with sddc.pve.pve_lab, and give the same number here"
@@ -29,7 +30,7 @@ fn run(call: &Invocation, args: &Args) -> Result<Outcome> {
     if lab.is_so(node, &fault, is_wanted)? {
         return Ok(Outcome::unchanged(msg));
     }
-    if !call.check_mode {
+    if !is_check {
         lab.set(node, &fault, is_wanted)?;
         ensure!(
             lab.is_so(node, &fault, is_wanted)?,
@@ -51,19 +52,13 @@ fn fault(args: &Args) -> Result<Fault> {
     }
     Ok(match args.fault.as_str() {
         "power_off" => Fault::PowerOff,
-        "cable_out" => {
-            Fault::CableOut(args.link.map(|link| within("link", link, 0..=1).map(Link)).transpose()?)
-        }
+        "cable_out" => Fault::CableOut(args.link.map(Link)),
         "disk_full" => {
             let path = args.path.as_deref().unwrap_or("/");
             ensure!(path.starts_with('/'), "option \"path\" is {path:?}: give an absolute path");
             Fault::DiskFull(path.to_owned())
         }
-        "disk_broken" => Fault::DiskBroken(within("disk", args.disk.unwrap_or(1), 1..=9)?),
-        _ => Fault::GuestStuck(within(
-            "vmid",
-            args.vmid.context("the fault guest_stuck needs the option \"vmid\"")?,
-            100..=999_999_999,
-        )?),
+        "disk_broken" => Fault::DiskBroken(args.disk.unwrap_or(1)),
+        _ => Fault::GuestStuck(args.vmid.context("the fault guest_stuck needs the option \"vmid\"")?),
     })
 }

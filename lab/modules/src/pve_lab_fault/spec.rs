@@ -1,47 +1,49 @@
 //! The table of `pve_lab_fault`.
 
-use ansible_module::{Kind, Opt, SeeAlso, Spec};
+#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+
+use ansible_module::{Options, SeeAlso, Spec};
 use serde::Deserialize;
 
-use crate::place::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, Place, REQUIREMENTS};
+use crate::place::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
 
 /// Checked arguments.
-#[derive(Deserialize)]
-pub(super) struct Args {
-    pub(super) node: String,
-    pub(super) fault: String,
-    pub(super) state: String,
-    pub(super) link: Option<i64>,
-    pub(super) path: Option<String>,
-    pub(super) disk: Option<i64>,
-    pub(super) vmid: Option<i64>,
-    #[serde(flatten)]
-    pub(super) place: Place,
+#[derive(Clone, Deserialize, Options)]
+pub struct Args {
+    /// The node, such as V(pve2).
+    pub node: String,
+    /// V(power_off) stops the node without a shutdown. V(cable_out) unplugs O(link). V(disk_full) fails every write below
+    /// O(path). V(disk_broken) has O(disk) answer with I/O errors. V(guest_stuck) aborts each migration of O(vmid) away
+    /// from the node.
+    #[option(choices = ["power_off", "cable_out", "disk_full", "disk_broken", "guest_stuck"])]
+    pub fault: String,
+    /// V(absent) ends the fault. After V(power_off) it waits until root can log in.
+    #[option(choices = ["present", "absent"], default = "present")]
+    pub state: String,
+    /// For V(cable_out): link 0, which also carries ssh and the API, or link 1. By default both.
+    #[option(range = 0..=1)]
+    pub link: Option<u8>,
+    /// For V(disk_full): a directory of the node. By default the whole root disk.
+    pub path: Option<String>,
+    /// For V(disk_broken): the number of the disk. By default 1.
+    #[option(range = 1..=9)]
+    pub disk: Option<u8>,
+    /// For V(guest_stuck), which needs it: the guest.
+    #[option(range = 100..=999_999_999)]
+    pub vmid: Option<u32>,
+    #[option(like = NUMBER)]
+    pub number: Option<u8>,
+    #[option(choices = ["auto", "docker", "podman"], like = ENGINE)]
+    pub engine: String,
+    #[option(like = DIRECTORY)]
+    pub directory: Option<String>,
 }
 
-pub(super) static SPEC: Spec = TABLE.as_sent();
+/// The table.
+pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
-    options: &[
-        Opt::new("node", Kind::Str, &["The node, such as V(pve2)."]).required(),
-        Opt::new("fault", Kind::Str, &[
-            "V(power_off) stops the node without a shutdown. V(cable_out) unplugs O(link). V(disk_full) fails every write below \
-             O(path). V(disk_broken) has O(disk) answer with I/O errors. V(guest_stuck) aborts each migration of O(vmid) away \
-             from the node.",
-        ])
-        .required()
-        .choices(&["power_off", "cable_out", "disk_full", "disk_broken", "guest_stuck"]),
-        Opt::new("state", Kind::Str, &["V(absent) ends the fault. After V(power_off) it waits until root can log in."])
-            .default_text("present")
-            .choices(&["present", "absent"]),
-        Opt::new("link", Kind::Int, &["For V(cable_out): link 0, which also carries ssh and the API, or link 1. By default both."]),
-        Opt::new("path", Kind::Str, &["For V(disk_full): a directory of the node. By default the whole root disk."]),
-        Opt::new("disk", Kind::Int, &["For V(disk_broken): the number of the disk. By default 1."]),
-        Opt::new("vmid", Kind::Int, &["For V(guest_stuck), which needs it: the guest."]),
-        NUMBER,
-        ENGINE,
-        DIRECTORY,
-    ],
+    options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Says whether the node has the fault."],
     platforms: "posix",
@@ -58,9 +60,13 @@ const TABLE: Spec = Spec {
     requirements: REQUIREMENTS,
     author: AUTHOR,
     version_added: "1.0.0",
-    ..Spec::new("pve_lab_fault", "Break a node of the lab, or repair it", &[
-        "Gives a node that M(sddc.pve.pve_lab) has started a fault, or takes it away. It can reach no other host.",
-    ])
+    ..Spec::new(
+        "pve_lab_fault",
+        "Break a node of the lab, or repair it",
+        &[
+            "Gives a node that M(sddc.pve.pve_lab) has started a fault, or takes it away. It can reach no other host.",
+        ],
+    )
 };
 
 const EXAMPLES: &str = r"- name: Take the power away from pve3

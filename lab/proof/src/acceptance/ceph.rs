@@ -1,16 +1,17 @@
 //! ceph.yml: bare disks become a healthy pool that keeps what is written to it, and no disk with anything on it is touched. Ceph's own
 //! programs and its library report whether that is so.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph_killed::killed_at_disk;
 use super::commands::typed;
 use super::form::await_members;
 use super::health::one_cause;
+use super::play::Run;
 use super::scene::{Scene, same};
 use crate::lab::Node;
+use crate::stop_at_step::{self, Step};
 
 const DISKS: u8 = 2;
 /// Writes a thousand objects, or reads them; prints the hash of all names and contents.
@@ -223,4 +224,41 @@ fn taken(scene: &Scene<'_>, node: Node) -> Result<()> {
         same(what, &before, &hash()?)?;
     }
     scene.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
+}
+
+/// A play whose operation on a node is killed at a step.
+pub(super) fn killed(
+    scene: &Scene<'_>,
+    node: Node,
+    step: impl Into<Step>,
+    label: &str,
+    variables: &str,
+) -> Result<Run> {
+    let ahead = stop_at_step::ahead(node, "ceph", step)?;
+    let run = std::thread::scope(|threads| {
+        let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
+        let struck =
+            ahead.struck()?.ok_or_else(|| anyhow!("{label}: the operation ended before it was struck"))?;
+        println!("  killed on {node} at: {}", struck.name);
+        stop_at_step::kill(&scene.lab, node)?;
+        play.join().map_err(|_| anyhow!("the play panicked"))?
+    })?;
+    ensure!(!run.is_success, "{label}: the play did not notice that its operation was killed");
+    Ok(run)
+}
+
+/// Killed while it makes an OSD, a run leaves a disk that is no OSD yet and not empty any more: then the next one says what frees it.
+pub(super) fn killed_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
+    killed(scene, node, "make an OSD", "killed-disk", variables)?;
+    let next = scene.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
+    if next.is_success {
+        return Ok(());
+    }
+    let command = next.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
+    let command = command.ok_or_else(|| anyhow!("no remedy is reported:\n{}", next.output))?;
+    // What is shown is JSON.
+    let command = command.trim_end_matches('\\');
+    println!("  the next run refuses, and says {command:?}");
+    scene.sh(node, command)?;
+    scene.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
 }

@@ -1,14 +1,12 @@
 //! ceph.yml, killed at each of its steps: the next run goes on, or refuses and says by which command it can.
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{becomes_healthy, begin, disk, is_healthy, objects, wanted};
-use super::play::Run;
+use super::ceph::{becomes_healthy, begin, disk, is_healthy, killed, killed_at_disk, objects, wanted};
 use super::scene::{Scene, refused, same};
 use crate::lab::Node;
-use crate::stop_at_step::{self, Step};
 
 /// What the first node does before there is a Ceph that has an OSD.
 const BEFORE: [&str; 3] = ["write ceph.conf", "make a monitor", "make a manager"];
@@ -18,43 +16,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     what: "ceph.yml goes on after it was killed at each of its steps, and no object is lost",
     run: at_each_step,
 }];
-
-/// A play whose operation on a node is killed at a step.
-pub(super) fn killed(
-    scene: &Scene<'_>,
-    node: Node,
-    step: impl Into<Step>,
-    label: &str,
-    variables: &str,
-) -> Result<Run> {
-    let ahead = stop_at_step::ahead(node, "ceph", step)?;
-    let run = std::thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
-        let struck =
-            ahead.struck()?.ok_or_else(|| anyhow!("{label}: the operation ended before it was struck"))?;
-        println!("  killed on {node} at: {}", struck.name);
-        stop_at_step::kill(&scene.lab, node)?;
-        play.join().map_err(|_| anyhow!("the play panicked"))?
-    })?;
-    ensure!(!run.is_success, "{label}: the play did not notice that its operation was killed");
-    Ok(run)
-}
-
-/// Killed while it makes an OSD, a run leaves a disk that is no OSD yet and not empty any more: then the next one says what frees it.
-pub(super) fn killed_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
-    killed(scene, node, "make an OSD", "killed-disk", variables)?;
-    let next = scene.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
-    if next.is_success {
-        return Ok(());
-    }
-    let command = next.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
-    let command = command.ok_or_else(|| anyhow!("no remedy is reported:\n{}", next.output))?;
-    // What is shown is JSON.
-    let command = command.trim_end_matches('\\');
-    println!("  the next run refuses, and says {command:?}");
-    scene.sh(node, command)?;
-    scene.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
-}
 
 /// ceph-osd writes to the disk, and then fails.
 fn fails_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {

@@ -5,8 +5,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::ceph::killed;
 use super::ceph::{becomes_healthy, begin, disk, objects, wanted};
-use super::ceph_killed::killed;
 use super::scene::{Scene, refused, same};
 use crate::lab::Node;
 

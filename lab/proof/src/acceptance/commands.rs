@@ -7,11 +7,12 @@ use std::{env, fs};
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::monitoring::NODE_PACKAGES;
 use super::scene::Scene;
 use crate::lab::Node;
 use xtask::command::Cmd;
 use xtask::unable::Unable;
+
+pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {

@@ -9,14 +9,17 @@ use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
 use super::ceph::disk;
+use super::commands::NODE_PACKAGES;
 use super::ha::{CT, MAIL, STORAGE};
-use super::monitoring::{HOST_PACKAGES, NODE_PACKAGES, RECEIVER};
+use super::monitoring::{HOST_PACKAGES, RECEIVER};
 use super::scene::{Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
 use xtask::newcomer::{Newcomer, inventories, readme_commands};
 use xtask::package;
 use xtask::tree;
+
+pub(super) const TUTORIAL: &str = "docs/tutorial.md";
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -61,10 +64,6 @@ const BARE: &[Line] = &[
 const FORMING: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.site --check --diff"),
     line("ansible-playbook -i hosts.ini sddc.pve.site"),
-    Line {
-        typed: "ansible-playbook -i hosts.ini site.yml",
-        given: |reader| reader.writes("site.yml", "- import_playbook: sddc.pve.site\n"),
-    },
     line("ansible-playbook -i hosts.ini sddc.pve.check"),
 ];
 
@@ -108,12 +107,7 @@ const DAILY: &[Line] = &[
     Line {
         typed: "ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_mail=admin@example.org \
                 -e pve_monitoring_smarthost=mail.example.org:25",
-        given: |reader| {
-            reader.scene.lab.offer(&[reader.host], &HOST_PACKAGES)?;
-            reader.scene.lab.write(reader.host, "/root/receiver.py", RECEIVER)?;
-            let start = "systemd-run --quiet --unit receiver python3 /root/receiver.py";
-            reader.scene.sh(reader.host, start).map(drop)
-        },
+        given: |reader| reader.has_mail_server(),
     },
 ];
 
@@ -264,17 +258,17 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
 ];
 
 /// Somebody who follows the pages.
-struct Reader<'s, 'a> {
+pub(super) struct Reader<'s, 'a> {
     scene: &'s Scene<'a>,
-    user: Newcomer,
-    nodes: Vec<Node>,
+    pub user: Newcomer,
+    pub nodes: Vec<Node>,
     /// Beside the cluster.
-    host: Node,
+    pub host: Node,
 }
 
 impl<'s, 'a> Reader<'s, 'a> {
     /// Over so many fresh nodes, and one that is the host beside them.
-    fn new(scene: &'s Scene<'a>, count: u8) -> Result<Reader<'s, 'a>> {
+    pub fn new(scene: &'s Scene<'a>, count: u8) -> Result<Reader<'s, 'a>> {
         let mut nodes = scene.fresh(count + 1)?;
         let packages = package::package(scene.project, &scene.dir().join("packages"))?;
         let mut user = Newcomer::new("reader", false)?;
@@ -310,10 +304,17 @@ impl<'s, 'a> Reader<'s, 'a> {
             .replace("/srv/reports", &self.user.home().display().to_string()))
     }
 
-    fn writes(&self, name: &str, text: &str) -> Result<()> {
+    pub fn writes(&self, name: &str, text: &str) -> Result<()> {
         let path = self.user.home().join(name);
         fs::create_dir_all(path.parent().unwrap_or(&path))?;
         fs::write(&path, text).with_context(|| format!("can't write {}", path.display()))
+    }
+
+    /// The host beside the cluster reaches a mail server, a chat and Prometheus' packages.
+    pub fn has_mail_server(&self) -> Result<()> {
+        self.scene.lab.offer(&[self.host], &HOST_PACKAGES)?;
+        self.scene.lab.write(self.host, "/root/receiver.py", RECEIVER)?;
+        self.scene.sh(self.host, "systemd-run --quiet --unit receiver python3 /root/receiver.py").map(drop)
     }
 
     /// The inventory that the collection writes, with the groups beside the nodes, which stand there as comments.
@@ -412,7 +413,7 @@ fn changes(scene: &Scene<'_>) -> Result<()> {
     same("corosync.conf after the cluster was taken apart", &String::new(), &left)
 }
 
-/// The pages that a user reads.
+/// The pages that a user reads, but for the tutorial, which has a scenario of its own.
 fn pages(root: &Path) -> Result<Vec<String>> {
     let mut paths = vec![root.join("README.md")];
     for dir in ["docs", "collection/roles"] {
@@ -422,6 +423,7 @@ fn pages(root: &Path) -> Result<Vec<String>> {
                 .filter(|path| path.extension().is_some_and(|end| end == "md")),
         );
     }
+    paths.retain(|path| !path.ends_with(TUTORIAL));
     paths.iter().map(|path| fs::read_to_string(path).with_context(|| path.display().to_string())).collect()
 }
 

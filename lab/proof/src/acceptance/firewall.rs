@@ -12,7 +12,7 @@ const UNIT: &str = "/etc/systemd/system/sddc-pve-firewall.service";
 const TRIAL: &str = "/var/lib/sddc-pve/firewall-trial.json";
 /// As an earlier release wrote it: ssh, the web UI and rpcbind are open to everybody.
 const OPEN_TO_ALL: &str =
-    include_str!("../../../../modules/pve/src/prepare/firewall/tests/open-to-all.service");
+    include_str!("../../../../modules/preparation/src/prepare/firewall/tests/open-to-all.service");
 /// A firewall of the user's own, loaded at every boot. What lets open connections in stays, so that the kernel knows them.
 const OWN: &str = "\
 [Unit]
@@ -27,7 +27,8 @@ ExecStop=iptables -w -P INPUT ACCEPT
 WantedBy=multi-user.target
 ";
 /// What pve-firewall does every ten seconds, on a node whose management network is elsewhere.
-const PVE_FIREWALL: &str = include_str!("../../../../modules/pve/src/prepare/firewall/tests/pve-firewall.sh");
+const PVE_FIREWALL: &str =
+    include_str!("../../../../modules/preparation/src/prepare/firewall/tests/pve-firewall.sh");
 const MANAGEMENT: &str = "PVEFW-0-management-v4";
 
 /// The role by itself, on one node.

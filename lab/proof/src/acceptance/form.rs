@@ -8,7 +8,7 @@ use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, second_opinion};
 
 /// What a first run over three nodes may print.
-const MOST_TASKS: usize = 21;
+const MOST_TASKS: usize = 23;
 
 /// Fresh nodes become one cluster; the second run changes nothing, and check mode finds nothing to do.
 pub fn fresh(scene: &Scene<'_>) -> Result<()> {

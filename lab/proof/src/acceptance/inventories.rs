@@ -6,6 +6,7 @@ mod book;
 mod controller;
 mod faults;
 mod forms;
+mod members;
 mod on_node;
 mod wrong;
 

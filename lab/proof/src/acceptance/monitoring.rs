@@ -8,6 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use super::Scenario;
+use super::commands::NODE_PACKAGES;
 use super::commands::typed;
 use super::qdevice::inventory;
 use super::scene::{Scene, Untouched, refused, same};
@@ -22,7 +23,6 @@ const WANTED: [&str; 4] = [
     "-e",
     "pve_monitoring_webhook=http://127.0.0.1:8025/hook",
 ];
-pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 pub(super) const HOST_PACKAGES: [&str; 2] = ["prometheus", "prometheus-alertmanager"];
 /// What messages advise to install.
 const TYPED_PACKAGES: [&str; 2] = ["postfix", "putty-tools"];

@@ -45,7 +45,11 @@ pub fn every_way(scene: &Scene<'_>) -> Result<()> {
             user.types("pip install 'ansible-core>=2.19'")?;
         }
         // `pip install .` also begins a line that names a file.
-        let lines = readme_commands(scene.project, install)?;
+        let lines = match name {
+            // The README has no address to give.
+            "url" => vec![install.to_owned()],
+            _ => readme_commands(scene.project, install)?,
+        };
         let line =
             lines.iter().find(|line| name != "checkout" || *line == install).context("no such line")?;
         let reported = if name == "url" { Some(says_what_to_run(&user, &url, line)?) } else { None };
@@ -78,13 +82,13 @@ fn has_version(user: &Newcomer, version: &str) -> Result<()> {
 }
 
 /// ansible-galaxy installs from the URL too, but no binary, and its copy is found first. The command that the first task says
-/// removes the copy and ends like the README's line.
+/// removes the copy and ends with this line.
 fn says_what_to_run(user: &Newcomer, url: &str, line: &str) -> Result<String> {
     user.types(&format!("ansible-galaxy collection install {url}"))?;
     let output = user.types("! ansible-playbook sddc.pve.site")?;
     let command = output.lines().find_map(|line| Some(line.split_once("run `")?.1.split_once('`')?.0));
     let command = command.with_context(|| format!("the first task says no command: {output}"))?;
-    ensure!(command.ends_with(line), "the first task says {command:?}, the README {line:?}");
+    ensure!(command.ends_with(line), "the first task says {command:?}, not {line:?}");
     Ok(command.to_owned())
 }
 

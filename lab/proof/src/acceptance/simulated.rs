@@ -22,14 +22,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 fn releases_all(scene: &Scene<'_>) -> Result<()> {
     let simulation = Simulation::new(scene.project, &scene.dir())?;
     for call in [
-        "pve2 pve_node_prepare -",
+        "pve2 pve_node_prepare",
         "pve2 pve_cluster_create claimed",
-        "pve3 pve_link_probe probed",
+        "pve3 pve_link_probe_info",
         "pve3 pve_link_probe absent",
-        "pve1 pve_link_probe compared",
-        "pve1 pve_cluster_create -",
+        "pve1 pve_link_findings_info",
+        "pve1 pve_cluster_create present",
         "pve1 pve_cluster_member present",
-        "pve2 pve_cluster_join -",
+        "pve2 pve_cluster_join present",
     ] {
         simulation.fresh(3)?;
         simulation.fail(call)?;

@@ -2,8 +2,6 @@
 
 use anyhow::{Context, Result, bail};
 
-use super::page::Page;
-
 /// A machine as it is.
 #[derive(Debug, Default)]
 pub struct View {
@@ -40,9 +38,9 @@ impl Socket {
     }
 }
 
-/// What prints it, on any machine with systemd.
-pub fn script(page: &Page) -> String {
-    let (files, units) = (page.files_elsewhere().join(" "), page.limited_units().join(" "));
+/// What prints it, on any machine with systemd: with these files of other names, and the limits of these units.
+pub fn script(files: &[&str], units: &[&str]) -> String {
+    let (files, units) = (files.join(" "), units.join(" "));
     format!(
         "set -e
          ss -Htln | sed 's/^/socket TCP /'

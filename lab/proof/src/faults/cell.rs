@@ -97,9 +97,9 @@ impl Cast<'_> {
             lab.cut(self.nodes[2], None)?;
             proof::are_quorate(lab, &self.nodes[..2], 2)?;
         }
-        proof::put(lab, self.nodes[0], "nonce", &self.nonce)?;
+        proof::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
         if let Some(joiner) = self.joiner() {
-            proof::put(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
+            proof::write_shared(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
         self.column.prepare(lab, &self.live, self.on)?;
         if self.column == Column::DiskFull && operation.members().0 > 0 {

@@ -72,7 +72,7 @@ pub fn are_quorate(lab: &Lab<'_>, nodes: &[Node], members: usize) -> Result<()> 
 }
 
 /// Puts a file into /etc/pve.
-pub fn put(lab: &Lab<'_>, node: Node, name: &str, text: &str) -> Result<()> {
+pub fn write_shared(lab: &Lab<'_>, node: Node, name: &str, text: &str) -> Result<()> {
     sh(lab, node, &format!("echo '{text}' >/etc/pve/{name}")).map(drop)
 }
 

@@ -23,6 +23,9 @@ const HEADER: &str = "\
 from __future__ import annotations
 ";
 
+const INTERNAL: &str =
+    "This module is internal: it serves the collection's roles. Use those, or their playbooks, instead.";
+
 /// The text of `plugins/modules/NAME.py`: `DOCUMENTATION`, `EXAMPLES` and `RETURN`, nothing else.
 #[must_use]
 pub fn module_py(spec: &Spec) -> String {
@@ -45,9 +48,10 @@ pub fn documentation(spec: &Spec) -> Value {
     let mut map = Map::new();
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     set("module", spec.name.into());
-    set("short_description", spec.short_description.into());
+    set("short_description", spec.summary().into());
     set("version_added", spec.version_added.into());
-    set("description", spec.description.into());
+    let internal = spec.is_internal.then_some(INTERNAL);
+    set("description", internal.iter().chain(spec.description).copied().collect());
     set("author", spec.author.into());
     if !spec.requirements.is_empty() {
         set("requirements", spec.requirements.into());
@@ -110,7 +114,12 @@ fn options(options: &[Opt]) -> Value {
 }
 
 fn option(opt: &Opt) -> Value {
-    let mut map = Map::from_iter([("description".to_owned(), opt.description.into())]);
+    let mut description: Vec<String> =
+        opt.description.iter().map(|&paragraph| paragraph.to_owned()).collect();
+    if let (Some(first), Some((lowest, highest))) = (description.first_mut(), opt.range) {
+        first.push_str(&format!(" Range: {lowest} to {highest}."));
+    }
+    let mut map = Map::from_iter([("description".to_owned(), description.into())]);
     map.extend(type_and_values(opt));
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     if let Some(version) = opt.version_added {

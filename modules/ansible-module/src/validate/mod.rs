@@ -3,6 +3,7 @@
 //! Only the first error reaches a user (as with `AnsibleModule`), so the order matters. Knows no internals of the
 //! task, no output.
 
+mod ranges;
 mod relations;
 mod secrets;
 mod suboptions;
@@ -15,6 +16,7 @@ use crate::spec::{Opt, Relations};
 pub(crate) use values::{in_type, in_type_of, preset};
 
 pub use crate::convert::boolean;
+pub use ranges::out_of_range;
 
 /// What kind of error, by the name of ansible-core's exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub enum Class {
     RequiredBy,
     /// `SubParameterTypeError`
     SubParameterType,
+    /// A number out of its range, which ansible-core does not check.
+    Range,
 }
 
 /// One error.
@@ -74,6 +78,7 @@ pub fn validate(options: &[Opt], relations: &Relations, params: Map<String, Valu
 
     check.level(options, relations, &mut params);
     check.unsupported_error();
+    check.relation(out_of_range(options, &params), Class::Range);
     // ansible-core knows the secret only as it was given; here also as it was converted.
     secrets::collect(options, &params, &mut check.checked.secrets, &mut None);
     check.checked.params = params;

@@ -77,14 +77,20 @@ def test_only_hosts_of_the_play_share_their_results(step):
         "lost": {"last": {"share": 2}},
     }
     _result, [sent] = step({"after": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
-    assert sent["results"] == {"a": {"share": 1}, "b": {"msg": "killed"}}
+    assert sent["results"] == {"a": '{"share": 1}', "b": '{"msg": "killed"}'}
+
+
+def test_results_of_several_tasks_become_one(step):
+    hostvars = {"a": {"checked": {"checks": []}, "tried": {"share": 1}}}
+    _result, [sent] = step({"after": ["checked", "tried"]}, ansible_play_hosts=["a"], hostvars=hostvars)
+    assert sent["results"] == {"a": '{"checks": [], "share": 1}'}
 
 
 def test_the_summary_learns_who_has_left_the_play(step):
     hosts = {"ansible_play_hosts": ["a"], "ansible_play_hosts_all": ["a", "b"]}
     hostvars = {"a": {}, "b": {"last": {"share": 2}}}
     _result, [sent] = step({"step": "summarise", "after": "last"}, hostvars=hostvars, **hosts)
-    assert sent["results"] == {"a": {}, "b": {"share": 2, "has_left": True}}
+    assert sent["results"] == {"a": "{}", "b": '{"share": 2, "has_left": true}'}
 
 
 @pytest.mark.parametrize(
@@ -143,8 +149,8 @@ def test_without_that_connection_it_fails_in_its_own_words(step):
     assert result == {"failed": True, "msg": "blocked\n  timed out"}
 
 
-def test_a_step_may_begin_with_a_new_connection(step):
-    assert step({"reconnect": True})[1][0] == "reset"
+def test_a_step_may_end_its_connection(step):
+    assert step({"disconnect": True})[1][-1] == "reset"
 
 
 def test_defaults_of_our_modules_are_passed_on(monkeypatch):

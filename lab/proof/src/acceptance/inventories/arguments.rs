@@ -4,7 +4,8 @@
 use anyhow::{Context, Result, bail, ensure};
 
 use super::controller::{Controller, shown};
-use super::forms::{are_members, filled};
+use super::forms::filled;
+use super::members::are_members;
 use crate::acceptance::play::Run;
 use crate::acceptance::scene::{Scene, same};
 use crate::lab::Node;

@@ -4,10 +4,10 @@
 use anyhow::{Result, bail, ensure};
 
 use super::controller::{Controller, shown};
+use super::members::are_members;
 use super::on_node;
 use crate::acceptance::scene::{PASSWORD, Scene, same};
 use crate::lab::{LINKS, Node};
-use crate::second_opinion;
 
 /// An inventory as a user would write it. `@1` to `@4` are addresses of nodes, `@net0` and `@net1` the lab's networks.
 struct Form {
@@ -248,37 +248,6 @@ pub fn filled(text: &str) -> String {
         text = text.replace(&format!("@net{}", link.0), &link.subnet());
     }
     text
-}
-
-/// The nodes are one cluster in which each has its own name and address, and each knows all of them.
-pub fn are_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()> {
-    second_opinion::await_healthy(&scene.lab, nodes, links)?;
-    let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
-    let expected: Vec<String> =
-        nodes.iter().zip(&addresses).map(|(node, at)| format!("{node} {at}")).collect();
-    for node in nodes {
-        let listed = "awk '$1 == \"name:\" {name = $2} $1 == \"ring0_addr:\" {at = $2} $1 == \"}\" && name {print name, at; name = \"\"}' \
-                      /etc/pve/corosync.conf | sort";
-        same("members in corosync.conf", &expected, &lines(&scene.sh(*node, listed)?))?;
-        same("host name", &node.name(), &scene.sh(*node, "hostname")?.trim().to_owned())?;
-        let names: Vec<String> = nodes.iter().map(|node| node.name()).collect();
-        let resolved = format!(
-            "for name in {}; do getent ahostsv4 $name | awk '{{print $1; exit}}'; done",
-            names.join(" ")
-        );
-        same(&format!("what the names lead to on {node}"), &addresses, &lines(&scene.sh(*node, &resolved)?))?;
-        let wrong = "awk 'NF && $1 !~ /^#/ && $1 !~ /^[0-9a-fA-F:.]+$/' /etc/hosts";
-        same(
-            &format!("lines of /etc/hosts of {node} without an address"),
-            &String::new(),
-            &scene.sh(*node, wrong)?,
-        )?;
-    }
-    Ok(())
-}
-
-fn lines(text: &str) -> Vec<String> {
-    text.lines().map(str::to_owned).collect()
 }
 
 /// The user's own script, as an editor on Windows saves it.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 
 use super::controller::{copy, shown, ssh_config};
-use super::forms::are_members;
+use super::members::are_members;
 use crate::acceptance::container::Container;
 use crate::acceptance::play::Run;
 use crate::acceptance::scene::{Scene, same};

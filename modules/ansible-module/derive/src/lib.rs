@@ -1,0 +1,75 @@
+//! `#[derive(Options)]` and `#[derive(Choices)]`. The traits that they implement, in `ansible-module`, say how they are used.
+
+mod field;
+
+use proc_macro::TokenStream;
+use quote::quote;
+use syn::{Data, DeriveInput, Error, parse_macro_input};
+
+use field::Field;
+
+/// The table of options of a struct, one for each field.
+#[proc_macro_derive(Options, attributes(option))]
+pub fn options(input: TokenStream) -> TokenStream {
+    of_struct(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
+}
+
+/// The choices of an enum: the names of its variants in snake case.
+#[proc_macro_derive(Choices)]
+pub fn choices(input: TokenStream) -> TokenStream {
+    of_enum(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
+}
+
+fn of_struct(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
+    let name = &input.ident;
+    let Data::Struct(data) = &input.data else {
+        return Err(Error::new_spanned(name, "options are the fields of a struct"));
+    };
+    let fields = data.fields.iter().map(Field::read).collect::<syn::Result<Vec<_>>>()?;
+    let options = fields.iter().map(Field::option);
+    let numbers = fields.iter().map(Field::numbers);
+    let notes = fields.iter().map(Field::note_given);
+    Ok(quote! {
+        impl ::ansible_module::Options for #name {
+            const OPTIONS: &'static [::ansible_module::Opt] = &[#(#options),*];
+
+            fn note_given(&mut self, given: &[String]) {
+                #(#notes)*
+            }
+        }
+
+        impl ::ansible_module::OptionType for #name {
+            const KIND: ::ansible_module::Kind = ::ansible_module::Kind::Dict;
+            const SUBOPTIONS: &'static [::ansible_module::Opt] = <Self as ::ansible_module::Options>::OPTIONS;
+
+            fn numbers(&self) -> ::ansible_module::derived::Value {
+                ::ansible_module::derived::mapping(vec![#(#numbers),*])
+            }
+        }
+    })
+}
+
+fn of_enum(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
+    let name = &input.ident;
+    let Data::Enum(data) = &input.data else {
+        return Err(Error::new_spanned(name, "choices are the variants of an enum"));
+    };
+    let words = data.variants.iter().map(|variant| snake_case(&variant.ident.to_string()));
+    Ok(quote! {
+        impl ::ansible_module::OptionType for #name {
+            const KIND: ::ansible_module::Kind = ::ansible_module::Kind::Str;
+            const CHOICES: &'static [&'static str] = &[#(#words),*];
+        }
+    })
+}
+
+fn snake_case(name: &str) -> String {
+    let mut word = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && !word.is_empty() {
+            word.push('_');
+        }
+        word.extend(letter.to_lowercase());
+    }
+    word
+}

@@ -1,0 +1,111 @@
+//! Structs as tables of options: what is derived, and the ranges of numbers.
+
+use ansible_module::argspec::argument_spec;
+use ansible_module::validate::validate;
+use ansible_module::{Choices, Kind, Opt, Options, Relations, Spec};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const COUNT: Opt = Opt::new("count", Kind::Int, &["How many."]).default("3").range(1..=9);
+const LINK: &[Opt] = &[Opt::new("priority", Kind::Int, &["Which is first."]).range(0..=255)];
+
+#[derive(Deserialize, Options)]
+struct Args {
+    /// What it is. This line
+    /// goes on.
+    ///
+    /// More.
+    r#type: Type,
+    #[option(like = COUNT)]
+    count: u8,
+    /// Ports.
+    #[option(default = [22, 80], range = 1..=65535)]
+    ports: Vec<u32>,
+    /// A secret.
+    #[option(no_log)]
+    key: Option<String>,
+    /// Hosts.
+    #[option(default = [])]
+    hosts: Vec<Host>,
+}
+
+#[derive(Deserialize, Choices)]
+#[serde(rename_all = "snake_case")]
+enum Type {
+    Plain,
+    BestEffort,
+}
+
+#[derive(Deserialize, Options)]
+struct Host {
+    /// Its links.
+    #[option(options = LINK)]
+    links: Option<Vec<Link>>,
+    /// What another module returned.
+    #[option(kind = Dict)]
+    #[expect(dead_code, reason = "only its option is looked at")]
+    info: Option<Value>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Link {
+    priority: Option<u32>,
+}
+
+#[test]
+fn fields_are_options() {
+    let spec = argument_spec(&Spec { options: Args::OPTIONS, ..Spec::new("m", "", &[]) });
+    let links = json!({"type": "list", "elements": "dict", "options": {"priority": {"type": "int"}}});
+    let expected = json!({
+        "type": {"type": "str", "required": true, "choices": ["plain", "best_effort"]},
+        "count": {"type": "int", "default": 3},
+        "ports": {"type": "list", "elements": "int", "default": [22, 80]},
+        "key": {"type": "str", "no_log": true},
+        "hosts": {"type": "list", "elements": "dict", "default": [], "options": {"links": links, "info": {"type": "dict"}}},
+    });
+    assert_eq!(spec["argument_spec"], expected);
+    assert_eq!(Args::OPTIONS[0].description, ["What it is. This line goes on.", "More."]);
+    assert_eq!(Args::OPTIONS[1].description, ["How many."]);
+}
+
+/// What the argument check says, once the typed check has said the same.
+fn refusal(mut args: Value) -> Option<String> {
+    args["type"] = "best_effort".into();
+    let checked = validate(Args::OPTIONS, &Relations::NONE, args.as_object().cloned().unwrap_or_default());
+    let refusal = checked.problems.first().map(|problem| problem.msg.clone());
+    let typed = Args::deserialize(&checked.params).expect("the arguments fit their type");
+    assert_eq!(typed.check_ranges().err().map(|failure| failure.msg), refusal);
+    refusal
+}
+
+#[test]
+fn what_is_out_of_range_is_named_wherever_it_stands() {
+    for (args, expected) in [
+        (json!({"count": "0"}), "option \"count\" is 0: it must be from 1 to 9"),
+        (json!({"ports": [22, 70000]}), "option \"ports\" is 70000: it must be from 1 to 65535"),
+        (
+            json!({"hosts": [{"links": [{"priority": 256}]}]}),
+            "option \"priority\" is 256: it must be from 0 to 255",
+        ),
+    ] {
+        assert_eq!(refusal(args).as_deref(), Some(expected));
+    }
+}
+
+#[test]
+fn what_is_within_or_absent_or_no_option_passes() {
+    let hosts = json!([{"links": [{"priority": 255}, {}], "info": {"count": -1}}]);
+    assert_eq!(refusal(json!({"count": 1, "ports": [65535], "hosts": hosts})), None);
+}
+
+#[cfg(feature = "docs")]
+#[test]
+fn the_documentation_states_ranges_and_that_a_module_is_internal() {
+    let spec = Spec { options: Args::OPTIONS, is_internal: true, ..Spec::new("m", "Plan it", &["Plans."]) };
+    let page = ansible_module::docs::documentation(&spec);
+    assert_eq!(page["options"]["count"]["description"], json!(["How many. Range: 1 to 9."]));
+    assert_eq!(page["short_description"], "Internal: Plan it");
+    let serves =
+        "This module is internal: it serves the collection's roles. Use those, or their playbooks, instead.";
+    assert_eq!(page["description"], json!([serves, "Plans."]));
+}

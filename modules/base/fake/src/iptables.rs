@@ -1,0 +1,37 @@
+//! `iptables` of a fake node: no rules but those that sddc-pve-firewall.service loads.
+
+use host::Output;
+
+use super::Machine;
+use super::printed;
+
+const UNIT: &str = "sddc-pve-firewall.service";
+const POLICIES: &str = "-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-P OUTPUT ACCEPT\n";
+
+/// `-w -S`, and `-w -C INPUT -j SDDC-PVE`.
+pub(super) fn run(machine: &Machine, is_ipv6: bool, args: &[&str]) -> Output {
+    let is_loaded = machine.is_active(UNIT);
+    if args != ["-w", "-S"] {
+        return Output { code: Some(i32::from(!is_loaded)), ..Output::default() };
+    }
+    let mut text = POLICIES.to_owned();
+    if is_loaded {
+        text.push_str("-N SDDC-PVE\n-A INPUT -j SDDC-PVE\n");
+        let unit = machine.read(&format!("/etc/systemd/system/{UNIT}"));
+        let (family, length) = if is_ipv6 { ("-6 ", 128) } else { ("-4 ", 32) };
+        let rules =
+            unit.lines().filter_map(|line| line.strip_prefix("StandardInputText=")?.strip_prefix(family));
+        for rule in rules {
+            let Some((start, (sources, end))) =
+                rule.split_once(" -s ").and_then(|(start, rest)| Some((start, rest.split_once(' ')?)))
+            else {
+                continue;
+            };
+            for source in sources.split(',') {
+                let length = if source.contains('/') { String::new() } else { format!("/{length}") };
+                text.push_str(&format!("{start} -s {source}{length} {end}\n"));
+            }
+        }
+    }
+    printed(text)
+}

@@ -1,0 +1,53 @@
+//! The parts of a node's facts that other nodes get. Each reads as [`NodeFacts`] that lack the rest.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::facts::{Address, HostKey, NodeFacts, PveVersion};
+
+macro_rules! excerpt {
+    ($(#[$doc:meta])* $name:ident { $($(#[$serde:meta])* $field:ident: $type:ty,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, Deserialize, Serialize)]
+        pub struct $name {
+            $(#[doc = concat!("[`NodeFacts::", stringify!($field), "`].")] $(#[$serde])* pub $field: $type,)*
+        }
+
+        impl From<NodeFacts> for $name {
+            fn from(facts: NodeFacts) -> Self {
+                Self { $($field: facts.$field,)* }
+            }
+        }
+
+        impl From<$name> for NodeFacts {
+            fn from(excerpt: $name) -> Self {
+                Self { $($field: excerpt.$field,)* ..Self::default() }
+            }
+        }
+    };
+}
+
+excerpt! {
+    /// Names, addresses and public host keys: for /etc/hosts and known_hosts.
+    PublicFacts {
+        node: String,
+        hostname: String,
+        addresses: Vec<Address>,
+        name_addresses: Vec<String>,
+        host_keys: Vec<HostKey>,
+    }
+}
+
+excerpt! {
+    /// What the checks before a join compare between nodes.
+    ComparedFacts {
+        node: String,
+        machine_id: Option<String>,
+        version: Option<PveVersion>,
+        addresses: Vec<Address>,
+        host_keys: Vec<HostKey>,
+        #[serde(default)]
+        forced_keys: BTreeMap<String, u32>,
+    }
+}

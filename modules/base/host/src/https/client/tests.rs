@@ -1,0 +1,264 @@
+//! The pinned client against a real TLS server on the loopback, with a key made for this test only.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{Signer, SigningKey};
+use rustls::{
+    ServerConfig, ServerConnection, SignatureAlgorithm, SignatureScheme, StreamOwned,
+    SupportedProtocolVersion,
+};
+use sha2::{Digest, Sha256};
+
+use super::exchange;
+use crate::https::{Ask, Exchange, Fingerprint, HttpsError, Reply, Request};
+
+/// A certificate and a key.
+#[derive(Clone, Copy)]
+struct Identity(&'static [u8], &'static [u8]);
+
+const RSA: Identity = Identity(
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/cert.der")),
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/key.der")),
+);
+/// Of another kind, and valid for a day that is long over: the pin says which certificate, not its dates.
+const EXPIRED_ECDSA: Identity = Identity(
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/ec-cert.der")),
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/ec-key.der")),
+);
+/// The certificate of another's key.
+const STOLEN: Identity = Identity(
+    RSA.0,
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/other-key.der")),
+);
+/// Of a kind that ring can't sign with: the key is the bare number.
+const P521: Identity = Identity(
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/p521-cert.der")),
+    include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/p521-key.bin")),
+);
+const STOLEN_P521: Identity = Identity(P521.0, &[1; 66]);
+const ANSWER: &str = "HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"data\":{}}";
+
+/// A TLS server on the loopback, one connection after the other.
+struct Server {
+    address: SocketAddr,
+    sent: Arc<Mutex<String>>,
+}
+
+impl Server {
+    fn start(identity: Identity, answer: &'static str) -> Self {
+        Self::start_with(&rustls::version::TLS13, identity, answer)
+    }
+
+    fn start_with(
+        version: &'static SupportedProtocolVersion,
+        identity: Identity,
+        answer: &'static str,
+    ) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = Self { address: listener.local_addr().unwrap(), sent: Arc::default() };
+        let (sent, config) = (Arc::clone(&server.sent), Arc::new(config(version, identity)));
+        std::thread::spawn(move || {
+            for socket in listener.incoming() {
+                answer_one(socket.unwrap(), &config, answer, &mut sent.lock().unwrap());
+            }
+        });
+        server
+    }
+
+    /// What all connections so far sent: one more is served only after them.
+    fn sent(&self) -> String {
+        let mut last = TcpStream::connect(self.address).unwrap();
+        last.shutdown(Shutdown::Write).unwrap();
+        let _ = last.read(&mut [0; 64]);
+        self.sent.lock().unwrap().clone()
+    }
+}
+
+/// A key of a server, for rustls.
+#[derive(Clone)]
+struct P521Key(p521::ecdsa::SigningKey);
+
+impl std::fmt::Debug for P521Key {
+    fn fmt(&self, form: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        form.write_str("P521Key")
+    }
+}
+
+impl SigningKey for P521Key {
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
+        offered.contains(&self.scheme()).then(|| Box::new(self.clone()) as Box<dyn Signer>)
+    }
+
+    fn algorithm(&self) -> SignatureAlgorithm {
+        SignatureAlgorithm::ECDSA
+    }
+}
+
+impl Signer for P521Key {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
+        let signature: p521::ecdsa::Signature = p521::ecdsa::signature::Signer::sign(&self.0, message);
+        Ok(signature.to_der().as_bytes().to_vec())
+    }
+
+    fn scheme(&self) -> SignatureScheme {
+        SignatureScheme::ECDSA_NISTP521_SHA512
+    }
+}
+
+fn config(version: &'static SupportedProtocolVersion, Identity(certificate, key): Identity) -> ServerConfig {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let key = match PrivateKeyDer::try_from(key) {
+        Ok(key) => provider.key_provider.load_private_key(key).unwrap(),
+        Err(_) => Arc::new(P521Key(p521::ecdsa::SigningKey::from_slice(key).unwrap())),
+    };
+    let certified = rustls::sign::CertifiedKey::new(vec![CertificateDer::from(certificate)], key);
+    ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[version])
+        .unwrap()
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(certified)))
+}
+
+fn answer_one(socket: TcpStream, config: &Arc<ServerConfig>, answer: &str, sent: &mut String) {
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(config)).unwrap(), socket);
+    let mut buffer = [0; 4096];
+    while !sent.ends_with("\r\n\r\n") && !sent.ends_with("secret") {
+        match stream.read(&mut buffer) {
+            Ok(count @ 1..) => sent.push_str(&String::from_utf8_lossy(&buffer[..count])),
+            _ => return,
+        }
+    }
+    let _ = stream.write_all(answer.as_bytes());
+    stream.conn.send_close_notify();
+    let _ = stream.flush();
+}
+
+fn pin(Identity(certificate, _): Identity) -> Fingerprint {
+    Fingerprint(Sha256::digest(certificate).into())
+}
+
+fn post(address: SocketAddr, pin: Fingerprint) -> Result<Reply, HttpsError> {
+    let form = Some("password=secret".into());
+    let request = Request { method: "POST", path: "/x".to_owned(), form, ..Request::default() };
+    exchange(&Exchange { address, ask: Ask::Request { pin, request }, timeout: Duration::from_secs(60) })
+}
+
+#[test]
+fn the_pinned_certificate_gets_the_request_and_answers() {
+    for identity in [RSA, EXPIRED_ECDSA, P521] {
+        let server = Server::start(identity, ANSWER);
+        let reply = post(server.address, pin(identity)).unwrap();
+        assert_eq!(reply.status, Some((200, "OK".to_owned())));
+        assert_eq!((reply.body.as_str(), reply.certificate), ("{\"data\":{}}", pin(identity)));
+        let sent = server.sent();
+        assert!(sent.starts_with("POST /x HTTP/1.1\r\n"), "{sent}");
+        assert!(sent.ends_with("\r\n\r\npassword=secret"), "{sent}");
+    }
+}
+
+#[test]
+fn another_certificate_gets_nothing() {
+    let server = Server::start(RSA, ANSWER);
+    let error = post(server.address, Fingerprint([0xAA; 32])).unwrap_err();
+    assert!(matches!(error, HttpsError::OtherCertificate { shown, .. } if shown == pin(RSA)), "{error}");
+    assert_eq!(server.sent(), "");
+}
+
+/// With TLS 1.2 the server proves that it has the key at another point of the handshake.
+#[test]
+fn an_older_tls_is_as_strict() {
+    let server = Server::start_with(&rustls::version::TLS12, RSA, ANSWER);
+    assert_eq!(post(server.address, pin(RSA)).unwrap().body, "{\"data\":{}}");
+    let server = Server::start_with(&rustls::version::TLS12, P521, ANSWER);
+    assert_eq!(post(server.address, pin(P521)).unwrap().body, "{\"data\":{}}");
+    for (identity, pinned) in [(RSA, Fingerprint([0xAA; 32])), (STOLEN, pin(RSA)), (STOLEN_P521, pin(P521))] {
+        let server = Server::start_with(&rustls::version::TLS12, identity, ANSWER);
+        post(server.address, pinned).unwrap_err();
+        assert_eq!(server.sent(), "");
+    }
+}
+
+#[test]
+fn a_stolen_certificate_without_its_key_gets_nothing() {
+    for identity in [STOLEN, STOLEN_P521] {
+        let server = Server::start(identity, ANSWER);
+        let error = post(server.address, pin(identity)).unwrap_err();
+        assert!(matches!(error, HttpsError::Tls { .. }), "{error}");
+        assert_eq!(server.sent(), "");
+    }
+}
+
+#[test]
+fn looking_at_a_certificate_sends_nothing() {
+    let server = Server::start(RSA, ANSWER);
+    let timeout = Duration::from_secs(60);
+    let reply = exchange(&Exchange { address: server.address, ask: Ask::Certificate, timeout }).unwrap();
+    assert_eq!((reply.certificate, reply.status), (pin(RSA), None));
+    assert_eq!(server.sent(), "");
+}
+
+#[test]
+fn a_silent_peer_ends_at_the_time_out() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let timeout = Duration::from_millis(500);
+    let ask = Exchange { address: listener.local_addr().unwrap(), ask: Ask::Certificate, timeout };
+    let error = exchange(&ask).unwrap_err();
+    assert!(matches!(&error, HttpsError::Tls { reason, .. } if reason == "no answer in time"), "{error}");
+}
+
+/// Each byte comes in time and the whole does not; or the handshake begins and stops.
+#[test]
+fn a_peer_that_is_too_slow_ends_at_the_time_out_too() {
+    for pause in [20, 600_000] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let mut socket = listener.accept().unwrap().0;
+            // The head of a long handshake message.
+            socket.write_all(&[22, 3, 3, 0x3f, 0xff, 2, 0, 0x3f, 0xfb]).unwrap();
+            while socket.write_all(&[0]).is_ok() {
+                std::thread::sleep(Duration::from_millis(pause));
+            }
+        });
+        let started = Instant::now();
+        let timeout = Duration::from_millis(500);
+        let error = exchange(&Exchange { address, ask: Ask::Certificate, timeout }).unwrap_err();
+        assert!(error.to_string().ends_with("no answer in time"), "{error}");
+        assert!(started.elapsed() < Duration::from_secs(120));
+    }
+}
+
+#[test]
+fn the_date_is_taken_of_any_peer_and_nothing_is_sent_to_it() {
+    let server = Server::start(RSA, "HTTP/1.1 401 No ticket\r\nDate: Sun, 22 Nov 2026 15:00:00 GMT\r\n\r\n");
+    let timeout = Duration::from_secs(60);
+    let reply = exchange(&Exchange { address: server.address, ask: Ask::Date, timeout }).unwrap();
+    assert_eq!(reply.date.as_deref(), Some("Sun, 22 Nov 2026 15:00:00 GMT"));
+    let sent = server.sent();
+    assert!(
+        sent.starts_with("GET /api2/json/access/ticket HTTP/1.1\r\n") && !sent.contains("Cookie"),
+        "{sent}"
+    );
+}
+
+#[test]
+fn a_peer_that_does_not_listen_is_unreachable() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    // A port that stays taken, by a socket that does not listen.
+    let taken = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let address = taken.local_addr().unwrap();
+    let ask = Exchange { address, ask: Ask::Certificate, timeout: Duration::from_secs(60) };
+    let error = exchange(&ask).unwrap_err();
+    assert_eq!(error.to_string(), format!("cannot connect to {address}: Connection refused"));
+}
+
+#[test]
+fn an_answer_cut_short_is_an_error() {
+    let server = Server::start(RSA, "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nshort");
+    assert!(matches!(post(server.address, pin(RSA)).unwrap_err(), HttpsError::Protocol { .. }));
+}

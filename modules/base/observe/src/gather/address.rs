@@ -1,0 +1,80 @@
+//! At which of its addresses others reach a node, as the node itself can tell.
+
+use std::net::IpAddr;
+
+use formats::facts::NodeFacts;
+use formats::network::is_same;
+use host::Node;
+use operation::audit;
+
+/// What its name resolves to, as PVE takes it; else where the ssh connection that asks came in; else an address of the interface
+/// that the default route leaves by; else the first one. Only addresses that the node has and others can use.
+pub(super) fn own(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<String>> {
+    let is_own = |address: &&str| {
+        is_of_use(address) && facts.addresses.iter().any(|own| is_same(&own.address, address))
+    };
+    if let Some(named) = facts.name_addresses.iter().map(String::as_str).find(is_own) {
+        return Ok(Some(named.to_owned()));
+    }
+    let connection = audit::connection(node).unwrap_or_default();
+    if let Some(asked) = connection.split(' ').nth(2).filter(is_own) {
+        return Ok(Some(asked.to_owned()));
+    }
+    let routes = node.read("/proc/net/route")?.unwrap_or_default();
+    let gateway = default_interface(&routes);
+    let usable = || facts.addresses.iter().filter(|own| is_of_use(&own.address));
+    let chosen = usable().find(|own| Some(own.interface.as_str()) == gateway).or_else(|| usable().next());
+    Ok(chosen.map(|own| own.address.clone()))
+}
+
+/// The interface of the default route; /proc/net/route has the destination in hexadecimal (proc(5)).
+fn default_interface(routes: &str) -> Option<&str> {
+    let mut routes = routes.lines().skip(1).map(str::split_whitespace);
+    routes.find_map(|mut fields| {
+        let (interface, destination) = (fields.next()?, fields.next()?);
+        (destination == "00000000").then_some(interface)
+    })
+}
+
+fn is_of_use(address: &str) -> bool {
+    match address.parse() {
+        Ok(IpAddr::V4(ip)) => !ip.is_loopback() && !ip.is_link_local(),
+        Ok(IpAddr::V6(ip)) => !ip.is_loopback() && !ip.is_unicast_link_local(),
+        Err(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use fake::Fake;
+    use formats::facts::Address;
+
+    use crate::gather::gather;
+
+    #[test]
+    fn the_name_decides_then_the_default_route() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let address = |address: &str, interface: &str| Address {
+            interface: interface.to_owned(),
+            address: address.to_owned(),
+            prefix: 24,
+            mtu: None,
+        };
+        fake.machine().addresses = vec![
+            address("169.254.1.1", "usb0"),
+            address("10.89.0.11", "vmbr1"),
+            address("10.88.0.11", "vmbr0"),
+        ];
+        let found = || gather(&fake.node(), Duration::from_secs(1)).address;
+        assert_eq!(found().as_deref(), Some("10.88.0.11"));
+        fake.machine().names.insert("pve1".to_owned(), vec!["127.0.1.1".to_owned()]);
+        assert_eq!(found().as_deref(), Some("10.89.0.11"));
+        fake.write(
+            "/proc/net/route",
+            "Iface\tDestination\tGateway\nvmbr1\t0000590A\t00000000\nvmbr0\t00000000\t0100580A\n",
+        );
+        assert_eq!(found().as_deref(), Some("10.88.0.11"));
+    }
+}

@@ -1,0 +1,103 @@
+//! `corosync-cmapctl`: what knet, corosync's transport, measures of each link all the time by its own pings, and the config
+//! version that each member runs with.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use host::{Cmd, Node};
+use regex::Regex;
+
+/// Round trip on one link to one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Latency {
+    /// The other node.
+    pub nodeid: u32,
+    /// Link number.
+    pub link: u8,
+    /// Average of late (cmap_keys(8), `latency_ave`).
+    pub microseconds: u32,
+}
+
+/// Asks corosync; nothing where it does not run, or has another transport.
+pub fn latencies(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Latency>> {
+    match node.run(&Cmd::new("corosync-cmapctl", ["-m", "stats", "stats.knet."], timeout)) {
+        Ok(output) => Ok(parse_latencies(&output.stdout)),
+        Err(host::RunError::NotFound { .. }) => Ok(Vec::new()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Reads lines as `stats.knet.node2.link0.latency_ave (u32) = 926`. Before the first answer it is 0, and so it is of the
+/// node itself: neither is reported.
+pub fn parse_latencies(text: &str) -> Vec<Latency> {
+    static LATENCY: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?m)^stats\.knet\.node(\d+)\.link(\d+)\.latency_ave \(u32\) = (\d+)\s*$")
+            .expect("the pattern is one")
+    });
+    let latencies = LATENCY.captures_iter(text).filter_map(|found| {
+        let (_, [nodeid, link, microseconds]) = found.extract();
+        let microseconds = microseconds.parse().ok()?;
+        Some(Latency { nodeid: nodeid.parse().ok()?, link: link.parse().ok()?, microseconds })
+    });
+    latencies.filter(|latency| latency.microseconds > 0).collect()
+}
+
+/// The config version that the corosync of each joined member runs with, by node id; none where corosync does not answer.
+pub fn config_versions(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<u32, u64>> {
+    match node.run(&Cmd::new("corosync-cmapctl", ["runtime.members"], timeout)) {
+        Ok(output) => Ok(parse_config_versions(&output.stdout)),
+        Err(host::RunError::NotFound { .. }) => Ok(BTreeMap::new()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Reads lines as `runtime.members.2.config_version (u64) = 3` (cmap_keys(8)). Of a member that left, the last version stays
+/// there, and is not reported.
+pub fn parse_config_versions(text: &str) -> BTreeMap<u32, u64> {
+    static MEMBER: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?m)^runtime\.members\.(\d+)\.(status|config_version) \(\w+\) = (.*?)\s*$")
+            .expect("the pattern is one")
+    });
+    let values = |wanted: &'static str| {
+        MEMBER.captures_iter(text).filter_map(move |found| {
+            let (_, [id, key, value]) = found.extract();
+            (key == wanted).then_some((id.parse::<u32>().ok()?, value))
+        })
+    };
+    let statuses: BTreeMap<u32, &str> = values("status").collect();
+    values("config_version")
+        .filter(|(id, _)| statuses.get(id) == Some(&"joined"))
+        .filter_map(|(id, version)| Some((id, version.parse().ok()?)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::golden;
+
+    use super::*;
+
+    #[test]
+    fn versions_are_those_of_joined_members() {
+        let read = |case: &str| parse_config_versions(&golden::stdout(case));
+        assert_eq!(read("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
+        assert_eq!(read("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
+        assert_eq!(read("01-standalone/cmapctl"), BTreeMap::new());
+    }
+
+    #[test]
+    fn round_trips_are_reported_by_node_and_link_without_the_node_itself() {
+        let read = |case: &str| {
+            let paths = parse_latencies(&golden::stdout(case)).into_iter();
+            paths.map(|path| (path.nodeid, path.link, path.microseconds)).collect::<Vec<_>>()
+        };
+        assert_eq!(read("12-three-nodes/pve1/cmapctl-stats-knet"), [(2, 0, 926), (3, 0, 2257)]);
+        assert_eq!(read("05-single-node/cmapctl-stats-knet"), []);
+    }
+
+    #[test]
+    fn another_transport_reports_nothing() {
+        assert_eq!(parse_latencies("Can't get value of stats.knet.. Error CS_ERR_NOT_EXIST\n"), []);
+    }
+}

@@ -1,0 +1,100 @@
+//! GRUB: which kernels its menu has, which one it boots, and booting another one once.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use host::{Cmd, FileMode, Node};
+
+const MENU: &str = "/boot/grub/grub.cfg";
+/// Read after /etc/default/grub and all other files beside it.
+const CHOICE: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
+/// It looks at every disk.
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The entry of a kernel, as `GRUB_DEFAULT` and grub-reboot(8) take it.
+pub fn entry(node: &Node, version: &str) -> anyhow::Result<Option<String>> {
+    Ok(find(&node.read(MENU)?.unwrap_or_default(), version))
+}
+
+/// Entries have ids such as `gnulinux-6.12.48+deb13-amd64-advanced-UUID`, within a submenu unless that is switched off
+/// (`/etc/grub.d/10_linux`).
+fn find(menu: &str, version: &str) -> Option<String> {
+    let start = format!("gnulinux-{version}-advanced-");
+    let mut submenu = None;
+    for line in menu.lines() {
+        let id = line.split_once("$menuentry_id_option '").and_then(|(_, rest)| rest.split('\'').next());
+        match id {
+            Some(id) if line.starts_with("submenu") => submenu = Some(id),
+            Some(id) if id.starts_with(&start) => {
+                return Some(submenu.map_or(id.to_owned(), |submenu| format!("{submenu}>{id}")));
+            }
+            _ if line == "}" => submenu = None,
+            _ => {}
+        }
+    }
+    None
+}
+
+fn needed(node: &Node, version: &str) -> anyhow::Result<String> {
+    entry(node, version)?.with_context(|| format!("{MENU} has no entry for the kernel {version}"))
+}
+
+/// Boots this kernel, whichever others are installed, and has any kernel reboot after a panic. `None` leaves it to GRUB again.
+pub fn choose(node: &Node, version: Option<&str>) -> anyhow::Result<()> {
+    match version {
+        Some(version) => {
+            let text = format!(
+                "# Written by sddc.pve, until Proxmox VE is installed.\nGRUB_DEFAULT='{}'\n\
+                 GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX panic=30\"\n",
+                needed(node, version)?
+            );
+            node.create_public_dir("/etc/default/grub.d")?;
+            node.write(CHOICE, text.as_bytes(), FileMode::Public)?;
+        }
+        None => drop(node.remove(CHOICE)?),
+    }
+    node.run_ok(&Cmd::new("update-grub", [""; 0], TIMEOUT)).map(drop)
+}
+
+/// Boots this kernel the next time only.
+pub fn boot_once(node: &Node, version: &str) -> anyhow::Result<()> {
+    edit(node, "set", &format!("next_entry={}", needed(node, version)?))
+}
+
+/// What GRUB does by itself at that boot, except where it can't write: on RAID, LVM, ZFS and Btrfs (its manual, "The GRUB environment
+/// block").
+pub fn forget_once(node: &Node) -> anyhow::Result<()> {
+    edit(node, "unset", "next_entry")
+}
+
+fn edit(node: &Node, verb: &str, what: &str) -> anyhow::Result<()> {
+    node.run_ok(&Cmd::new("grub-editenv", ["/boot/grub/grubenv", verb, what], TIMEOUT)).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_is_found_within_its_submenu_and_without_one() {
+        // GRUB 2.12
+        let entry = |version: &str, kind: &str| {
+            format!(
+                "menuentry 'Debian, with Linux {version}' --class os $menuentry_id_option 'gnulinux-{version}-{kind}-U' {{\n"
+            )
+        };
+        let menu = format!(
+            "menuentry 'Debian' $menuentry_id_option 'gnulinux-simple-U' {{\n}}\nsubmenu 'Advanced' $menuentry_id_option \
+             'gnulinux-advanced-U' {{\n\t{}\t}}\n\t{}\t}}\n}}\n{}}}\n",
+            entry("6.17.2-1-pve", "recovery"),
+            entry("6.17.2-1-pve", "advanced"),
+            entry("6.1.0-40-amd64", "advanced"),
+        );
+        assert_eq!(
+            find(&menu, "6.17.2-1-pve").unwrap(),
+            "gnulinux-advanced-U>gnulinux-6.17.2-1-pve-advanced-U"
+        );
+        assert_eq!(find(&menu, "6.1.0-40-amd64").unwrap(), "gnulinux-6.1.0-40-amd64-advanced-U");
+        assert_eq!(find(&menu, "6.17.2"), None);
+    }
+}

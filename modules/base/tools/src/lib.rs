@@ -1,0 +1,36 @@
+//! What else runs on a node, a file for each program or service: how it is asked or started, and what it answers.
+
+pub mod api;
+pub mod apt;
+pub mod apt_get;
+pub mod apt_rehearsal;
+pub mod calendar;
+pub mod ceph;
+pub mod cfgtool;
+pub mod checklist;
+pub mod cloud_init;
+pub mod cmapctl;
+pub mod corosync_log;
+pub mod disks;
+pub mod grub;
+pub mod guests;
+pub mod ha_manager;
+pub mod keepalived;
+pub mod links;
+pub mod lrm;
+pub mod mail;
+pub mod member_ssh;
+pub mod mounts;
+pub mod names;
+pub mod network;
+pub mod packages;
+pub mod packet_filter;
+pub mod pve_firewall;
+pub mod pveproxy;
+pub mod pvesh;
+pub mod quorumtool;
+pub mod restarts;
+pub mod services;
+pub mod ssh_keys;
+pub mod sshd;
+pub mod time_sync;

@@ -1,0 +1,41 @@
+//! ssh to another member, by the connection that Proxmox VE itself has for a migration (PVE/SSHInfo.pm).
+
+use std::time::Duration;
+
+use anyhow::Context;
+use formats::pmxcfs::Members;
+use host::{Cmd, Node, Output};
+
+const MEMBERS: &str = "/etc/pve/.members";
+
+/// The address that a member announces.
+pub fn address(node: &Node, name: &str) -> anyhow::Result<String> {
+    let mut members = Members::parse(&node.read(MEMBERS)?.unwrap_or_default())?;
+    let address = members.nodelist.remove(name).and_then(|member| member.ip);
+    address.with_context(|| format!("{MEMBERS} has no address of {name}"))
+}
+
+/// Runs words in root's shell there.
+pub fn run(node: &Node, name: &str, words: &[&str], timeout: Duration) -> anyhow::Result<Output> {
+    run_at(node, name, &address(node, name)?, words, timeout)
+}
+
+/// The same at another address of that member.
+pub fn run_at(
+    node: &Node,
+    name: &str,
+    address: &str,
+    words: &[&str],
+    timeout: Duration,
+) -> anyhow::Result<Output> {
+    let (login, alias) = (format!("root@{address}"), format!("HostKeyAlias={name}"));
+    let known = format!("/etc/pve/nodes/{name}/ssh_known_hosts");
+    let (has_known, known) = (node.exists(&known), format!("UserKnownHostsFile={known}"));
+    let mut args = vec!["-e", "none", "-o", "BatchMode=yes", "-o", &alias];
+    if has_known {
+        args.extend(["-o", &known, "-o", "GlobalKnownHostsFile=none"]);
+    }
+    args.push(&login);
+    args.extend(words);
+    Ok(node.run(&Cmd::new("ssh", args, timeout))?)
+}

@@ -1,0 +1,239 @@
+//! Installed packages, from dpkg's status file: one read, and a program only for what the file does not say.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use formats::facts::PveVersion;
+use formats::package::{Installed, Standing, Wanted};
+use host::{Cmd, Node};
+
+/// Versions of Proxmox VE that are taken: 9 is tested, 8 and 7 are best effort.
+pub const SUPPORTED: std::ops::RangeInclusive<u32> = 7..=9;
+const STATUS: &str = "/var/lib/dpkg/status";
+const LOOK: Duration = Duration::from_secs(30);
+
+/// Versions of those of the named packages that are installed.
+pub fn versions(node: &Node, names: &[&str]) -> anyhow::Result<BTreeMap<String, String>> {
+    Ok(parse(&node.read(STATUS)?.unwrap_or_default(), names))
+}
+
+/// Names of all packages that are installed.
+pub fn names(node: &Node) -> anyhow::Result<Vec<String>> {
+    Ok(installed(&node.read(STATUS)?.unwrap_or_default()).iter().map(|one| one.name.to_owned()).collect())
+}
+
+/// Those of the packages, as apt-get takes them, that are not installed.
+pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
+    let status = node.read(STATUS)?.unwrap_or_default();
+    let installed = installed(&status);
+    let mut missing = Vec::new();
+    for text in wanted {
+        let is_there = match Wanted::read(text).among(&installed) {
+            Standing::There => true,
+            Standing::Missing => false,
+            Standing::IfLeast(version, least) => {
+                node.run(&Cmd::new("dpkg", ["--compare-versions", version, "ge", least], LOOK))?.is_success()
+            }
+            Standing::Unknown => is_satisfied(node, text)?,
+        };
+        if !is_there {
+            missing.push(text.clone());
+        }
+    }
+    Ok(missing)
+}
+
+/// Whether apt-get would install nothing for it. It names what it would by lines that begin with "Inst".
+fn is_satisfied(node: &Node, text: &str) -> anyhow::Result<bool> {
+    let args = ["--simulate", "install", "--no-install-recommends", "--", text];
+    let output = node.run(&Cmd::new("apt-get", args, LOOK))?;
+    Ok(output.is_success() && !output.stdout.lines().any(|line| line.starts_with("Inst ")))
+}
+
+/// All packages that dpkg's status file has as installed.
+fn installed(status: &str) -> Vec<Installed<'_>> {
+    let mut found = Vec::new();
+    for paragraph in status.split("\n\n") {
+        let (mut package, mut is_installed) = (Installed::default(), false);
+        for line in paragraph.lines() {
+            let Some((key, value)) = line.split_once(": ") else { continue };
+            let value = value.trim();
+            match key {
+                "Package" => package.name = value,
+                "Version" => package.version = value,
+                "Architecture" => package.architecture = value,
+                "Status" => is_installed = value.ends_with(" ok installed"),
+                // Each may have a version: `time-daemon (= 1)`.
+                "Provides" => {
+                    let names = value.split(',').filter_map(|name| name.split_whitespace().next());
+                    package.provides = names.map(|name| name.split(':').next().unwrap_or(name)).collect();
+                }
+                _ => {}
+            }
+        }
+        if is_installed {
+            found.push(package);
+        }
+    }
+    found
+}
+
+/// The installed versions of PVE; `None` when pve-manager is not installed.
+pub fn pve_version(node: &Node) -> anyhow::Result<Option<PveVersion>> {
+    let mut found = versions(node, &["pve-manager", "pve-cluster", "corosync"])?;
+    let Some(manager) = found.remove("pve-manager") else { return Ok(None) };
+    let major = major(&manager).unwrap_or(0);
+    let (pve_cluster, corosync) = (found.remove("pve-cluster"), found.remove("corosync"));
+    Ok(Some(PveVersion { manager, major, pve_cluster, corosync }))
+}
+
+/// The same for a member, which stays one while pve-manager is half installed.
+pub fn pve_version_of_member(node: &Node) -> anyhow::Result<Option<PveVersion>> {
+    let Some(manager) = unpacked(node, "pve-manager")? else { return Ok(None) };
+    let (pve_cluster, corosync) = (unpacked(node, "pve-cluster")?, unpacked(node, "corosync")?);
+    Ok(Some(PveVersion { major: major(&manager).unwrap_or(0), manager, pve_cluster, corosync }))
+}
+
+/// The version of a package in whatever state an upgrade has left it; `None` when dpkg has no more than its configuration.
+pub fn unpacked(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
+    let status = node.read(STATUS)?.unwrap_or_default();
+    let is_it = |paragraph: &&str| paragraph.lines().any(|line| line.strip_prefix("Package: ") == Some(name));
+    let paragraph = status.split("\n\n").find(is_it);
+    let field = |key: &str| paragraph?.lines().find_map(|line| line.strip_prefix(key));
+    let is_gone = |status: &&str| status.ends_with("config-files") || status.ends_with("not-installed");
+    Ok(field("Status: ").filter(|status| !is_gone(status)).and(field("Version: ")).map(str::to_owned))
+}
+
+/// Packages that are unpacked or configured by half: an installation or upgrade was cut off.
+pub fn unfinished(node: &Node) -> anyhow::Result<Vec<String>> {
+    let status = node.read(STATUS)?.unwrap_or_default();
+    let mut found = Vec::new();
+    let mut package = "";
+    for line in status.lines() {
+        if let Some(name) = line.strip_prefix("Package: ") {
+            package = name.trim();
+        } else if let Some(words) = line.strip_prefix("Status: ") {
+            let state = words.split_whitespace().nth(2).unwrap_or_default();
+            if ["unpacked", "half-configured", "half-installed"].contains(&state) {
+                found.push(package.to_owned());
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Packages that apt must leave at their version.
+pub fn held(node: &Node) -> anyhow::Result<Vec<String>> {
+    let status = node.read(STATUS)?.unwrap_or_default();
+    let held = status.split("\n\n").filter(|paragraph| paragraph.contains("\nStatus: hold ok installed"));
+    let names =
+        held.filter_map(|paragraph| paragraph.lines().find_map(|line| line.strip_prefix("Package: ")));
+    Ok(names.map(str::to_owned).collect())
+}
+
+/// Whether a package was installed once and left only its configuration.
+pub fn is_removed(node: &Node, name: &str) -> anyhow::Result<bool> {
+    let status = node.read(STATUS)?.unwrap_or_default();
+    let own = format!("Package: {name}");
+    let mut lines = status.lines().skip_while(|line| *line != own).take_while(|line| !line.is_empty());
+    Ok(lines.any(|line| line.starts_with("Status: ") && line.ends_with(" config-files")))
+}
+
+/// The first number of a version.
+pub fn major(version: &str) -> Option<u32> {
+    let version = version.split_once(':').map_or(version, |(_, rest)| rest);
+    version.split(['.', '-', '~', '+']).next()?.parse().ok()
+}
+
+/// The `token_coefficient` that `pvecm create` writes by itself: 125 since pve-cluster 9.1.0, none before.
+pub fn token_coefficient(version: Option<&PveVersion>) -> Option<u32> {
+    let of_cluster = version.and_then(|version| version.pve_cluster.as_deref()).unwrap_or("9.1.0");
+    let mut numbers = of_cluster.split(['.', '-', '~', '+']).map(|word| word.parse().unwrap_or(0));
+    let version: (u32, u32) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
+    (version >= (9, 1)).then_some(125)
+}
+
+/// Reads dpkg's status file. Only `install ok installed` counts: a removed package keeps its paragraph.
+fn parse(status: &str, names: &[&str]) -> BTreeMap<String, String> {
+    let mut found = BTreeMap::new();
+    let (mut package, mut is_installed) = ("", false);
+    for line in status.lines() {
+        // The file has a megabyte: look at first letters before anything else.
+        match line.as_bytes().first() {
+            Some(b'P') => {
+                if let Some(name) = line.strip_prefix("Package: ") {
+                    (package, is_installed) = (name.trim(), false);
+                }
+            }
+            Some(b'S') => is_installed |= line.trim_end() == "Status: install ok installed",
+            Some(b'V') if is_installed && names.contains(&package) => {
+                if let Some(version) = line.strip_prefix("Version: ") {
+                    found.insert(package.to_owned(), version.trim().to_owned());
+                }
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+
+    use super::*;
+
+    #[test]
+    fn only_what_is_installed_counts() {
+        let status = "Package: pve-manager\nStatus: deinstall ok config-files\nVersion: 8.4.1\n\n\
+                      Package: corosync\nStatus: install ok installed\nPriority: optional\nVersion: 3.1.10-pve3\n\
+                      Description: of\n Version: 9\n";
+        let found = parse(status, &["pve-manager", "corosync"]);
+        assert_eq!(found, BTreeMap::from([("corosync".to_owned(), "3.1.10-pve3".to_owned())]));
+    }
+
+    #[test]
+    fn an_installed_package_is_known_by_what_it_provides() {
+        let status = "Package: ntp\nStatus: deinstall ok config-files\nProvides: time-daemon\n\nPackage: chrony\nStatus: hold ok \
+                      installed\nArchitecture: amd64\nVersion: 4.6.1-3\nProvides: time-daemon (= 1), ntp-client\nDescription: of\n a \
+                      Package: x\n";
+        let chrony = Installed {
+            name: "chrony",
+            version: "4.6.1-3",
+            architecture: "amd64",
+            provides: vec!["time-daemon", "ntp-client"],
+        };
+        assert_eq!(installed(status), [chrony]);
+    }
+
+    #[test]
+    fn reads_pves_version() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let version = pve_version(&fake.node()).unwrap().unwrap();
+        assert_eq!((version.manager.as_str(), version.major), ("9.1.10", 9));
+        assert_eq!(version.corosync.as_deref(), Some("3.1.10-pve3"));
+        fake.write("/var/lib/dpkg/status", "");
+        assert_eq!(pve_version(&fake.node()).unwrap(), None);
+    }
+
+    #[test]
+    fn the_major_number_is_the_first() {
+        assert_eq!(
+            (major("9.1.10"), major("1:8.2-1"), major("10~rc1"), major("x")),
+            (Some(9), Some(8), Some(10), None)
+        );
+    }
+
+    #[test]
+    fn only_newer_versions_write_a_token_coefficient() {
+        let of = |version: &str| {
+            let pve_cluster = Some(version.to_owned());
+            token_coefficient(Some(&PveVersion { pve_cluster, ..PveVersion::default() }))
+        };
+        assert_eq!(
+            ["9.1.6", "9.1.0", "10.0.1", "9.0.7", "8.1.2"].map(of),
+            [Some(125), Some(125), Some(125), None, None]
+        );
+        assert_eq!(token_coefficient(None), Some(125));
+    }
+}

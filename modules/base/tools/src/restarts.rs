@@ -1,0 +1,149 @@
+//! What asks for a reboot: a kernel that is installed and does not run, a package that said so, services that run with files that
+//! were replaced.
+
+use std::collections::BTreeSet;
+
+use host::Node;
+
+/// Debian's sign for it, and the packages that gave it; gone after a boot.
+const ASKED: &str = "/run/reboot-required";
+/// `proxmox-boot-tool kernel pin` keeps a node at one kernel, `--next-boot` for one boot.
+const PINS: [&str; 2] = ["/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin"];
+
+/// Every reason for a reboot, in words; none where the node runs what it has.
+pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
+    let mut found = Vec::new();
+    let running = node.read("/proc/sys/kernel/osrelease")?.unwrap_or_default();
+    let running = running.trim();
+    if let Some(next) = next_kernel(node)?.filter(|next| next != running) {
+        found.push(format!("kernel {next} is installed, {running} runs"));
+    }
+    if node.exists(ASKED) {
+        let text = node.read(&format!("{ASKED}.pkgs"))?.unwrap_or_default();
+        let mut packages: Vec<&str> = text.lines().map(str::trim).filter(|name| !name.is_empty()).collect();
+        packages.sort_unstable();
+        packages.dedup();
+        let by = if packages.is_empty() { "a package".to_owned() } else { packages.join(", ") };
+        found.push(format!("{by} asks for it"));
+    }
+    let services = outdated(node)?;
+    if !services.is_empty() {
+        let services = services.into_iter().collect::<Vec<_>>().join(", ");
+        found.push(format!("{services} run with files that were replaced"));
+    }
+    Ok(found)
+}
+
+/// The kernel that boots next: the pinned one, else the newest of Proxmox VE's. A node with none of them boots what it wants.
+pub fn next_kernel(node: &Node) -> anyhow::Result<Option<String>> {
+    if let Some(pinned) = pinned_kernel(node)? {
+        return Ok(Some(pinned));
+    }
+    let numbers = |version: &String| -> Vec<u64> {
+        version.split(['.', '-']).filter_map(|part| part.parse().ok()).collect()
+    };
+    Ok(kernels(node)?.into_iter().max_by_key(numbers))
+}
+
+/// The kernel that is installed and pinned.
+pub fn pinned_kernel(node: &Node) -> anyhow::Result<Option<String>> {
+    let installed = kernels(node)?;
+    for path in PINS {
+        let pinned = node.read(path)?.unwrap_or_default().trim().to_owned();
+        if installed.contains(&pinned) {
+            return Ok(Some(pinned));
+        }
+    }
+    Ok(None)
+}
+
+fn kernels(node: &Node) -> anyhow::Result<Vec<String>> {
+    let files = node.list("/boot")?;
+    let versions = files.iter().filter_map(|name| name.strip_prefix("vmlinuz-"));
+    Ok(versions.filter(|version| version.ends_with("-pve")).map(str::to_owned).collect())
+}
+
+/// Services of systemd that run with programs or libraries of which a package has brought others since (proc(5), `maps`). Consoles are left
+/// out.
+fn outdated(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    let mut found = BTreeSet::new();
+    let is_process = |name: &String| name.bytes().all(|byte| byte.is_ascii_digit());
+    for pid in node.list("/proc")?.into_iter().filter(is_process) {
+        // One that has ended meanwhile can't be read.
+        let read = |leaf: &str| node.read(&format!("/proc/{pid}/{leaf}")).ok().flatten().unwrap_or_default();
+        if read("maps").lines().any(is_replaced) {
+            found.extend(service(&read("cgroup")).filter(|name| !name.contains("getty")));
+        }
+    }
+    Ok(found)
+}
+
+/// `7f0c-7f0d r-xp 00000000 08:01 1234 /usr/lib/x86_64-linux-gnu/libssl.so.3 (deleted)`.
+fn is_replaced(line: &str) -> bool {
+    let Some(file) = line.strip_suffix(" (deleted)") else { return false };
+    let is_program = file.split_whitespace().nth(1).is_some_and(|rights| rights.contains('x'));
+    let path = file.find('/').map_or("", |at| &file[at..]);
+    is_program && ["/usr/", "/lib/", "/bin/", "/sbin/"].iter().any(|place| path.starts_with(place))
+}
+
+/// The service of this node that a process belongs to: `0::/system.slice/system-ceph\x2dosd.slice/ceph-osd@3.service`. Beside that line
+/// there may be others, of hierarchies that systemd does not fill.
+fn service(cgroup: &str) -> Option<String> {
+    let own = cgroup.lines().find_map(|line| {
+        let (_, path) = line.split_once("::").or(line.split_once("name=systemd:"))?;
+        path.strip_prefix("/system.slice/")
+    })?;
+    own.split('/').find_map(|part| part.strip_suffix(".service")).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+
+    use super::*;
+
+    #[test]
+    fn a_newer_kernel_asks_for_a_reboot_unless_another_is_pinned() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/proc/sys/kernel/osrelease", "6.14.8-2-pve\n");
+        let reasons_of = |fake: &Fake| reasons(&fake.node()).unwrap();
+        assert!(reasons_of(&fake).is_empty());
+        for version in ["6.14.8-2-pve", "6.8.12-15-pve", "6.12.48+deb13-amd64"] {
+            fake.write(&format!("/boot/vmlinuz-{version}"), "");
+        }
+        assert!(reasons_of(&fake).is_empty());
+        fake.write("/boot/vmlinuz-6.14.11-1-pve", "");
+        assert_eq!(reasons_of(&fake), ["kernel 6.14.11-1-pve is installed, 6.14.8-2-pve runs"]);
+        fake.write("/etc/kernel/proxmox-boot-pin", "6.14.8-2-pve\n");
+        assert!(reasons_of(&fake).is_empty());
+    }
+
+    #[test]
+    fn packages_and_services_ask_for_it_too() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/run/reboot-required", "*** System restart required ***\n");
+        fake.write("/run/reboot-required.pkgs", "dbus\nlibc6\ndbus\n");
+        for (pid, cgroup, library) in [
+            (71, "0::/system.slice/corosync.service", "/usr/lib/x86_64-linux-gnu/libssl.so.3 (deleted)"),
+            (
+                72,
+                "0::/system.slice/system-ceph\\x2dosd.slice/ceph-osd@3.service",
+                "/usr/bin/ceph-osd (deleted)",
+            ),
+            (73, "0::/system.slice/pvestatd.service", "/usr/lib/x86_64-linux-gnu/libssl.so.3"),
+            (74, "0::/lxc/101/ns/system.slice/nginx.service", "/usr/sbin/nginx (deleted)"),
+            (75, "0::/system.slice/cron.service", "/dev/zero (deleted)"),
+            (76, "0::/system.slice/system-getty.slice/getty@tty1.service", "/usr/sbin/agetty (deleted)"),
+        ] {
+            fake.write(&format!("/proc/{pid}/cgroup"), format!("9:name=systemd:/\n1:cpu:/\n{cgroup}\n"));
+            fake.write(
+                &format!("/proc/{pid}/maps"),
+                format!("7f0c-7f0d r-xp 00000000 08:01 1234    {library}\n"),
+            );
+        }
+        assert_eq!(
+            reasons(&fake.node()).unwrap(),
+            ["dbus, libc6 asks for it", "ceph-osd@3, corosync run with files that were replaced"]
+        );
+    }
+}

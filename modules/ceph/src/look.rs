@@ -1,0 +1,131 @@
+//! What of Ceph is on this node, and what Ceph says of itself.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use formats::ceph::{CephFacts, Conf, Disk, Status, parse_conf};
+use formats::inventory::node_name;
+use host::Node;
+use serde_json::{Value, json};
+use tools::{ceph, disks, names, network, packages, time_sync};
+
+use super::{CONF, ceph_json, firewall, osds, succession};
+
+/// Packages of a node with Ceph (PVE/CLI/pveceph.pm, `install`); `ceph-common` is on every Proxmox VE node.
+const PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
+
+/// Looks at everything. `limit` is for each program; the list of disks reads the disks themselves.
+pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
+    let own = names::own_name(node)?;
+    let (version, missing) = installed(node)?;
+    let conf = conf(node)?;
+    let status = conf.as_ref().filter(|conf| !conf.monitors.is_empty()).and_then(|_| status(node).ok());
+    let disks = disks::list(node, &own, limit)?;
+    let unlisted = match &status {
+        Some(status) => osds::unlisted(node, &silent(status, &own, &disks))?,
+        None => Vec::new(),
+    };
+    let mut pools = if status.is_some() { osds::pools(node)? } else { Vec::new() };
+    // `.mgr`, `.rgw.root`
+    pools.retain(|pool| !pool.name.starts_with('.'));
+    Ok(CephFacts {
+        pools: pools.iter().map(|pool| pool.name.clone()).collect(),
+        copies: pools
+            .into_iter()
+            .filter(|pool| pool.domain == "host")
+            .map(|pool| (pool.name, pool.size))
+            .collect(),
+        version,
+        missing,
+        daemons: ceph::here(node)?,
+        addresses: network::possible_addresses(node, limit)?,
+        clock_offset: time_sync::query(node, limit)?
+            .filter(|sync| sync.is_synchronised)
+            .map(|sync| sync.offset.unwrap_or(0.0)),
+        memory: memory(node)?,
+        disks,
+        unlisted,
+        let_in: firewall::look(node)?,
+        conf,
+        status,
+        node: own,
+    })
+}
+
+/// OSDs of the node that do not run, and are on none of its disks.
+fn silent(status: &Status, own: &str, disks: &[Disk]) -> Vec<u32> {
+    let of_node = status.osds.get(own).into_iter().flatten().copied();
+    of_node.filter(|id| !status.runs(*id) && !disks.iter().any(|disk| disk.osds.contains(id))).collect()
+}
+
+/// Version of the daemons, and packages that are missing.
+pub(super) fn installed(node: &Node) -> anyhow::Result<(Option<String>, Vec<String>)> {
+    let versions = packages::versions(node, &PACKAGES)?;
+    let missing = PACKAGES.iter().filter(|name| !versions.contains_key(**name));
+    let version = versions
+        .get("ceph-osd")
+        .map(|version| version.split(['+', '-']).next().unwrap_or(version).to_owned());
+    Ok((version, missing.map(|name| (*name).to_owned()).collect()))
+}
+
+/// `[global]` of the cluster's ceph.conf.
+pub(super) fn conf(node: &Node) -> anyhow::Result<Option<Conf>> {
+    Ok(node.read(CONF)?.as_deref().and_then(parse_conf))
+}
+
+fn memory(node: &Node) -> anyhow::Result<u64> {
+    let text = node.read("/proc/meminfo")?.unwrap_or_default();
+    let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
+    let kib: Option<u64> = line.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
+    Ok(kib.unwrap_or(0) >> 10)
+}
+
+/// Who does what for Ceph, by host.
+pub(super) fn status(node: &Node) -> anyhow::Result<Status> {
+    let quorum = ceph_json(node, &["quorum_status"])?;
+    let placed = ceph_json(node, &["node", "ls"])?;
+    let hosts = |kind: &str| -> Vec<String> {
+        placed[kind].as_object().into_iter().flatten().map(|(host, _)| node_name(host).to_owned()).collect()
+    };
+    let words = |value: &Value| -> Vec<String> {
+        value.as_array().into_iter().flatten().filter_map(|word| word.as_str().map(str::to_owned)).collect()
+    };
+    let of_hosts: BTreeMap<String, Vec<u32>> = placed["osd"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(host, ids)| {
+            let ids = ids.as_array().into_iter().flatten();
+            (node_name(host).to_owned(), ids.filter_map(|id| u32::try_from(id.as_u64()?).ok()).collect())
+        })
+        .collect();
+    // Monitors are called as they were made, which need not be the node's name.
+    let host_of = |name: String| {
+        let mut of_hosts = placed["mon"].as_object().into_iter().flatten();
+        let host = of_hosts.find(|(_, ids)| ids.as_array().is_some_and(|ids| ids.contains(&json!(name))));
+        host.map_or(name, |(host, _)| node_name(host).to_owned())
+    };
+    let remembered = succession::list(node)?;
+    let all = osds::list(node)?;
+    let ids = |is_so: fn(&osds::Osd) -> bool| all.iter().filter(|osd| is_so(osd)).map(|osd| osd.id).collect();
+    let mut kept_by_host = BTreeMap::<String, Vec<u32>>::new();
+    for osd in all.iter().filter(|osd| osd.is_destroyed) {
+        kept_by_host.entry(node_name(&osd.host).to_owned()).or_default().push(osd.id);
+    }
+    Ok(Status {
+        kept_by_host,
+        working: ids(|osd| osd.is_up && osd.is_in),
+        kept: ids(|osd| osd.is_destroyed),
+        idle: ids(|osd| osd.is_up && !osd.is_in),
+        succeeded: remembered.succeeded,
+        gone: remembered.gone,
+        encrypted: remembered.encrypted,
+        // MonMap.cc, `dump`: it rises when every monitor has the next release.
+        release: quorum["monmap"]["min_mon_release"].as_u64().and_then(|release| release.try_into().ok()),
+        quorum: words(&quorum["quorum_names"]).into_iter().map(host_of).collect(),
+        monitors: hosts("mon"),
+        managers: hosts("mgr"),
+        metadata_servers: hosts("mds"),
+        osds: of_hosts,
+    })
+}

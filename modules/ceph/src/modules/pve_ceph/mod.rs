@@ -1,0 +1,59 @@
+//! `pve_ceph`: has a node get what of Ceph it should have, or the cluster its pools.
+
+pub mod spec;
+
+use ansible_module::{Failure, Module, Outcome};
+use host::Node;
+use operation::Operation;
+use serde_json::json;
+use shell::operating::Session;
+
+use crate::modules::pve_ceph_plan_info::disks;
+use crate::{Change, Request, Step};
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    if let Some(fault) = args.pools.iter().find_map(formats::ceph::WantedPool::fault) {
+        return Err(Failure::new(fault));
+    }
+    let osds = disks(&args.osds, "this node")?;
+    let mut session = Session::begin(node, args.timeout, is_check, Change::KIND, crate::target)?;
+    session.audit = args.audit;
+    let own = session.facts.node.clone();
+    session.about(&args.cluster_name, None, vec![own.clone()]);
+    if let Some(text) = session.unsettled.take() {
+        return Ok(session.outcome(true, text));
+    }
+    let request = Request {
+        cluster_name: args.cluster_name,
+        own: own.clone(),
+        repository: args.repository,
+        version: args.version,
+        network: args.network,
+        cluster_network: args.cluster_network,
+        services: args.services,
+        osds,
+        replaces: args.replaces,
+        pools: args.pools,
+        filesystem: args.filesystem,
+    };
+    let due = session.look("check what is missing", |node| crate::due(node, &request))?;
+    let lines: Vec<String> = due.iter().map(Step::line).collect();
+    if due.is_empty() {
+        return Ok(session
+            .outcome(session.attached.is_some(), format!("Ceph on {own} is as configured"))
+            .with("did", json!([])));
+    }
+    if is_check {
+        return Ok(session.outcome(true, format!("{own} would {}", lines.join(", "))).with("did", lines));
+    }
+    let result = session.perform(Change::Make(request))?;
+    Ok(session.outcome(true, format!("{own} did: {}", lines.join(", "))).with("did", &result["did"]))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,253 @@
+//! A node gets all of Ceph, over a fake `pveceph` that lies as the real one does: `pool create` ends with 0 when it failed.
+
+use std::fs::File;
+use std::os::unix::fs::symlink;
+use std::sync::{Arc, Mutex};
+
+use fake::calling::{called, fields, invocation};
+use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::{Fake, golden};
+use host::Output;
+use serde_json::{Map, Value, json};
+
+use super::*;
+
+const DISK: &str = "/dev/disk/by-id/ata-Disk_1";
+const STATUS: &str = "/var/lib/dpkg/status";
+
+/// What the cluster has.
+#[derive(Default)]
+struct Ceph {
+    mon: Vec<&'static str>,
+    mgr: Vec<&'static str>,
+    osds: Vec<u32>,
+    pools: Vec<Value>,
+    refuses_pools: bool,
+    /// Class of osd.0, as somebody has set it.
+    class: Option<&'static str>,
+}
+
+impl Ceph {
+    fn run(&mut self, machine: &mut fake::Machine, line: &str) -> Option<Output> {
+        let words: Vec<&str> = line.split(' ').collect();
+        let option = |name: &str| words.iter().position(|word| *word == name).map(|at| words[at + 1]);
+        let respond =
+            |value: Value| Some(Output { code: Some(0), stdout: value.to_string(), stderr: String::new() });
+        let host = |ids: &[&str]| if ids.is_empty() { json!({}) } else { json!({"pve1": ids}) };
+        let osds = || if self.osds.is_empty() { json!({}) } else { json!({"pve1": self.osds}) };
+        if line.starts_with("env ") && line.contains("pveceph install") {
+            let mut status = machine.read(STATUS);
+            for name in ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"] {
+                status += &format!("\nPackage: {name}\nStatus: install ok installed\nVersion: 19.2.3-pve1\n");
+            }
+            machine.write(STATUS, status);
+        } else if line.contains(" quorum_status ") {
+            return respond(json!({"quorum_names": self.mon}));
+        } else if line.contains(" node ls ") {
+            return respond(
+                json!({"mon": host(&self.mon), "mgr": host(&self.mgr), "mds": {}, "osd": osds()}),
+            );
+        } else if line.contains(" config-key ls ") {
+            return respond(json!([]));
+        } else if line.contains(" config-key set ") {
+            return respond(json!({}));
+        } else if line.contains(" osd tree ") {
+            let osd =
+                |class| json!({"id": 0, "type": "osd", "status": "up", "reweight": 1, "device_class": class});
+            return respond(json!({"nodes": self.class.iter().map(osd).collect::<Vec<_>>()}));
+        } else if line.contains(" osd crush rule dump ") {
+            return respond(json!([{"rule_id": 0, "steps": [{"op": "take", "item_name": "default~fast"}]}]));
+        } else if line.contains(" osd pool ls detail ") {
+            return respond(json!(self.pools));
+        } else if line.starts_with("pveceph init ") {
+            let text = format!("[global]\n\tfsid = 1\n\tpublic_network = {}\n", option("--network").unwrap());
+            machine.write("/etc/pve/ceph.conf", text);
+        } else if line == "pveceph mon create" {
+            (self.mon, self.mgr) = (vec!["pve1"], vec!["pve1"]);
+            let text = machine.read("/etc/pve/ceph.conf") + "\tmon_host = 10.88.0.11\n";
+            machine.write("/etc/pve/ceph.conf", text);
+            machine.write("/var/lib/ceph/mon/ceph-pve1/keyring", "");
+            machine.write("/var/lib/ceph/mgr/ceph-pve1/keyring", "");
+        } else if line.starts_with("pveceph osd create ") {
+            self.osds.push(u32::try_from(self.osds.len()).unwrap());
+        } else if line.starts_with("pvesh get /nodes/pve1/disks/list ") {
+            return respond(
+                json!([{"devpath": "/dev/sdb", "size": 1 << 20, "osdid-list": self.osds, "osdid": -1}]),
+            );
+        } else if line.starts_with("pveceph pool create ") && !self.refuses_pools {
+            let number = |name: &str| option(name).unwrap().parse::<u32>().unwrap();
+            self.pools.push(
+                json!({"pool_name": words[3], "size": number("--size"), "min_size": number("--min_size"),
+                                   "pg_autoscale_mode": option("--pg_autoscale_mode")}),
+            );
+            machine.write("/etc/pve/storage.cfg", format!("rbd: {0}\n\tpool {0}\n", words[3]));
+        } else if line.starts_with("pveceph pool set ") {
+            self.pools[0]["size"] = json!(option("--size").unwrap().parse::<u32>().unwrap());
+        } else if !line.starts_with("pveceph ") && !line.starts_with("wipefs ") {
+            return None;
+        }
+        let stderr = if self.refuses_pools { "error with 'osd pool create': too many PGs" } else { "" };
+        Some(Output { code: Some(0), stdout: String::new(), stderr: stderr.to_owned() })
+    }
+}
+
+fn node() -> (Fake, Arc<Mutex<Ceph>>) {
+    let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
+    std::fs::create_dir_all(fake.path("/dev/disk/by-id")).unwrap();
+    File::create(fake.path("/dev/sdb")).unwrap().set_len(1 << 20).unwrap();
+    symlink("../../sdb", fake.path(DISK)).unwrap();
+    let ceph = Arc::new(Mutex::new(Ceph::default()));
+    let cluster = ceph.clone();
+    fake.on(move |machine, cmd| cluster.lock().unwrap().run(machine, &cmd.line()).map(Ok));
+    (fake, ceph)
+}
+
+fn all() -> Value {
+    json!({"cluster_name": "oracle", "repository": "auto", "network": "10.88.0.0/24", "services": ["mon", "mgr"], "osds": [DISK],
+           "pools": [{"name": "vm", "size": 1, "min_size": 1}]})
+}
+
+fn call(fake: &Fake, args: Value) -> Map<String, Value> {
+    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+}
+
+#[test]
+fn all_of_it_is_made_once() {
+    let (fake, _) = node();
+    let before = state(&fake);
+    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, all()), true)));
+    assert_eq!(foretold["changed"], true, "{foretold:?}");
+    assert_unchanged(&fake, &before);
+    let did = json!([
+        "install Ceph's packages",
+        "write ceph.conf",
+        "make a monitor",
+        "make a manager",
+        format!("make an OSD of {DISK}"),
+        "make pool vm"
+    ]);
+    let result = call(&fake, all());
+    assert_eq!(result["did"], did, "{result:?}");
+    let calls = fake.calls();
+    assert!(
+        calls.iter().any(|call| call.contains("pveceph install --repository no-subscription")),
+        "{calls:?}"
+    );
+    let again = call(&fake, all());
+    assert_eq!((&again["changed"], &again["msg"]), (&json!(false), &json!("Ceph on pve1 is as configured")));
+}
+
+#[test]
+fn a_pool_that_was_not_made_is_reported_whatever_pveceph_says() {
+    let (fake, ceph) = node();
+    let mut args = all();
+    args["pools"] = json!([]);
+    call(&fake, args);
+    ceph.lock().unwrap().refuses_pools = true;
+    let failed = call(&fake, all());
+    let msg = failed["msg"].as_str().unwrap();
+    assert!(msg.contains("Ceph has no pool vm: error with 'osd pool create': too many PGs"), "{msg}");
+    ceph.lock().unwrap().refuses_pools = false;
+    assert_eq!(call(&fake, all())["did"], json!(["make pool vm"]));
+    let mut larger = all();
+    larger["pools"][0]["size"] = json!(2);
+    larger["pools"][0]["min_size"] = json!(2);
+    let result = fields(called(run, &fake.node(), &checked(invocation(&MODULE, larger), true)));
+    assert_eq!(result["did"], json!(["set size 2, min_size 2 of pool vm"]));
+    // It has one copy, and nobody asks for another number.
+    let mut silent = all();
+    silent["pools"] = json!([{"name": "vm"}]);
+    assert_eq!(
+        fields(called(run, &fake.node(), &checked(invocation(&MODULE, silent), true)))["changed"],
+        false
+    );
+}
+
+#[test]
+fn a_disk_with_data_is_refused_and_keeps_it() {
+    let (fake, _) = node();
+    std::fs::write(fake.path("/dev/sdb"), [vec![0; 5000], b"precious".to_vec(), vec![0; 1 << 20]].concat())
+        .unwrap();
+    let before = std::fs::read(fake.path("/dev/sdb")).unwrap();
+    let refused = call(&fake, json!({"cluster_name": "oracle", "osds": [DISK]}));
+    let msg = refused["msg"].as_str().unwrap();
+    assert!(
+        msg.contains("is not empty: there is data on it, without a known signature (at byte 5000)"),
+        "{msg}"
+    );
+    assert!(!fake.calls().iter().any(|call| call.starts_with("pveceph")));
+    assert_eq!(std::fs::read(fake.path("/dev/sdb")).unwrap(), before);
+}
+
+#[test]
+fn a_failed_attempt_names_its_cause_and_the_next_run_takes_the_disk() {
+    let (fake, _) = node();
+    let mut is_first = true;
+    fake.on(move |machine, cmd| {
+        if cmd.line() == "ceph-volume lvm zap --destroy /dev/sdb" {
+            return Some(Ok(Output { code: Some(0), ..Output::default() }));
+        }
+        (cmd.line().starts_with("pveceph osd create") && std::mem::take(&mut is_first)).then(|| {
+            machine.write("/dev/sdb", vec![7; 1 << 20]);
+            let stdout = "Running command: ceph-authtool --add-key AQ==\n stderr: -1 bluestore _read_fsid unparsable uuid\n \
+                          stderr: mkfs failed: (5) Input/output error\n\
+                          --> Was unable to complete a new OSD, will rollback changes\n stderr: purged osd.0\n";
+            let stderr = "command 'ceph-volume lvm create' failed: exit code 1\n";
+            Ok(Output { code: Some(255), stdout: stdout.to_owned(), stderr: stderr.to_owned() })
+        })
+    });
+    let msg = call(&fake, all())["msg"].to_string();
+    assert!(
+        msg.contains("fails: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
+        "{msg}"
+    );
+    let again = call(&fake, all());
+    assert_eq!(
+        again.get("did"),
+        Some(&json!([format!("make an OSD of {DISK}"), "make pool vm"])),
+        "{again:?}"
+    );
+}
+
+#[test]
+fn who_takes_over_the_data_of_an_osd_has_its_class() {
+    let (fake, ceph) = node();
+    let mut args = all();
+    (args["osds"], args["pools"]) = (json!([]), json!([]));
+    call(&fake, args);
+    ceph.lock().unwrap().class = Some("fast");
+    ceph.lock().unwrap().pools = vec![json!({"pool_name": "vm", "size": 1, "crush_rule": 0})];
+    let result = call(&fake, json!({"cluster_name": "oracle", "osds": [DISK], "replaces": [0]}));
+    assert_eq!(result["did"], json!([format!("make an OSD of {DISK}")]), "{result:?}");
+    let calls = fake.calls();
+    assert!(
+        calls.iter().any(|call| call == "pveceph osd create /dev/sdb --crush-device-class fast"),
+        "{calls:?}"
+    );
+}
+
+#[test]
+fn a_disk_that_got_an_osd_takes_no_database() {
+    let (fake, ceph) = node();
+    let mut args = all();
+    args["osds"] = json!([{"device": DISK, "db_device": DISK}]);
+    let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
+    assert!(msg.contains("for its own database"), "{msg}");
+    assert!(ceph.lock().unwrap().osds.is_empty());
+}
+
+#[test]
+fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+    for number in 1.. {
+        let (fake, ceph) = node();
+        if killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, all()))).is_some() {
+            assert!(number > 10);
+            break;
+        }
+        let result = call(&fake, all());
+        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
+        assert_eq!(call(&fake, all())["changed"], false, "killed at {number}");
+        let ceph = ceph.lock().unwrap();
+        assert_eq!((ceph.osds.len(), ceph.pools.len()), (1, 1), "killed at {number}");
+    }
+}

@@ -1,0 +1,54 @@
+//! `pve_ceph_info`: what of Ceph a node has, and which of its disks could serve.
+
+pub mod spec;
+
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use formats::ceph::CephFacts;
+use host::Node;
+use shell::steps::Steps;
+
+use crate::look;
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+    let mut steps = Steps::start(node);
+    let limit = Duration::from_secs(args.timeout);
+    let facts: CephFacts = steps.attempt(node, "look at Ceph and the disks", || look::look(node, limit))?;
+    let empty = facts.disks.iter().filter(|disk| disk.fault.is_none()).count();
+    let what = match (&facts.version, facts.daemons.as_slice()) {
+        (None, _) => "Ceph is not installed".to_owned(),
+        (Some(version), []) => format!("Ceph {version}, no daemon"),
+        (Some(version), daemons) => format!("Ceph {version} with {}", daemons.join(", ")),
+    };
+    let msg = format!("{}: {what}; {empty} of {} disks are empty", facts.node, facts.disks.len());
+    steps.close(node, Ok::<_, Failure>(Outcome::unchanged(msg).with("ceph", facts)))
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+    use fake::calling::{called, fields, invocation, tree};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_node_without_ceph_reports_its_disks() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let disks = r#"[{"devpath":"/dev/sda","size":100,"type":"ssd","used":"partitions","osdid":-1}]"#;
+        fake.answer("pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json", 0, disks);
+        let before = tree(&fake.path("/"));
+        let result = fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))));
+        assert_eq!(result["msg"], "pve1: Ceph is not installed; 0 of 1 disks are empty");
+        assert_eq!(result["ceph"]["disks"][0]["fault"], "it has partitions");
+        assert_eq!(result["ceph"]["missing"].as_array().map(Vec::len), Some(5));
+        assert_eq!(tree(&fake.path("/")), before);
+    }
+}

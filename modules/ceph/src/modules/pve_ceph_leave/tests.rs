@@ -1,0 +1,413 @@
+//! OSDs leave a Ceph of four nodes, as one of them sees it: a fake that moves data only while it is asked, and takes the lowest number.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::symlink;
+use std::sync::{Arc, Mutex};
+
+use fake::calling::{called, fields, invocation};
+use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::{Fake, Machine, golden};
+use host::Output;
+use serde_json::{Map, json};
+
+use super::*;
+
+const DISK: &str = "/dev/disk/by-id/ata-Disk_1";
+
+#[derive(Clone)]
+struct Osd {
+    host: &'static str,
+    status: &'static str,
+    is_in: bool,
+}
+
+/// The cluster: one OSD a node.
+struct Ceph {
+    osds: BTreeMap<u32, Osd>,
+    size: u32,
+    /// Objects that are still to move; so many go whenever somebody looks.
+    objects: u64,
+    speed: u64,
+    monitors: Vec<&'static str>,
+    /// Places in the CRUSH map.
+    hosts: Vec<&'static str>,
+    /// A monitor that is off.
+    is_quorate_without: Option<&'static str>,
+    /// Whether osd.2 has its database on another disk.
+    has_database: bool,
+    /// Flags that somebody has set.
+    flags: &'static str,
+    /// Units that have crashed so often that systemd starts them no more.
+    given_up: Vec<&'static str>,
+}
+
+impl Ceph {
+    fn new(hosts: u32, size: u32) -> Self {
+        let names = ["pve1", "pve2", "pve3", "pve4"];
+        let osd = |id: u32| (id, Osd { host: names[id as usize], status: "up", is_in: true });
+        Self {
+            osds: (0..hosts).map(osd).collect(),
+            size,
+            objects: 50,
+            speed: 20,
+            monitors: vec!["pve1", "pve2", "pve3"],
+            hosts: names.to_vec(),
+            is_quorate_without: None,
+            has_database: false,
+            flags: "",
+            given_up: Vec::new(),
+        }
+    }
+
+    fn tree(&self) -> Value {
+        let mut nodes =
+            vec![json!({"id": -1, "type": "root", "name": "default", "children": [-2, -3, -4, -5]})];
+        for (number, host) in self.hosts.iter().enumerate() {
+            let own: Vec<&u32> =
+                self.osds.iter().filter(|(_, osd)| osd.host == *host).map(|(id, _)| id).collect();
+            nodes.push(json!({"id": -2 - i64::try_from(number).unwrap(), "type": "host", "name": host, "children": own}));
+        }
+        for (id, osd) in &self.osds {
+            nodes.push(json!({"id": id, "type": "osd", "status": osd.status, "reweight": u8::from(osd.is_in), "device_class": "ssd",
+                              "crush_weight": 0.5}));
+        }
+        json!({ "nodes": nodes })
+    }
+
+    /// What is still to be moved off an OSD that is out.
+    fn is_safe(&mut self, id: u32) -> bool {
+        let Some(osd) = self.osds.get(&id).cloned() else { return true };
+        let places = self.osds.values().filter(|osd| osd.is_in && osd.status == "up").count();
+        if !osd.is_in && places >= self.size as usize {
+            self.objects = self.objects.saturating_sub(self.speed);
+        }
+        !osd.is_in && self.objects == 0
+    }
+
+    fn run(&mut self, machine: &mut Machine, line: &str) -> Option<Output> {
+        let line = line
+            .strip_prefix("ceph --conf /etc/pve/ceph.conf --connect-timeout 55 ")
+            .map_or(line.to_owned(), |rest| format!("ceph {rest}"));
+        let words: Vec<&str> = line.split(' ').collect();
+        let respond = |code: i32, value: Value| {
+            Some(Output { code: Some(code), stdout: value.to_string(), stderr: String::new() })
+        };
+        let id = || words.iter().find_map(|word| word.parse::<u32>().ok()).unwrap();
+        let fine = |is_fine: bool| respond(if is_fine { 0 } else { 16 }, json!({}));
+        match words[..] {
+            ["ceph", "osd", "tree", ..] => respond(0, self.tree()),
+            ["ceph", "osd", "df", ..] => respond(
+                0,
+                json!({"nodes": [{"id": 0, "kb": 8 << 20, "kb_used": 1}, {"id": 1, "kb": 8 << 20}]}),
+            ),
+            ["ceph", "osd", "pool", "ls", ..] => {
+                respond(0, json!([{"pool_name": "vm", "size": self.size, "crush_rule": 0}]))
+            }
+            ["ceph", "osd", "crush", "rule", ..] => {
+                respond(0, json!([{"rule_id": 0, "steps": [{"op": "chooseleaf_firstn", "type": "host"}]}]))
+            }
+            ["ceph", "osd", "ls", ..] => respond(0, json!(self.osds.keys().collect::<Vec<_>>())),
+            ["ceph", "config-key", "ls", ..] => respond(0, json!([])),
+            ["ceph", "config-key", ..] => fine(true),
+            ["ceph", "quorum_status", ..] => {
+                let is_on = |name: &&&str| self.is_quorate_without != Some(**name);
+                respond(0, json!({"quorum_names": self.monitors.iter().filter(is_on).collect::<Vec<_>>()}))
+            }
+            ["ceph", "node", "ls", ..] => {
+                let hosts: Map<String, Value> =
+                    self.monitors.iter().map(|name| ((*name).to_owned(), json!([name]))).collect();
+                respond(0, json!({"mon": hosts, "osd": {}, "mgr": {}, "mds": {}}))
+            }
+            ["ceph", "status", ..] => respond(
+                0,
+                json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": format!("{} flag(s) set", self.flags)}}}}, "pgmap": {"misplaced_objects": self.objects, "recovering_objects_per_sec": self.speed,
+                                                               "pgs_by_state": [{"state_name": "active+undersized", "count": 1}]}}),
+            ),
+            ["ceph", "osd", "metadata", ..] => respond(
+                0,
+                json!([{"id": 2, "bluefs_dedicated_db": "1", "bluefs_db_devices": "sdc", "bluefs_db_dev_node": "/dev/dm-3"},
+                       {"id": 3, "bluefs_dedicated_db": "0"}]),
+            ),
+            ["ceph", "osd", "safe-to-destroy", ..] => fine(self.is_safe(id())),
+            ["ceph", "osd", "ok-to-stop", ..] | ["ceph", "mon", "ok-to-rm", ..] => fine(true),
+            ["ceph", "osd", "out", ..] => {
+                self.osds.get_mut(&id()).unwrap().is_in = false;
+                fine(true)
+            }
+            ["ceph", "osd", "new", ..] => {
+                let osd = Osd { host: "pve3", status: "new", is_in: false };
+                assert!(self.osds.insert(words[4].parse().unwrap(), osd).is_none());
+                fine(true)
+            }
+            ["ceph", "osd", "destroy", ..] => {
+                self.osds.get_mut(&id()).unwrap().status = "destroyed";
+                fine(true)
+            }
+            ["ceph", "osd", "purge", id, ..] => {
+                let osd = self.osds.remove(&id.parse().unwrap()).unwrap();
+                assert_ne!(osd.status, "up");
+                fine(true)
+            }
+            ["ceph", "osd", "crush", "rm", host] => {
+                self.hosts.retain(|name| *name != host);
+                fine(true)
+            }
+            ["ceph", "osd", "crush", ..] | ["ceph", "auth", "rm", "mgr.pve4"] => fine(true),
+            ["ceph", "mon", "dump", ..] => {
+                let all: Vec<Value> = self.monitors.iter().map(|name| json!({ "name": name })).collect();
+                respond(0, json!({ "mons": all }))
+            }
+            ["systemctl", "stop", unit] => {
+                let id = unit.trim_start_matches("ceph-osd@").trim_end_matches(".service").parse().unwrap();
+                if let Some(osd) = self.osds.get_mut(&id) {
+                    osd.status = "down";
+                }
+                fine(true)
+            }
+            // It fails for a unit that is not loaded, as one that was stopped without a crash.
+            ["systemctl", "reset-failed", unit] => {
+                let is_loaded = self.given_up.contains(&unit);
+                self.given_up.retain(|other| *other != unit);
+                fine(is_loaded)
+            }
+            ["pveceph", "osd", "destroy", ..] => {
+                let osd = self.osds.remove(&id()).unwrap();
+                assert!(osd.status == "down" && !osd.is_in, "it is in use");
+                machine.write("/var/lib/ceph/osd/ceph-2/whoami", "");
+                std::fs::remove_file(machine.path("/var/lib/ceph/osd/ceph-2/whoami")).unwrap();
+                fine(true)
+            }
+            ["pveceph", "mon", "destroy", own] => {
+                self.monitors.retain(|name| *name != own);
+                // It wants to see the folder, also for one of another node.
+                std::fs::remove_dir_all(machine.path(&format!("/var/lib/ceph/mon/ceph-{own}"))).unwrap();
+                fine(true)
+            }
+            ["pvesh", "get", "/nodes/pve3/disks/list", ..] => {
+                let is_there = self.osds.get(&2).is_some_and(|osd| osd.status != "destroyed");
+                let osds = if is_there { json!([2]) } else { json!([]) };
+                let used = if is_there { json!("LVM") } else { Value::Null };
+                let mut disks =
+                    vec![json!({"devpath": "/dev/sdb", "size": 3 << 20, "osdid-list": osds, "used": used})];
+                if self.has_database {
+                    disks.push(
+                        json!({"devpath": "/dev/sdc", "size": 3 << 20, "db": u8::from(is_there), "used": used}),
+                    );
+                }
+                respond(0, Value::from(disks))
+            }
+            ["wipefs", ..] => Some(Output { code: Some(0), ..Output::default() }),
+            _ => None,
+        }
+    }
+}
+
+/// pve3 of four nodes, with osd.2 on its disk and a monitor.
+fn node(ceph: Ceph) -> (Fake, Arc<Mutex<Ceph>>) {
+    let fake =
+        Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+    std::fs::create_dir_all(fake.path("/dev/disk/by-id")).unwrap();
+    let mut disk = vec![0; 3 << 20];
+    disk[5000] = 7;
+    *disk.last_mut().unwrap() = 7;
+    std::fs::write(fake.path("/dev/sdb"), disk).unwrap();
+    symlink("../../sdb", fake.path(DISK)).unwrap();
+    fake.write("/etc/pve/ceph.conf", "[global]\n\tfsid = 1\n\tmon_host = 10.88.0.11\n");
+    fake.write("/proc/sys/kernel/random/uuid", "0f5e\n");
+    fake.write("/var/lib/ceph/osd/ceph-2/whoami", "2");
+    fake.write("/var/lib/ceph/mon/ceph-pve3/keyring", "");
+    let ceph = Arc::new(Mutex::new(ceph));
+    let cluster = ceph.clone();
+    fake.on(move |machine, cmd| cluster.lock().unwrap().run(machine, &cmd.line()).map(Ok));
+    (fake, ceph)
+}
+
+fn args(more: Value) -> Value {
+    let mut args = json!({"cluster_name": "oracle", "osds": [2]});
+    args.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap());
+    args
+}
+
+fn call(fake: &Fake, more: Value) -> Map<String, Value> {
+    fields(called(run, &fake.node(), &invocation(&MODULE, args(more))))
+}
+
+fn is_empty(fake: &Fake) -> bool {
+    std::fs::read(fake.path("/dev/sdb")).unwrap().iter().all(|byte| *byte == 0)
+}
+
+#[test]
+fn an_osd_goes_when_its_data_is_elsewhere_and_leaves_an_empty_disk() {
+    let (fake, ceph) = node(Ceph::new(4, 3));
+    let before = state(&fake);
+    let foretold = fields(called(
+        run,
+        &fake.node(),
+        &checked(invocation(&MODULE, args(json!({"services": ["mon"]}))), true),
+    ));
+    assert_eq!(foretold["msg"], "would remove from pve3: osd.2, its monitor", "{foretold:?}");
+    assert_unchanged(&fake, &before);
+    let result = call(&fake, json!({"services": ["mon"]}));
+    let did =
+        json!(["mark osd.2 out", "destroy osd.2", format!("empty {DISK}"), "remove the monitor of pve3"]);
+    assert_eq!((&result["did"], &result["is_done"]), (&did, &json!(true)), "{result:?}");
+    assert!(is_empty(&fake) && ceph.lock().unwrap().osds.len() == 3);
+    let again = call(&fake, json!({"services": ["mon"]}));
+    assert_eq!((&again["changed"], &again["is_done"]), (&json!(false), &json!(true)), "{again:?}");
+}
+
+#[test]
+fn data_that_takes_long_is_reported_and_the_next_call_goes_on() {
+    let (fake, ceph) = node(Ceph::new(4, 3));
+    (ceph.lock().unwrap().objects, ceph.lock().unwrap().speed) = (1800, 10);
+    let first = call(&fake, json!({"timeout": 60}));
+    assert_eq!(first["is_done"], false, "{first:?}");
+    assert!(first["msg"].as_str().unwrap().starts_with("osd.2: 1"), "{first:?}");
+    assert!(ceph.lock().unwrap().osds.contains_key(&2) && !is_empty(&fake));
+    ceph.lock().unwrap().speed = 1000;
+    assert_eq!(call(&fake, json!({"timeout": 60}))["is_done"], true);
+    // Where nothing moves, somebody has to look.
+    let (fake, ceph) = node(Ceph::new(4, 3));
+    ceph.lock().unwrap().speed = 0;
+    let stuck = call(&fake, json!({"timeout": 60}));
+    assert!(stuck["msg"].as_str().unwrap().contains("Ceph is not moving any data"), "{stuck:?}");
+}
+
+#[test]
+fn a_flag_that_keeps_data_where_it_is_is_reported_first() {
+    let (fake, _) = node(Ceph { flags: "noout,norebalance", ..Ceph::new(4, 3) });
+    let before = state(&fake);
+    let refused = call(&fake, json!({}));
+    let refusal = refused["refusals"][0].as_str().unwrap();
+    assert!(
+        refusal.starts_with("[ceph-flags]") && refusal.contains("ceph osd unset norebalance"),
+        "{refusal}"
+    );
+    assert_unchanged(&fake, &before);
+}
+
+#[test]
+fn an_osd_stays_where_its_successor_is_no_place_for_its_data() {
+    let (fake, ceph) = node(Ceph::new(3, 3));
+    let there = json!({"successor": "there"});
+    let refused = call(&fake, there.clone());
+    assert!(
+        refused["refusals"][0].as_str().unwrap().contains("can't take over the data of osd.2"),
+        "{refused:?}"
+    );
+    assert!(ceph.lock().unwrap().osds[&2].is_in);
+    // Before it is made, that says nothing.
+    let look = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args(there)), true)));
+    assert!(!look.contains_key("refusals"), "{look:?}");
+}
+
+#[test]
+fn copies_without_another_place_keep_an_osd_that_works() {
+    let (fake, ceph) = node(Ceph::new(3, 3));
+    let before = state(&fake);
+    for (successor, word) in
+        [("none", "add OSDs on another node first"), ("later", "systemctl stop ceph-osd@2")]
+    {
+        let refused = call(&fake, json!({ "successor": successor }));
+        assert!(refused.contains_key("refusals"), "{successor}: {refused:?}");
+        let text = refused["refusals"][0].as_str().unwrap();
+        assert!(text.starts_with("[ceph-hosts]") && text.contains(word), "{text}");
+    }
+    assert_unchanged(&fake, &before);
+    // One that is down gives nothing to anybody.
+    ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
+    let result = call(&fake, json!({"successor": "later"}));
+    assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
+    assert_eq!(ceph.lock().unwrap().osds[&2].status, "destroyed");
+    assert!(!is_empty(&fake), "the old disk is left as it is");
+}
+
+#[test]
+fn the_crashes_of_an_osd_do_not_keep_its_successor_from_starting() {
+    let (fake, ceph) =
+        node(Ceph { given_up: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..Ceph::new(3, 3) });
+    ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
+    let result = call(&fake, json!({"successor": "now"}));
+    assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
+    assert_eq!(ceph.lock().unwrap().given_up, ["ceph-osd@7.service"]);
+}
+
+#[test]
+fn the_disk_of_its_database_can_serve_the_next_osd() {
+    for successor in ["none", "now"] {
+        let (fake, ceph) = node(Ceph { has_database: true, ..Ceph::new(4, 3) });
+        std::fs::write(fake.path("/dev/sdc"), vec![7; 3 << 20]).unwrap();
+        assert_eq!(call(&fake, json!({ "successor": successor }))["is_done"], true);
+        assert!(std::fs::read(fake.path("/dev/sdc")).unwrap().iter().all(|byte| *byte == 0), "{successor}");
+        assert_eq!(is_empty(&fake), successor == "none", "the old disk is left as it is");
+        drop(ceph);
+    }
+}
+
+#[test]
+fn a_place_that_was_kept_is_given_up() {
+    let (fake, ceph) = node(Ceph::new(4, 3));
+    ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "destroyed";
+    assert_eq!(call(&fake, json!({"successor": "later"}))["changed"], false);
+    let result = call(&fake, json!({}));
+    assert_eq!(result["did"], json!(["destroy osd.2"]), "{result:?}");
+    assert!(!ceph.lock().unwrap().osds.contains_key(&2));
+}
+
+#[test]
+fn what_a_node_had_that_is_gone_is_forgotten() {
+    let gone = json!({"osds": [], "lost": "pve4"});
+    let (fake, ceph) = node(Ceph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..Ceph::new(4, 3) });
+    let before = state(&fake);
+    let refused = call(&fake, gone.clone());
+    let refusal = refused["refusals"][0].as_str().unwrap();
+    assert!(refusal.starts_with("[ceph-node] pve4 is not gone: osd.3, mon.pve4 run there"), "{refusal}");
+    assert_unchanged(&fake, &before);
+
+    ceph.lock().unwrap().osds.get_mut(&3).unwrap().status = "down";
+    ceph.lock().unwrap().is_quorate_without = Some("pve4");
+    let result = call(&fake, gone.clone());
+    assert_eq!(result["msg"], "removed osd.3, its monitor of pve4 from Ceph", "{result:?}");
+    let left = ceph.lock().unwrap();
+    assert_eq!((left.osds.len(), left.monitors.len(), left.hosts.len()), (3, 3, 3));
+    drop(left);
+    let again = call(&fake, gone);
+    assert_eq!((&again["changed"], &again["is_done"]), (&json!(false), &json!(true)), "{again:?}");
+}
+
+#[test]
+fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+    for number in 1.. {
+        let (fake, ceph) = node(Ceph::new(4, 3));
+        let work = |node: &Node| called(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
+        if killed_at(&fake, number, work).is_some() {
+            assert!(number > 15);
+            break;
+        }
+        let result = call(&fake, json!({"successor": "now"}));
+        assert_eq!(result["is_done"], true, "killed at {number}: {result:?}");
+        assert_eq!(ceph.lock().unwrap().osds[&2].status, "destroyed", "killed at {number}");
+    }
+}
+
+#[test]
+fn all_of_ceph_goes_only_by_its_id_and_from_under_nobody() {
+    let (fake, _) = node(Ceph { monitors: vec!["pve1", "storage7"], ..Ceph::new(3, 3) });
+    fake.write("/etc/pve/storage.cfg", "rbd: ceph-vm\n\tpool ceph-vm\n\tcontent images\n");
+    fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: ceph-vm:vm-100-disk-0,size=4G\n");
+    fake.write("/etc/pve/nodes/pve1/qemu-server/101.conf", "unused0: ceph-vm:vm-101-disk-0\n");
+    fake.write(
+        "/etc/pve/nodes/pve1/qemu-server/102.conf",
+        "memory: 64\n\n[old]\nscsi0: ceph-vm:vm-102-disk-0\n",
+    );
+    let before = state(&fake);
+    let refused = call(&fake, json!({"fsid": "2"}));
+    let refusals = refused["refusals"].as_array().unwrap();
+    assert!(refusals[0].as_str().unwrap().contains("the Ceph of this cluster is 1, not 2"), "{refusals:?}");
+    assert!(
+        refusals[1].as_str().unwrap().contains("this Ceph is also on storage7, which are not in"),
+        "{refusals:?}"
+    );
+    assert!(refusals[2].as_str().unwrap().contains("included: 100, 101, 102."), "{refusals:?}");
+    assert_unchanged(&fake, &before);
+}

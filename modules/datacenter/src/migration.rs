@@ -1,0 +1,66 @@
+//! The network for migrations, in datacenter.cfg. Replication uses it too, unless it has its own.
+
+use formats::network::Network;
+use formats::pmxcfs::DATACENTER;
+use host::Node;
+use tools::pvesh::Change;
+
+use super::Setting;
+
+/// The network over which guests move, where one is set.
+pub fn network(node: &Node) -> anyhow::Result<Option<Network>> {
+    Config::read(node)?.network.map(|network| network.parse()).transpose()
+}
+
+/// The line `migration` (PVE/DataCenterConfig.pm).
+#[derive(Clone, Debug)]
+pub(super) struct Config {
+    /// `secure` or `insecure`. A call replaces the whole line, so it is written again as it was.
+    kind: String,
+    network: Option<String>,
+}
+
+impl Config {
+    pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
+        let text = String::from_utf8_lossy(&node.read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
+        let line =
+            |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default().trim();
+        let kind = if line("migration_unsecure:") == "1" { "insecure" } else { "secure" };
+        let mut config = Self { kind: kind.to_owned(), network: None };
+        for part in line("migration:").split(',').filter(|part| !part.is_empty()) {
+            match part.split_once('=').unwrap_or(("type", part)) {
+                ("network", network) => config.network = Some(network.to_owned()),
+                ("type", kind) => kind.clone_into(&mut config.kind),
+                _ => {}
+            }
+        }
+        Ok(config)
+    }
+
+    pub(super) fn plan(&self, wanted: &Setting<Network>) -> Option<Change> {
+        let (line, value) = match wanted {
+            Setting::Is(network)
+                if self.network.as_ref().and_then(|own| own.parse().ok()) != Some(*network) =>
+            {
+                (format!("migrate guests over {network}"), format!("type={},network={network}", self.kind))
+            }
+            Setting::Absent if self.network.is_some() => {
+                ("remove the migration network".to_owned(), format!("type={}", self.kind))
+            }
+            _ => return None,
+        };
+        Some(Change::new(line, "set", "/cluster/options").with("migration", value))
+    }
+
+    pub(super) fn compared(&self, wanted: &Setting<Network>) -> (String, String) {
+        let text = |network: Option<String>| {
+            network.map(|one| format!("migration network: {one}\n")).unwrap_or_default()
+        };
+        let after = if self.plan(wanted).is_some() {
+            wanted.value().map(Network::to_string)
+        } else {
+            self.network.clone()
+        };
+        (text(self.network.clone()), text(after))
+    }
+}

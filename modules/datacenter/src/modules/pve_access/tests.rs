@@ -1,0 +1,235 @@
+//! Logins are made over a fake `pvesh`, which keeps user.cfg and token.cfg as the real one does.
+
+use ansible_module::Invocation;
+use fake::calling::{called, fields, invocation};
+use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::{Fake, Machine, golden};
+use host::Output;
+use serde_json::{Map, Value, json};
+
+use super::*;
+use crate::modules::pve_access_info;
+
+const ROOT: &str = "user:root@pam:1:0:::::\nuser:jane@pve:1:0::::a person::\n";
+
+fn edit(machine: &mut Machine, path: &str, gone: &str, added: &str) {
+    let text = machine.read(path);
+    let kept = text.lines().filter(|line| gone.is_empty() || !line.contains(gone));
+    machine.write(path, kept.map(|line| format!("{line}\n")).collect::<String>() + added);
+}
+
+/// What it says where it refuses.
+fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'static str {
+    let value = |key: &str| rest.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
+    let (gone, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
+        (_, ["roles", ..]) if rest.concat().contains("VM.Monitor") => {
+            return "400 Parameter verification failed.\nprivs: invalid format - invalid privilege 'VM.Monitor'\n\npvesh create <api_path>\n";
+        }
+        ("create", ["roles"]) => (String::new(), format!("role:{}:{}:\n", value("roleid"), value("privs"))),
+        ("set", ["roles", id]) => (format!("role:{id}:"), format!("role:{id}:{}:\n", value("privs"))),
+        ("delete", ["roles" | "users", id]) => (format!(":{id}:"), String::new()),
+        ("create", ["users"]) => {
+            (String::new(), format!("user:{}:1:0::::{}::\n", value("userid"), value("comment")))
+        }
+        ("set", ["acl"]) => {
+            (String::new(), format!("acl:1:{}:{}:{}:\n", value("path"), value("users"), value("roles")))
+        }
+        ("create", ["users", user, "token", id]) => {
+            edit(machine, access::SECRETS, "", &format!("{user}!{id} SECRET-{}\n", machine.calls.len()));
+            (String::new(), format!("token:{user}!{id}:0:{}::\n", value("privsep")))
+        }
+        ("delete", ["users", user, "token", id]) => {
+            edit(machine, access::SECRETS, &format!("{user}!{id} "), "");
+            (format!(":{user}!{id}:"), String::new())
+        }
+        other => panic!("{other:?}"),
+    };
+    edit(machine, access::USERS, &gone, &added);
+    ""
+}
+
+fn member() -> Fake {
+    let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
+    fake.write(access::USERS, ROOT);
+    fake.write(access::SECRETS, "");
+    fake.on(|machine, cmd| {
+        let words: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
+        let [_, "pvesh", verb, path, rest @ ..] = words.as_slice() else { return None };
+        let stderr = pvesh(machine, verb, path, rest).to_owned();
+        Some(Ok(Output { code: Some(0), stdout: String::new(), stderr }))
+    });
+    // The first program lets pmxcfs show what follows from the files.
+    let _ = gather(&fake.node(), Duration::from_secs(1));
+    fake
+}
+
+fn wanted(more: Value) -> Invocation {
+    let mut args =
+        json!({"cluster_name": "oracle", "logins": [{"name": "ansible", "purposes": ["storages"]}]});
+    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    invocation(&MODULE, args)
+}
+
+fn call(fake: &Fake, more: Value) -> Map<String, Value> {
+    fields(called(run, &fake.node(), &wanted(more)))
+}
+
+fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
+    let mut call =
+        invocation(&pve_access_info::MODULE, json!({"cluster_name": "oracle", "secrets_of": [name]}));
+    call.no_log = no_log;
+    let result = fields(
+        pve_access_info::ensure_hidden(&call)
+            .and_then(|()| called(pve_access_info::run, &fake.node(), &call)),
+    );
+    result.get("secrets").map_or(&result["msg"], |secrets| &secrets[name]).clone()
+}
+
+#[test]
+fn a_login_is_made_once_with_just_the_privileges_of_its_purpose() {
+    let fake = member();
+    let before = state(&fake);
+    let foretold = called(run, &fake.node(), &checked(wanted(json!({})), true)).unwrap();
+    assert!(foretold.changed && foretold.diff.len() == 1);
+    assert_unchanged(&fake, &before);
+
+    let result = call(&fake, json!({}));
+    let made = "role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\nuser:ansible@pve:1:0::::Login of a tool by sddc.pve::\n\
+                acl:1:/:ansible@pve:sddc-ansible:\ntoken:ansible@pve!api:0:0::\n";
+    assert_eq!(fake.machine().read(access::USERS), format!("{ROOT}{made}"), "{result:?}");
+    let trail = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
+    assert!(trail.contains("make the token ansible@pve!api"), "{trail}");
+    assert!(!format!("{result:?}{trail}").contains("SECRET"));
+    assert_eq!(call(&fake, json!({}))["changed"], false);
+
+    let less =
+        call(&fake, json!({"logins": [{"name": "ansible", "purposes": [], "privileges": ["VM.Audit"]}]}));
+    assert_eq!(less["did"], json!(["change the role sddc-ansible"]));
+    assert!(fake.machine().read(access::USERS).contains("role:sddc-ansible:VM.Audit:\n"));
+}
+
+#[test]
+fn a_login_that_is_only_named_keeps_its_rights_and_a_new_one_reads() {
+    let fake = member();
+    call(&fake, json!({}));
+    call(&fake, json!({"logins": [{"name": "ansible"}, {"name": "new"}], "rotate": ["ansible"]}));
+    let users = fake.machine().read(access::USERS);
+    assert!(users.contains("role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\n"), "{users}");
+    assert!(users.contains("role:sddc-new:Datastore.Audit,Mapping.Audit,"), "{users}");
+}
+
+#[test]
+fn a_secret_goes_only_to_a_task_that_is_not_logged_and_only_that_of_a_login() {
+    let fake = member();
+    call(&fake, json!({}));
+    assert!(secret_of(&fake, "ansible", true).as_str().unwrap().starts_with("SECRET-"));
+    assert_eq!(
+        secret_of(&fake, "ansible", false),
+        "the result would have secrets: give the task no_log: true"
+    );
+    pvesh(&mut fake.machine(), "create", "/access/users/jane@pve/token/api", &["--privsep", "0"]);
+    assert_eq!(secret_of(&fake, "jane", true), "the cluster has no login \"jane\" with a token");
+}
+
+#[test]
+fn rotation_changes_the_secret_and_revocation_leaves_nothing() {
+    let fake = member();
+    call(&fake, json!({}));
+    let former = secret_of(&fake, "ansible", true);
+    let rotated = call(&fake, json!({"rotate": ["ansible"]}));
+    assert_eq!(
+        rotated["did"],
+        json!(["revoke the token ansible@pve!api", "make the token ansible@pve!api"]),
+        "{rotated:?}"
+    );
+    let new = secret_of(&fake, "ansible", true);
+    assert!(new != former && new.as_str().unwrap().starts_with("SECRET-"));
+
+    assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));
+    assert_eq!([access::USERS, access::SECRETS].map(|path| fake.machine().read(path)), [ROOT, ""]);
+    let again = call(&fake, json!({"revoke": ["ansible"]}));
+    assert_eq!(again["warnings"], json!(["there is no login \"ansible\" to revoke: the cluster has none"]));
+}
+
+#[test]
+fn a_refusal_changes_nothing() {
+    for (more, text) in [
+        (json!({"logins": [{"name": "jane"}]}), "the user jane@pve exists, and is not a login of sddc.pve"),
+        (json!({"revoke": ["jane"]}), "the user jane@pve exists, and is not a login of sddc.pve"),
+        (json!({"revoke": ["../a"]}), "\"../a\" can't name a login"),
+        (json!({"logins": [{"name": "a"}, {"name": "a"}]}), "named twice"),
+        (json!({"logins": [{"name": "a", "purposes": []}]}), "has no purpose"),
+        (json!({"logins": [{"name": "a", "privileges": ["VM.Audit VM.Clone"]}]}), "is not a privilege"),
+        (json!({"rotate": ["ansibel"]}), "\"ansibel\" can't be rotated"),
+        (json!({"cluster_name": "other"}), "this node is in cluster \"oracle\", not in \"other\""),
+        (
+            json!({"logins": [{"name": "a", "privileges": ["VM.Monitor"]}]}),
+            "Proxmox VE failed to make the role sddc-a: privs: invalid format - invalid privilege 'VM.Monitor'",
+        ),
+    ] {
+        let fake = member();
+        let before = state(&fake);
+        let result = call(&fake, more);
+        assert!(result["failed"] == true && result["msg"].as_str().unwrap().contains(text), "{result:?}");
+        assert_unchanged(&fake, &before);
+    }
+}
+
+#[test]
+fn rights_that_were_given_by_hand_stay_with_a_warning() {
+    let fake = member();
+    call(&fake, json!({}));
+    edit(&mut fake.machine(), access::USERS, "", "group:ops:ansible@pve::\nacl:1:/vms:@ops:PVEAdmin:\n");
+    let result = call(&fake, json!({}));
+    let warning = "ansible@pve may do more than its purposes need: it also has PVEAdmin on /vms";
+    assert_eq!((&result["changed"], &result["warnings"]), (&json!(false), &json!([warning])));
+}
+
+#[test]
+fn what_is_pasted_names_the_files_and_keeps_their_path_a_text() {
+    let logins = json!([{"name": "ansible"}, {"name": "opentofu"}, {"name": "ci", "tool": "packer"}]);
+    let result =
+        call(&member(), json!({"logins": logins, "directory": "/home/o'neil/", "api_host": "fd00::1"}));
+    let usage = r#"# ansible: into a play that uses community.proxmox
+module_defaults:
+  group/community.proxmox.proxmox:
+    api_host: "[fd00::1]"
+    api_user: ansible@pve
+    api_token_id: api
+    api_token_secret: "{{ lookup('ansible.builtin.file', \"/home/o'neil/ansible.token\") }}"
+    validate_certs: true
+    ca_path: "/home/o'neil/authority.pem"
+
+# opentofu: into the shell that runs OpenTofu or Terraform with the provider bpg/proxmox
+export PROXMOX_VE_ENDPOINT='https://[fd00::1]:8006/'
+export PROXMOX_VE_API_TOKEN='opentofu@pve!api='"$(cat '/home/o'\''neil/opentofu.token')"
+export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
+
+# ci: into the shell that runs Packer
+export PROXMOX_URL='https://[fd00::1]:8006/api2/json'
+export PROXMOX_USERNAME='ci@pve!api'
+export PROXMOX_TOKEN="$(cat '/home/o'\''neil/ci.token')"
+export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
+"#;
+    assert_eq!(result["usage"], usage);
+}
+
+#[test]
+fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
+    for number in 1.. {
+        let fake = member();
+        call(&fake, json!({"logins": [{"name": "old"}, {"name": "gone"}]}));
+        let more =
+            json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
+        if killed_at(&fake, number, |node| called(run, node, &wanted(more.clone()))).is_some() {
+            assert!(number > 9);
+            break;
+        }
+        let result = call(&fake, more);
+        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
+        assert!(
+            ["old", "new"].iter().all(|name| secret_of(&fake, name, true).to_string().contains("SECRET-"))
+        );
+        assert!(!fake.machine().read(access::USERS).contains("gone"), "killed at {number}");
+    }
+}

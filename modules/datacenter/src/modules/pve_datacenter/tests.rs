@@ -1,0 +1,377 @@
+//! The cluster's settings are made over a fake `pvesh`, which keeps its files as the real one does.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use ansible_module::Invocation;
+use fake::calling::{called, fields, invocation};
+use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::{Fake, Machine, Port, golden};
+use formats::pmxcfs::DATACENTER;
+use host::Output;
+use serde_json::{Map, Value, json};
+
+use super::*;
+use crate::checks::STORAGES;
+use crate::overdue;
+
+const DAY: u64 = 86400;
+const PASSWORD: &str = "--pä ss";
+/// While it is there, the mail server refuses every message.
+const REFUSING: &str = "/refusing";
+
+/// Makes, changes or removes a section: a parameter replaces all lines of its key.
+fn section(machine: &mut Machine, path: &str, head: &str, verb: &str, pairs: &[(&str, &str)]) {
+    let text = machine.read(path);
+    let (own, others): (Vec<&str>, Vec<&str>) =
+        text.split_terminator("\n\n").partition(|part| part.lines().next() == Some(head));
+    assert_eq!(own.is_empty(), verb == "create", "{verb} {head}");
+    let is_kept = |line: &&str| {
+        let key = line.trim().split(' ').next().unwrap();
+        !pairs.iter().any(|pair| pair.0 == key || *pair == ("delete", key))
+    };
+    let mut lines = vec![head.to_owned()];
+    lines.extend(own.iter().flat_map(|part| part.lines().skip(1)).filter(is_kept).map(str::to_owned));
+    let is_stored = |key: &str| {
+        !["id", "name", "delete"].contains(&key) && (key == "password") == (path == mail::PASSWORDS)
+    };
+    lines.extend(
+        pairs.iter().filter(|(key, _)| is_stored(key)).map(|(key, value)| format!("\t{key} {value}")),
+    );
+    let own = lines.join("\n");
+    let all = others.into_iter().chain(Some(&*own).filter(|_| verb != "delete"));
+    machine.write(path, all.map(|part| format!("{part}\n\n")).collect::<String>());
+}
+
+fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> {
+    let pairs: Vec<(&str, &str)> = words[2..].chunks(2).map(|pair| (&pair[0][2..], pair[1])).collect();
+    let value = |key: &str| pairs.iter().find(|pair| pair.0 == key).unwrap().1;
+    match words[1].split('/').collect::<Vec<_>>()[1..] {
+        ["cluster", "options"] => machine.write(DATACENTER, format!("migration: {}\n", value("migration"))),
+        ["cluster", "backup", ..] => section(machine, backup::JOBS, "vzdump: sddc-nightly", words[0], &pairs),
+        ["cluster", _, "matchers", ..] => {
+            section(machine, mail::TARGETS, "matcher: sddc-all", words[0], &pairs)
+        }
+        ["cluster", _, "endpoints", ..] => {
+            section(machine, mail::TARGETS, "smtp: sddc-mail", words[0], &pairs);
+            section(machine, mail::PASSWORDS, "smtp: sddc-mail", words[0], &pairs);
+        }
+        ["cluster", _, "targets", ..] if machine.path(REFUSING).exists() => return Err("535 bad login\n"),
+        ["cluster", _, "targets", ..] => {}
+        ["nodes", _, "storage", "gone", _] => return Err("storage 'gone' is not online\n"),
+        ["nodes", node, "storage", id, _] => {
+            return Ok(format!("[{}]", machine.read(&format!("/backups/{node}-{id}"))));
+        }
+        ref other => panic!("{other:?}"),
+    }
+    Ok(String::new())
+}
+
+/// Every schedule is midnight.
+fn calendar(words: &[&str]) -> Result<String, &'static str> {
+    let number = |word: &str| word.parse::<u64>().unwrap();
+    let time = |moment: &&str| format!("{}\n", (number(moment) / DAY + number(words[1])) * DAY);
+    if words[0] == "nightly" { Err("unable to parse\n") } else { Ok(words[2..].iter().map(time).collect()) }
+}
+
+fn member() -> Fake {
+    let fake =
+        Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+    let storages = "nfs: nas\n\tcontent backup\n\nnfs: gone\n\tcontent backup\n\nnfs: far\n\tnodes pve2\n\nlvm: disks\n\tcontent images\n";
+    fake.write(STORAGES, storages);
+    fake.write(DATACENTER, "migration: insecure\n");
+    fake.machine().ports.insert("10.88.0.25:587".parse().unwrap(), Port::Open);
+    fake.on(|machine, cmd| {
+        let words: Vec<&str> =
+            cmd.args.iter().map(String::as_str).chain(cmd.input().split_terminator('\0')).collect();
+        let answer = match (cmd.program.as_str(), words.as_slice()) {
+            ("env", [_, "pvesh", words @ ..] | [_, "perl", "-e", _, "--", words @ ..]) | ("pvesh", words) => {
+                pvesh(machine, words)
+            }
+            ("perl", ["-MPVE::CalendarEvent", "-e", _, "--", words @ ..]) => calendar(words),
+            _ => return None,
+        };
+        Some(Ok(match answer {
+            Ok(stdout) => Output { code: Some(0), stdout, stderr: String::new() },
+            Err(stderr) => Output { code: Some(255), stdout: String::new(), stderr: stderr.to_owned() },
+        }))
+    });
+    // The first program lets pmxcfs show what follows from the files.
+    let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
+    fake
+}
+
+fn all(more: Value) -> Invocation {
+    let mail = json!({
+        "to": ["b@example.org", "a@example.org"], "sender": "pve@example.org", "server": "10.88.0.25", "port": 587,
+        "mode": "starttls", "login": "jane", "password": PASSWORD,
+    });
+    let mut args = json!({"cluster_name": "oracle", "migration_network": "10.88.0.11/24", "mail": mail, "backup_storage": "nas"});
+    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    invocation(&MODULE, args)
+}
+
+fn call(fake: &Fake, more: Value) -> Map<String, Value> {
+    fields(called(run, &fake.node(), &all(more)))
+}
+
+fn files(fake: &Fake) -> [String; 4] {
+    [DATACENTER, backup::JOBS, mail::TARGETS, mail::PASSWORDS].map(|path| fake.machine().read(path))
+}
+
+#[test]
+fn all_of_it_is_set_once_and_the_password_is_in_no_command_line() {
+    let fake = member();
+    let before = state(&fake);
+    let foretold = called(run, &fake.node(), &checked(all(json!({})), true)).unwrap();
+    let diff = format!("{:?}", foretold.diff);
+    assert!(foretold.changed && diff.contains("backup prune-backups: keep-daily=7,keep-weekly=4"), "{diff}");
+    assert_unchanged(&fake, &before);
+
+    let result = call(&fake, json!({}));
+    let did = json!([
+        "migrate guests over 10.88.0.0/24",
+        "send Proxmox VE's mail to b@example.org, a@example.org by 10.88.0.25",
+        "route notifications to the target sddc-mail",
+        "back up all guests to nas at 02:00",
+        "send a test message from pve1",
+    ]);
+    assert_eq!(result.get("did"), Some(&did), "{result:?}");
+    let [options, jobs, _, passwords] = files(&fake);
+    assert_eq!(options, "migration: type=insecure,network=10.88.0.0/24\n");
+    assert!(
+        jobs.contains("\tall 1\n") && jobs.contains("\tnotification-mode notification-system\n"),
+        "{jobs}"
+    );
+    assert!(passwords.contains(PASSWORD));
+    assert!(!format!("{diff}{result:?}{:?}", fake.calls()).contains(PASSWORD));
+    assert_eq!(call(&fake, json!({}))["changed"], false);
+}
+
+#[test]
+fn what_would_not_work_changes_nothing() {
+    let far = json!([{"name": "pve2", "address": "10.88.0.12", "info": {"node": "pve2", "addresses": [
+        {"interface": "nic1", "address": "10.88.0.12", "prefix": 24}
+    ]}}]);
+    for (more, text) in [
+        (
+            json!({"migration_network": "10.99.0.0/24"}),
+            "[ERROR migration-network] pve1 has no address in 10.99.0.0/24",
+        ),
+        (json!({"migration_network": "10.88.0.11"}), "is an address"),
+        (json!({"nodes": far}), "[ERROR migration-network] pve1 can't reach ssh of pve2 at 10.88.0.12"),
+        (
+            json!({"mail": {"to": ["a@b.c"], "server": "10.88.0.25"}}),
+            "[ERROR mail-server] pve1 can't reach the mail server",
+        ),
+        (json!({"mail": {"to": []}}), "nobody is named"),
+        (json!({"mail": {"to": ["a@b.c"], "login": "a", "password": "b\n\tc d"}}), "can't keep a password"),
+        (
+            json!({"backup_storage": "nsa"}),
+            "no storage \"nsa\" (set it up for backups on all nodes, or name one of: local, nas, gone)",
+        ),
+        (
+            json!({"backup_storage": "disks"}),
+            "[ERROR backup-storage] the storage disks does not take backups",
+        ),
+        (json!({"backup_storage": "far"}), "[ERROR backup-storage] the storage far is not enabled on pve1"),
+        (json!({"backup_storage": "gone"}), "pve1 can't read the storage gone: storage 'gone' is not online"),
+        (json!({"backup_storage": "local"}), "[ERROR backup-kept] the storage local has backups already"),
+        (
+            json!({"backup_schedule": "nightly"}),
+            "[ERROR backup-schedule] the schedule \"nightly\" is refused: unable to parse (",
+        ),
+        (json!({"backup_keep": "7"}), "does not say which backups are kept"),
+    ] {
+        let fake = member();
+        fake.write("/backups/pve1-local", r#"{"vmid": 100, "ctime": 1}"#);
+        let before = state(&fake);
+        let result = call(&fake, more);
+        assert!(
+            result.contains_key("failed") && result["msg"].as_str().unwrap().contains(text),
+            "{text}: {}",
+            result["msg"]
+        );
+        assert_unchanged(&fake, &before);
+    }
+}
+
+#[test]
+fn backups_that_exist_are_pruned_only_as_named() {
+    let fake = member();
+    fake.write("/backups/pve1-local", r#"{"vmid": 100, "ctime": 1}"#);
+    let named = call(&fake, json!({"backup_storage": "local", "backup_keep": "last=3"}));
+    assert!(named["warnings"][0].as_str().unwrap().starts_with("[backup-shared]"), "{named:?}");
+    call(&fake, json!({"backup_storage": "local", "backup_schedule": "03:00"}));
+    let jobs = fake.machine().read(backup::JOBS);
+    assert!(jobs.contains("\tprune-backups keep-last=3\n") && jobs.contains("\tschedule 03:00\n"), "{jobs}");
+}
+
+#[test]
+fn what_another_job_or_the_storage_would_keep_is_pruned_only_as_named() {
+    for (file, text, reason) in [
+        (backup::JOBS, "vzdump: monthly\n\tstorage local\n", "gets the backups of the job monthly"),
+        (
+            "/etc/pve/storage.cfg",
+            "dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-monthly=12\n",
+            "is set to keep-monthly=12",
+        ),
+    ] {
+        let fake = member();
+        fake.write(file, text);
+        let refused = call(&fake, json!({"backup_storage": "local"}));
+        assert!(refused.contains_key("failed") && refused["msg"].to_string().contains(reason), "{refused:?}");
+        assert_eq!(
+            call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"],
+            true
+        );
+    }
+}
+
+#[test]
+fn what_was_disabled_by_hand_is_enabled_and_what_was_added_stays() {
+    let fake = member();
+    call(&fake, json!({}));
+    section(
+        &mut fake.machine(),
+        backup::JOBS,
+        "vzdump: sddc-nightly",
+        "set",
+        &[("enabled", "0"), ("exclude", "100")],
+    );
+    section(&mut fake.machine(), mail::TARGETS, "smtp: sddc-mail", "set", &[("disable", "true")]);
+    section(
+        &mut fake.machine(),
+        mail::TARGETS,
+        "matcher: sddc-all",
+        "set",
+        &[("target", "chat"), ("match-severity", "error")],
+    );
+    assert_eq!(call(&fake, json!({}))["did"].as_array().unwrap().len(), 3);
+    let [_, jobs, targets, _] = files(&fake);
+    assert!(jobs.contains("\tenabled 1\n") && jobs.contains("\texclude 100\n"), "{jobs}");
+    assert!(
+        targets.contains("\tmatch-severity error\n\ttarget chat\n\ttarget sddc-mail\n")
+            && !targets.contains("disable"),
+        "{targets}"
+    );
+}
+
+#[test]
+fn a_test_message_is_sent_until_the_server_takes_it_and_again_when_the_login_changes() {
+    let fake = member();
+    fake.write(REFUSING, "");
+    for _ in 0..2 {
+        let msg = call(&fake, json!({}))["msg"].to_string();
+        assert!(msg.contains("the mail server did not take the test message: 535 bad login"), "{msg}");
+    }
+    std::fs::remove_file(fake.path(REFUSING)).unwrap();
+    assert_eq!(call(&fake, json!({}))["did"], json!(["send a test message from pve1"]));
+    let mut other = all(json!({})).params["mail"].clone();
+    other["password"] = json!("another");
+    assert_eq!(call(&fake, json!({"mail": other}))["did"][1], "send a test message from pve1");
+    call(&fake, json!({"mail": {"to": ["a@example.org"], "server": "10.88.0.25", "port": 587}}));
+    assert!(!files(&fake).concat().contains("jane") && !files(&fake).concat().contains("another"));
+}
+
+#[test]
+fn a_port_that_proxmox_ve_takes_for_a_text_is_sent_again() {
+    let (fake, mut left) = (member(), 2);
+    fake.on(move |_, cmd| {
+        (left > 0 && cmd.line().contains("--port")).then(|| {
+            left -= 1;
+            let stderr = "error: invalid type: string \"587\", expected u16\n".to_owned();
+            Ok(Output { code: Some(255), stdout: String::new(), stderr })
+        })
+    });
+    assert_eq!(call(&fake, json!({})).get("changed"), Some(&json!(true)));
+    assert_eq!(fake.calls().iter().filter(|call| call.contains("--port")).count(), 3);
+}
+
+#[test]
+fn what_is_not_named_stays_and_what_is_absent_goes() {
+    let fake = member();
+    call(&fake, json!({}));
+    assert_eq!(
+        fields(called(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle"}))))["changed"],
+        false
+    );
+    let absent =
+        json!({"migration_network": "absent", "mail": {"state": "absent"}, "backup_storage": "absent"});
+    assert_eq!(call(&fake, absent.clone())["changed"], true);
+    assert_eq!(files(&fake), ["migration: type=insecure\n", "", "", ""]);
+    assert_eq!(call(&fake, absent)["changed"], false);
+}
+
+#[test]
+fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+    let whole = member();
+    call(&whole, json!({}));
+    for number in 1.. {
+        let fake = member();
+        // The checks run in threads, which outlive a panic.
+        if killed_at(&fake, number, |node| called(run, node, &all(json!({}))))
+            .is_some_and(|ended| ended.contains_key("changed"))
+        {
+            assert!(number > 5);
+            break;
+        }
+        assert!(call(&fake, json!({})).contains_key("changed"), "killed at {number}");
+        assert_eq!(files(&fake), files(&whole), "killed at {number}");
+    }
+}
+
+/// What a check of the cluster finds of a job, where guests 100 to 103 have these backups: node, guest, age in days.
+fn overdue(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<String> {
+    let fake = member();
+    (100..104).for_each(|vmid| fake.machine().put_guest(vmid, "lxc", "pve1", "memory: 64\n"));
+    fake.write(backup::JOBS, format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")));
+    fake.write("/etc/pve/user.cfg", "pool:web::101::\n");
+    fake.write("/var/log/pve/tasks/active", tasks);
+    let today = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs() / DAY;
+    for place in ["pve1-nas", "pve1-local", "pve2-local"] {
+        let there = backups.iter().filter(|backup| backup.0 == place);
+        let there: Vec<String> = there
+            .map(|(_, vmid, age)| json!({"vmid": vmid, "ctime": (today - age) * DAY + 5}).to_string())
+            .collect();
+        fake.write(&format!("/backups/{place}"), there.join(","));
+    }
+    let node = fake.node();
+    let found = overdue::look(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
+    let found = formats::check::Selection::default().judge(&overdue::CHECK, found);
+    assert_eq!(found.severity, formats::finding::Severity::Warning);
+    let words = found.finding.split(' ');
+    Some(
+        words
+            .map(|word| if word.contains("T00:00:05Z") { "DATE)" } else { word })
+            .collect::<Vec<_>>()
+            .join(" "),
+    )
+}
+
+#[test]
+fn guests_whose_last_backup_was_missed_are_named() {
+    let backups = [("pve1-nas", 100, 0), ("pve1-nas", 100, 9), ("pve1-nas", 101, 1), ("pve1-nas", 102, 3)];
+    let found = |job: &str, tasks: &str| overdue(job, &backups, tasks);
+    let named =
+        |guests: &str| Some(format!("guests without a recent backup on nas (job j, at 00:00): {guests}"));
+    let ended = "UPID:pve1:1:2:3:vzdump::root@pam: 1 6A61F1E0 OK\n";
+    assert_eq!(found("storage nas, all 1", ended), named("101 (last DATE) 102 (last DATE) 103 (none yet)"));
+    let running = "UPID:pve1:1:2:3:vzdump::root@pam: 0\n";
+    assert_eq!(found("storage nas, all 1, exclude 103", running), named("102 (last DATE)"));
+    assert_eq!(found("storage nas, pool web", ""), named("101 (last DATE)"));
+    assert_eq!(found("storage nas, vmid 100,200", "").unwrap(), "");
+    for job in ["storage nas, all 1, enabled 0", "storage nas, all 1, node pve2", "storage nas, vmid 200"] {
+        assert_eq!(found(job, ""), None, "{job}");
+    }
+}
+
+#[test]
+fn a_backup_on_the_disk_of_another_node_counts_and_a_storage_that_is_gone_is_not_taken_for_empty() {
+    assert_eq!(
+        overdue("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "").unwrap(),
+        ""
+    );
+    let gone =
+        "the backups of job j are not known: pve1 can't read the storage gone: storage 'gone' is not online";
+    assert_eq!(overdue("storage gone, all 1", &[], "").unwrap(), gone);
+}

@@ -1,0 +1,138 @@
+//! Which guests of a node lack the backup that their job should have made by now. Proxmox VE's own list of guests without a backup knows
+//! only jobs, also those that fail each night.
+
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+
+use formats::check::Check;
+use formats::facts::NodeFacts;
+use formats::finding::Finding;
+use formats::ha_config::Section;
+use formats::user_config::UserConfig;
+use formats::{dates, storages};
+use host::Node;
+use tools::calendar;
+
+use super::backup::{self, Backup};
+use super::checks::storage_list;
+use crate::access;
+
+/// The node's tasks: one that runs has its id and one more word (PVE/INotify.pm, `write_active_workers`).
+const TASKS: &str = "/var/log/pve/tasks/active";
+/// Seconds until a job that is due runs: the scheduler looks once a minute.
+const START: u64 = 120;
+
+/// The check.
+pub const CHECK: Check = Check::warning(
+    "backups-recent",
+    "Each guest of an enabled backup job has a backup on the job's storage from the last time that the job was due, or from the time \
+     before while a backup runs on its node. Only with C(backups), as in C(sddc.pve.check).",
+    (),
+);
+
+/// Looks at the guests of this node; nothing where none of them has a job.
+pub fn look(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
+    let jobs = match covered(node, facts) {
+        Ok(jobs) if jobs.is_empty() => return None,
+        Ok(jobs) => jobs,
+        Err(error) => return Some(Err(error)),
+    };
+    let mut problems = Vec::new();
+    for (job, guests) in &jobs {
+        let problem = problem(node, facts, job, guests);
+        problems.extend(
+            problem.unwrap_or_else(|error| {
+                Some(format!("the backups of job {} are not known: {error:#}", job.id))
+            }),
+        );
+    }
+    let hint = "the node's task history says why a backup failed; to make one now, choose Run now under Datacenter, Backup";
+    Some(Finding::failed_if_any(&problems, hint))
+}
+
+/// The enabled jobs, each with its guests on this node (PVE/VZDump.pm, `get_included_guests`).
+fn covered(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u32>)>> {
+    let mut found = Vec::new();
+    for job in backup::jobs(node)? {
+        let is_here = job.value("node").is_none_or(|name| name == facts.node);
+        if job.value("enabled") == Some("0") || !is_here || job.value("storage").is_none() {
+            continue;
+        }
+        let pool = match job.value("pool") {
+            Some(pool) => {
+                let users = node.read_bytes(access::USERS)?.unwrap_or_default();
+                Some(
+                    UserConfig::parse(&String::from_utf8_lossy(&users))
+                        .pools
+                        .remove(pool)
+                        .unwrap_or_default(),
+                )
+            }
+            None => None,
+        };
+        let is_covered = |vmid: &u32| {
+            let vmid = vmid.to_string();
+            match &pool {
+                Some(pool) => pool.contains(&vmid),
+                None if job.value("vmid").is_some() => job.list("vmid").contains(&&*vmid),
+                None => job.value("all") == Some("1") && !job.list("exclude").contains(&&*vmid),
+            }
+        };
+        let guests: Vec<u32> = facts.guests.iter().map(|guest| guest.vmid).filter(is_covered).collect();
+        if !guests.is_empty() {
+            found.push((job, guests));
+        }
+    }
+    Ok(found)
+}
+
+/// The guests that one job has missed, in a sentence.
+fn problem(node: &Node, facts: &NodeFacts, job: &Section, guests: &[u32]) -> anyhow::Result<Option<String>> {
+    let [storage, schedule] = ["storage", "schedule"].map(|key| job.value(key).unwrap_or_default());
+    let mut backups = backup::stored(node, &facts.node, storage)?;
+    let mut late = overdue(node, schedule, guests, &backups)?;
+    // A guest that has moved has left its backups on the disk of another node.
+    let list = storage_list(node)?;
+    for other in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
+        let has_own = storages::of_node(&list, other).contains(&(storage.to_owned(), false));
+        if !late.is_empty() && has_own {
+            backups.extend(backup::stored(node, other, storage)?);
+            late = overdue(node, schedule, guests, &backups)?;
+        }
+    }
+    let word = |(vmid, last): (&u32, &Option<u64>)| match last {
+        Some(last) => format!("{vmid} (last {})", dates::utc(*last)),
+        None => format!("{vmid} (none yet)"),
+    };
+    let named: Vec<String> = late.iter().map(word).collect();
+    Ok((!named.is_empty()).then(|| {
+        format!(
+            "guests without a recent backup on {storage} (job {}, at {schedule}): {}",
+            job.id,
+            named.join(", ")
+        )
+    }))
+}
+
+/// The guests whose newest backup is too old, with its time.
+fn overdue(
+    node: &Node,
+    schedule: &str,
+    guests: &[u32],
+    backups: &[Backup],
+) -> anyhow::Result<BTreeMap<u32, Option<u64>>> {
+    let newest = |vmid: u32| {
+        backups.iter().filter(|backup| backup.vmid == Some(vmid)).filter_map(|backup| backup.ctime).max()
+    };
+    let mut late: BTreeMap<u32, Option<u64>> = guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
+    let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
+    let tasks = node.read_bytes(TASKS)?.unwrap_or_default();
+    let is_running = String::from_utf8_lossy(&tasks)
+        .lines()
+        .any(|line| line.contains(":vzdump:") && line.split(' ').count() == 2);
+    let made: Vec<u64> = late.values().flatten().copied().collect();
+    let due: BTreeMap<_, _> =
+        made.iter().zip(calendar::after(node, schedule, 1 + u8::from(is_running), &made)?).collect();
+    late.retain(|_, last| last.is_none_or(|last| due[&last].is_some_and(|due| due + START <= now)));
+    Ok(late)
+}

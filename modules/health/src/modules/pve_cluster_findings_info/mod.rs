@@ -1,0 +1,181 @@
+//! `pve_cluster_findings_info`: what all nodes found of their cluster, causes first and each once. Runs on one member, which also
+//! compares what the members see.
+
+pub mod spec;
+
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use formats::facts::NodeFacts;
+use formats::finding::{Finding, Severity};
+use formats::inventory::WantedNode;
+use formats::inventory::hosts::{self, Host};
+use host::{Deadline, Node};
+use membership::modules::pve_inventory_info;
+use serde_json::{Map, Value, json};
+use tools::names;
+
+use crate::causes::{self, Observed};
+use crate::validate::{self, Expected, View};
+use spec::{Args, Reported};
+
+/// The module.
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+
+/// What can only be judged with the inventory and all views at hand.
+const COMPARED: [&str; 4] = ["members-complete", "replicated", "views-complete", "views-agree"];
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    let faults: Vec<String> = args.hosts.iter().filter_map(pve_inventory_info::spec::fault).collect();
+    if !faults.is_empty() {
+        return Err(Failure::new(faults.join("; ")));
+    }
+    let hosts: Vec<Host> = args.hosts.into_iter().map(Host::from).collect();
+    let nodes = hosts::nodes(&hosts, &args.cluster_name);
+    let mut seen: Vec<Observed> =
+        hosts.iter().zip(&nodes).map(|(host, node)| seen_on(host, node, args.seen.get(&host.host))).collect();
+    let expected = Expected {
+        cluster_name: args.cluster_name.clone(),
+        nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
+        views: Some(args.seen.values().filter_map(|report| report.view.clone()).collect::<Vec<View>>()),
+        skip: validate::checks()
+            .iter()
+            .map(|check| check.id.to_owned())
+            .filter(|id| !COMPARED.contains(&id.as_str()))
+            .collect(),
+        ignore: args.ignore.clone(),
+        is_read_only: is_check,
+        ..Expected::default()
+    };
+    compare(node, &mut seen, &expected, Duration::from_secs(args.timeout))?;
+
+    let problems = causes::problems(&seen, &args.ignore);
+    let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
+    let mut shown = causes::lines(&problems, seen.iter().filter(|node| node.facts.is_some()).count());
+    let cluster = &args.cluster_name;
+    if errors > 0 && !args.report_only {
+        let count = if errors == 1 { "1 problem".to_owned() } else { format!("{errors} problems") };
+        let msg = format!("{cluster} is not healthy: {count}, see above");
+        return Err(Failure::new(msg).with("shown", shown.join("\n")));
+    }
+    let msg = match errors {
+        0 => format!("{cluster} is healthy: {}", size(&seen)),
+        _ => format!("{cluster} is not healthy"),
+    };
+    shown.push(msg.clone());
+    let outcome = Outcome::unchanged(msg).with("ok", errors == 0).with("findings", &problems);
+    let outcome = outcome.with("checks", checks(&seen)).with("passed", passed(&seen));
+    let outcome = outcome.with_fields(pve_inventory_info::fields_of(&hosts, &nodes));
+    Ok(if args.report_only { outcome } else { outcome.with("shown", shown.join("\n")) })
+}
+
+/// A host as the inventory and its own look have it.
+fn seen_on(host: &Host, node: &WantedNode, report: Option<&Reported>) -> Observed {
+    let facts: Option<NodeFacts> = host.info.as_deref().cloned();
+    let (mut checks, msg) = report
+        .map(|report| (report.checks.clone(), report.msg.clone()))
+        .unwrap_or_else(|| (Vec::new(), "outside of --limit".to_owned()));
+    let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(Finding::is_fatal);
+    if facts.is_some() && is_unproven {
+        let finding = Finding::failed(msg.clone(), "see \"journalctl -u corosync\" on the node");
+        checks.push(Finding::of_check(causes::UNPROVEN, Severity::Error, finding));
+    }
+    Observed { node: node.name.clone(), facts, checks, silence: msg }
+}
+
+/// Compares on this member what all of them see.
+fn compare(node: &Node, seen: &mut [Observed], expected: &Expected, limit: Duration) -> anyhow::Result<()> {
+    let is_member = |facts: &NodeFacts| {
+        facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
+    };
+    let own = names::own_name(node)?;
+    let is_own =
+        |one: &&mut Observed| one.facts.as_ref().is_some_and(|facts| facts.node == own && is_member(facts));
+    let is_whole = seen.iter().all(|node| node.facts.is_some());
+    let Some(here) = seen.iter_mut().find(is_own) else { return Ok(()) };
+    // Nobody waits for a node that is off.
+    let limit = if is_whole { limit } else { Duration::ZERO };
+    let look = validate::wait_until_good(node, expected, Duration::ZERO, Deadline::after(node, limit))?.look;
+    for check in look.checks.into_iter().filter(|check| COMPARED.contains(&check.id.as_str())) {
+        match here.checks.iter_mut().find(|made| made.id == check.id) {
+            Some(made) => *made = check,
+            None => here.checks.push(check),
+        }
+    }
+    Ok(())
+}
+
+/// `3 nodes, 3 of 3 votes`.
+fn size(seen: &[Observed]) -> String {
+    let nodes = if seen.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", seen.len()) };
+    let votes = seen.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
+    match votes {
+        Some(votes) => format!("{nodes}, {} of {} votes", votes.total_votes, votes.expected_votes),
+        None => nodes,
+    }
+}
+
+fn checks(seen: &[Observed]) -> Map<String, Value> {
+    seen.iter().map(|node| (node.node.clone(), json!(node.checks))).collect()
+}
+
+/// Nodes that answered, and failed no check but for warnings.
+fn passed(seen: &[Observed]) -> Vec<&str> {
+    let is_good = |node: &&Observed| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
+    seen.iter().filter(is_good).map(|node| node.node.as_str()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::calling::{called, fields, invocation};
+    use fake::{Fake, golden};
+
+    use super::*;
+
+    fn findings(others: Value, more: Value) -> Map<String, Value> {
+        let fake =
+            Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
+        let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
+        let call = invocation(
+            &crate::modules::pve_cluster_validate::MODULE,
+            json!({"cluster_name": "oracle", "report_only": true}),
+        );
+        let look = fields(called(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
+        let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": look["info"]})];
+        let mut seen = json!({"pve1": {"checks": look["checks"], "view": look["view"], "ok": true}});
+        for (host, report) in others.as_object().unwrap() {
+            hosts.push(json!({"host": host, "reached_at": "10.88.0.12"}));
+            seen[host] = report.clone();
+        }
+        let mut args = json!({"cluster_name": "oracle", "hosts": hosts, "seen": seen, "timeout": 1});
+        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    }
+
+    #[test]
+    fn a_healthy_cluster_is_one_line() {
+        let result = findings(json!({}), json!({}));
+        assert_eq!(result["shown"], "oracle is healthy: 1 node, 1 of 1 votes");
+        assert_eq!((&result["ok"], &result["findings"]), (&json!(true), &json!([])));
+        assert_eq!(result["host_of"], json!({"pve1": "pve1"}));
+        assert_eq!(result["passed"], json!(["pve1"]));
+    }
+
+    #[test]
+    fn a_node_that_does_not_answer_fails_the_task_with_one_problem_and_no_other_field() {
+        let off = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
+        let result = findings(off.clone(), json!({}));
+        assert_eq!(result["msg"], "oracle is not healthy: 1 problem, see above");
+        assert!(
+            result["shown"].as_str().unwrap().starts_with("ERROR pve2 is in the inventory"),
+            "{result:?}"
+        );
+        assert_eq!(result.len(), 3, "{result:?}");
+        let report = findings(off.clone(), json!({"report_only": true}));
+        assert_eq!(report["findings"][0]["follows"][0]["id"], "members-complete");
+        assert_eq!(report["passed"], json!([]));
+        assert_eq!(findings(off, json!({"ignore": ["node-off"]}))["ok"], true);
+    }
+}

@@ -1,0 +1,338 @@
+//! The checks of a cluster whose nodes have Ceph, from one answer of `ceph status`.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use formats::check::{Check, Selection};
+use formats::finding::Finding;
+use host::Node;
+use serde_json::Value;
+use tools::ceph;
+
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+
+/// Checks that run where Ceph is in use.
+pub(super) const CHECKS: &[Check<Look>] = &[
+    Check::error(
+        "ceph-monitors",
+        "Ceph answers, every monitor has quorum, and their clocks agree. All Ceph checks run only where Ceph is in use.",
+        monitors,
+    ),
+    Check::error("ceph-osds", "Every OSD is up and in.", osds),
+    Check::error("ceph-data", "All data can be read and written, and none is damaged.", |ceph| {
+        placement_groups(ceph, "ceph-data")
+    }),
+    Check::error(
+        "ceph-copies",
+        "All data has all its copies. Ceph restores missing ones by itself, where there is space.",
+        |ceph| placement_groups(ceph, "ceph-copies"),
+    ),
+    Check::error("ceph-space", "No OSD, pool or monitor is nearly full.", |ceph| {
+        health(ceph, "ceph-space", "add disks (pve_ceph_osds), or remove what is not needed")
+    }),
+    Check::warning("ceph-health", "Ceph has no other warnings.", |ceph| health(ceph, "ceph-health", DETAIL)),
+];
+
+const DETAIL: &str = "\"ceph health detail\" says more";
+const SILENT: &str = "Ceph does not answer";
+
+/// Checks of Ceph's own (its manual, "Health checks") by how they begin, each with the check here that reports it.
+const OWN: [(&str, &str); 21] = [
+    ("MON_DOWN", "ceph-monitors"),
+    ("MON_CLOCK_SKEW", "ceph-monitors"),
+    ("OSD_DOWN", "ceph-osds"),
+    ("OSD_HOST_DOWN", "ceph-osds"),
+    ("OSD_ROOT_DOWN", "ceph-osds"),
+    ("SLOW_OPS", "ceph-osds"),
+    ("PG_AVAILABILITY", "ceph-data"),
+    ("PG_DEGRADED", "ceph-copies"),
+    ("PG_DAMAGED", "ceph-data"),
+    ("PG_RECOVERY_FULL", "ceph-space"),
+    ("PG_BACKFILL_FULL", "ceph-space"),
+    ("OBJECT_UNFOUND", "ceph-data"),
+    ("FS_DEGRADED", "ceph-data"),
+    ("MDS_ALL_DOWN", "ceph-data"),
+    ("OSD_FULL", "ceph-space"),
+    ("OSD_NEARFULL", "ceph-space"),
+    ("OSD_BACKFILLFULL", "ceph-space"),
+    ("POOL_FULL", "ceph-space"),
+    ("POOL_NEAR", "ceph-space"),
+    ("POOL_BACKFILL", "ceph-space"),
+    ("MON_DISK_", "ceph-space"),
+];
+
+/// What a check has to look at.
+pub(super) struct Subject<'a> {
+    node: &'a Node,
+    /// The output of `ceph status`, or why there is none.
+    status: anyhow::Result<Value>,
+    /// Read only when something is wrong.
+    tree: OnceCell<Value>,
+    timeout: Duration,
+}
+
+/// Asks Ceph once for all checks; none runs where Ceph is not in use, or all are to be skipped.
+pub(super) fn run(node: &Node, selection: Selection<'_>, timeout: Duration) -> Vec<Finding> {
+    if selection.skips_all(CHECKS) {
+        return Vec::new();
+    }
+    let Some(status) = ceph::status(node, timeout).transpose() else { return Vec::new() };
+    selection.run(CHECKS, &Subject { node, status, tree: OnceCell::new(), timeout })
+}
+
+fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
+    match &ceph.status {
+        Ok(status) => ceph.warnings(status, "ceph-monitors", DETAIL).unwrap_or_else(|| {
+            Finding::passed(format!("{} monitors", number(&status["monmap"]["num_mons"])))
+        }),
+        Err(error) => Finding::failed(
+            format!("{error:#}"),
+            "bring up the nodes with monitors; \"ceph -s\" answers when most of them are there",
+        ),
+    }
+}
+
+fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    let down = "\"ceph osd tree\" shows where it is: \"systemctl reset-failed; systemctl start ceph-osd@ID\" there, or, if its disk has died, \
+                sddc.pve.ceph -e pve_ceph_replace=ID";
+    let out = "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, sddc.pve.ceph -e \
+               pve_ceph_drain=osd.ID removes it";
+    if let Some(failed) = ceph.warnings(status, "ceph-osds", down) {
+        return failed;
+    }
+    let [all, up, within] =
+        ["num_osds", "num_up_osds", "num_in_osds"].map(|key| number(&status["osdmap"][key]));
+    if up < all || within < all {
+        let all = all.saturating_sub(ceph.tree().iter().filter(|osd| waits(osd)).count() as u64);
+        if up < all || within < all {
+            let hint = if up < all { down } else { out };
+            let finding = format!("of {all} OSDs {up} are up and {within} in");
+            return Finding::failed_by(finding, hint, ceph.lost_hosts(status));
+        }
+    }
+    Finding::passed(format!("{all} OSDs"))
+}
+
+fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    if let Some(failed) = ceph.warnings(status, id, DETAIL) {
+        return failed;
+    }
+    // Ceph complains after a minute only.
+    let all = number(&status["pgmap"]["num_pgs"]);
+    let mut found = Vec::new();
+    for state in status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten() {
+        let name = state["state_name"].as_str().unwrap_or_default();
+        if fault(name) == Some(id) {
+            found.push(format!("{} of {all} placement groups are {name}", number(&state["count"])));
+        }
+    }
+    if found.is_empty() {
+        return Finding::passed(format!("{all} placement groups"));
+    }
+    Finding::failed_by(found.join("; "), DETAIL, ceph.lost_hosts(status))
+}
+
+fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    ceph.warnings(status, id, hint).unwrap_or_else(|| Finding::passed(""))
+}
+
+impl Subject<'_> {
+    /// The failure of a check by those of Ceph's own warnings that belong to it; `None` without any.
+    fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
+        let (mut found, mut is_of_lost_host) = (Vec::new(), true);
+        for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
+            let own =
+                OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or("ceph-health", |(_, id)| id);
+            if own == id && check["muted"] != true {
+                is_of_lost_host &= OF_A_LOST_HOST.iter().any(|begin| name.starts_with(begin));
+                found.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
+            }
+        }
+        (!found.is_empty()).then(|| {
+            let about = if is_of_lost_host { self.lost_hosts(status) } else { Vec::new() };
+            Finding::failed_by(found.join("; "), hint, about)
+        })
+    }
+
+    fn tree(&self) -> &[Value] {
+        let read =
+            || ceph_json(self.node, &["osd", "tree", "--format", "json"], self.timeout)["nodes"].take();
+        self.tree.get_or_init(read).as_array().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    fn lost_hosts(&self, status: &Value) -> Vec<String> {
+        lost_hosts(self.node, status, self.tree(), self.timeout)
+    }
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_u64().unwrap_or(0)
+}
+
+/// The check that data in a state does not pass. Data that moves, as to a new disk, passes.
+fn fault(state: &str) -> Option<&'static str> {
+    let words: Vec<&str> = state.split('+').collect();
+    let is_lost = |word: &&str| {
+        ["inconsistent", "stale", "incomplete", "down"].contains(word) || word.ends_with("_unfound")
+    };
+    let lacks_copies = |word: &&str| ["degraded", "undersized"].contains(word);
+    match &words {
+        words if !words.contains(&"active") || words.iter().any(is_lost) => Some("ceph-data"),
+        words if words.iter().any(lacks_copies) => Some("ceph-copies"),
+        _ => None,
+    }
+}
+
+/// Health checks, by how they begin, that fail for as long as a host with daemons of Ceph is off.
+const OF_A_LOST_HOST: [&str; 13] = [
+    "MON_DOWN",
+    "OSD_DOWN",
+    "OSD_HOST_DOWN",
+    "OSD_ROOT_DOWN",
+    "SLOW_OPS",
+    "PG_AVAILABILITY",
+    "PG_DEGRADED",
+    "FS_DEGRADED",
+    "FS_WITH_FAILED_MDS",
+    "MDS_ALL_DOWN",
+    "MDS_INSUFFICIENT_STANDBY",
+    "MDS_UP_LESS_THAN_MAX",
+    "MGR_DOWN",
+];
+
+/// What Ceph answers; nothing where it does not.
+fn ceph_json(node: &Node, args: &[&str], timeout: Duration) -> Value {
+    let output = node.run(&ceph::patient(args, timeout)).ok().filter(|output| output.is_success());
+    output.and_then(|output| serde_json::from_str(output.stdout.trim()).ok()).unwrap_or_default()
+}
+
+/// Whether an OSD of the tree was destroyed, and its place waits for another disk.
+fn waits(osd: &Value) -> bool {
+    osd["type"] == "osd" && osd["status"] == "destroyed"
+}
+
+/// Hosts of monitors without quorum, and of OSDs that are down or out. Proxmox VE names a monitor after its node.
+fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) -> Vec<String> {
+    let mut lost = BTreeSet::new();
+    let dump = ceph_json(node, &["mon", "dump", "--format", "json"], timeout);
+    let in_quorum = status["quorum_names"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let monitors = dump["mons"].as_array().into_iter().flatten().map(|monitor| &monitor["name"]);
+    let names = |value: &Value| value.as_str().map(str::to_owned);
+    lost.extend(monitors.filter(|name| !in_quorum.contains(name)).filter_map(names));
+    let is_lost = |osd: &&Value| {
+        osd["type"] == "osd" && !waits(osd) && (osd["status"] != "up" || osd["reweight"] == 0.0)
+    };
+    for osd in tree.iter().filter(is_lost) {
+        let is_host = |host: &&Value| {
+            let children = host["children"].as_array();
+            host["type"] == "host" && children.is_some_and(|children| children.contains(&osd["id"]))
+        };
+        lost.extend(tree.iter().find(is_host).and_then(|host| names(&host["name"])));
+    }
+    lost.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+    use formats::finding::Status;
+
+    use super::*;
+
+    #[test]
+    fn data_that_moves_is_there() {
+        for (state, check) in [
+            ("active+clean+scrubbing+deep", None),
+            ("active+remapped+backfilling", None),
+            ("active+undersized+degraded", Some("ceph-copies")),
+            ("undersized+degraded+peered", Some("ceph-data")),
+            ("peering", Some("ceph-data")),
+            ("active+clean+inconsistent", Some("ceph-data")),
+            ("active+recovery_unfound+degraded", Some("ceph-data")),
+        ] {
+            assert_eq!(fault(state), check, "{state}");
+        }
+    }
+
+    const ASK: &str = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 status --format json";
+    const HEALTHY: &str = r#"{"health":{"status":"HEALTH_OK","checks":{}},"monmap":{"num_mons":3},
+        "osdmap":{"num_osds":3,"num_up_osds":3,"num_in_osds":3},
+        "pgmap":{"num_pgs":33,"pgs_by_state":[{"state_name":"active+clean","count":32},{"state_name":"active+clean+scrubbing","count":1}]}}"#;
+
+    fn look(status: &str, code: i32) -> Vec<Finding> {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
+        fake.answer(ASK, code, status);
+        run(&fake.node(), Selection::default(), Duration::from_secs(9))
+    }
+
+    #[test]
+    fn without_ceph_nothing_is_asked() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        assert!(
+            run(&fake.node(), Selection::default(), Duration::from_secs(9)).is_empty()
+                && fake.calls().is_empty()
+        );
+    }
+
+    #[test]
+    fn a_place_that_waits_for_a_disk_is_no_osd_that_is_down() {
+        let one_less =
+            HEALTHY.replace(r#""num_up_osds":3,"num_in_osds":3"#, r#""num_up_osds":2,"num_in_osds":2"#);
+        for (state, is_unmet) in [("destroyed", false), ("down", true)] {
+            let fake = Fake::standalone("pve1", "10.88.0.11");
+            fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
+            fake.answer(ASK, 0, &one_less);
+            let tree = format!(
+                r#"{{"nodes":[{{"id":-3,"type":"host","name":"pve2","children":[1]}},{{"id":1,"type":"osd","status":"{state}","reweight":0}}]}}"#
+            );
+            fake.answer(&ASK.replace("status", "osd tree"), 0, &tree);
+            let checks = run(&fake.node(), Selection::default(), Duration::from_secs(15));
+            let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
+            assert_eq!(osds.is_unmet(), is_unmet, "{osds:?}");
+        }
+    }
+
+    #[test]
+    fn each_check_passes_and_fails() {
+        assert!(look(HEALTHY, 0).iter().all(|check| check.status == Status::Passed));
+        let health = |name: &str| {
+            HEALTHY.replace(
+                r#""checks":{}"#,
+                &format!(r#""checks":{{"{name}":{{"summary":{{"message":"m"}}}}}}"#),
+            )
+        };
+        let cases = [
+            ("ceph-monitors", health("MON_CLOCK_SKEW")),
+            ("ceph-osds", health("OSD_DOWN")),
+            ("ceph-osds", HEALTHY.replace(r#""num_up_osds":3"#, r#""num_up_osds":2"#)),
+            ("ceph-osds", HEALTHY.replace(r#""num_in_osds":3"#, r#""num_in_osds":2"#)),
+            ("ceph-data", health("PG_AVAILABILITY")),
+            ("ceph-data", HEALTHY.replace("active+clean\"", "active+clean+inconsistent\"")),
+            ("ceph-copies", health("PG_DEGRADED")),
+            ("ceph-copies", HEALTHY.replace("active+clean\"", "active+undersized\"")),
+            ("ceph-space", health("OSD_NEARFULL")),
+            ("ceph-health", health("MGR_MODULE_DEPENDENCY")),
+        ];
+        for (id, status) in cases {
+            let unmet: Vec<String> = look(&status, 0)
+                .iter()
+                .filter(|check| check.is_unmet())
+                .map(|check| check.id.clone())
+                .collect();
+            assert_eq!(unmet, [id], "{status}");
+        }
+        // Nobody has to start one that runs.
+        let out = look(&HEALTHY.replace(r#""num_in_osds":3"#, r#""num_in_osds":2"#), 0);
+        assert!(out[1].hint.contains("ceph osd in ID"), "{out:?}");
+        let silent = look("", 1);
+        assert!(
+            silent[0].is_fatal() && silent[1..].iter().all(|check| check.status == Status::Skipped),
+            "{silent:?}"
+        );
+    }
+}

@@ -1,0 +1,160 @@
+//! The checks of a cluster with resources of high availability: whether its manager is at work, and whether what was looked at before it
+//! was switched on still holds.
+
+use std::time::Duration;
+
+use formats::check::{Check, describe};
+use formats::facts::{ClusterConfig, NodeFacts};
+use formats::finding::Finding;
+use ha::Config;
+use ha::checks::{CHECKS, Subject};
+use host::Node;
+use tools::lrm::Manager;
+
+use super::Expected;
+
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+
+/// What can only be checked once high availability is in use.
+const MANAGER: Check<Look> = Check::error(
+    "ha-manager",
+    "The manager of high availability is active and armed, has picked up every resource, and has given up on none.",
+    manager,
+);
+
+/// What is checked.
+pub(super) fn checks() -> Vec<Check> {
+    describe(&table())
+}
+
+/// Runs all of them; none where high availability has no resources, or all are to be skipped.
+pub(super) fn run(
+    node: &Node,
+    facts: &NodeFacts,
+    cluster: &ClusterConfig,
+    expected: &Expected,
+    timeout: Duration,
+) -> Vec<Finding> {
+    let (selection, table) = (expected.selection(), table());
+    if selection.skips_all(&table) {
+        return Vec::new();
+    }
+    let config = match Config::read(node) {
+        Ok(config) if config.resources.is_empty() => return Vec::new(),
+        Ok(config) => config,
+        Err(error) => return vec![selection.judge(&MANAGER, Err(error))],
+    };
+    let views = expected.views.iter().flatten();
+    let memory = views.filter_map(|view| Some((view.node.clone(), view.memory_available?)));
+    selection
+        .run(&table, &Subject { node, facts, cluster, config: &config, memory: memory.collect(), timeout })
+}
+
+fn table() -> Vec<Check<Look>> {
+    [&[MANAGER], CHECKS].concat()
+}
+
+fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let manager = Manager::read(node)?;
+    if manager.is_disarmed() {
+        return Finding::failed(
+            "high availability is disarmed: nothing is started elsewhere when a node fails",
+            "ha-manager crm-command arm-ha",
+        );
+    }
+    if !manager.is_at_work(node) {
+        return Finding::failed(
+            "no manager of high availability is active",
+            "it begins some 20 s after the first resource: see \"systemctl status pve-ha-crm\" on each node",
+        );
+    }
+    let managed = config.resources.iter().filter(|resource| resource.state() != "ignored");
+    let (mut waiting, mut given_up) = (Vec::new(), Vec::new());
+    for sid in managed.map(formats::ha_config::Section::sid) {
+        match manager.state_of(&sid) {
+            None => waiting.push(sid),
+            Some(state @ ("error" | "recovery")) => given_up.push(format!("{sid} ({state})")),
+            Some(_) => {}
+        }
+    }
+    if !given_up.is_empty() {
+        return Finding::failed_by(
+            format!("it can't run {}", given_up.join(", ")),
+            "see \"journalctl -u pve-ha-lrm\" on its node; once the cause is repaired, set the resource's state to \
+             disabled, then to started",
+            cluster.offline(),
+        );
+    }
+    if !waiting.is_empty() {
+        return Finding::failed(
+            format!("the manager has not picked up {}", waiting.join(", ")),
+            "it does so every 10 s: see \"journalctl -u pve-ha-crm\" on the master",
+        );
+    }
+    Finding::passed(format!("{} resources", config.resources.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::{Fake, golden};
+    use observe::gather::gather;
+
+    use super::*;
+    use crate::validate::View;
+
+    const LIMIT: Duration = Duration::from_secs(9);
+    const NOW: u64 = 1_795_359_600;
+
+    fn look(resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
+        let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+        let fake = Fake::member("pve1", "10.88.0.11", &conf);
+        fake.machine().put_guest(100, "lxc", "pve1", "memory: 900\n");
+        fake.write("/etc/pve/ha/resources.cfg", resources);
+        fake.write("/etc/pve/ha/manager_status", status);
+        let node = fake.node();
+        let facts = gather(&node, LIMIT);
+        run(&node, &facts, facts.cluster.as_ref().unwrap(), expected, LIMIT)
+    }
+
+    #[test]
+    fn without_resources_nothing_is_asked() {
+        assert!(look("", "", &Expected::default()).is_empty());
+    }
+
+    #[test]
+    fn the_manager_is_at_work_on_every_resource() {
+        let status = |rest: &str, time: u64| format!(r#"{{"master_node":"pve2","timestamp":{time}{rest}}}"#);
+        let service =
+            |state: &str| format!(r#","service_status":{{"ct:100":{{"node":"pve1","state":"{state}"}}}}"#);
+        let disarmed = r#","disarm":{"mode":"freeze","state":"disarmed"}"#;
+        for (status, text) in [
+            (status(&service("started"), NOW), ""),
+            (String::new(), "no manager"),
+            (status(&service("started"), NOW - 130), "no manager"),
+            (status("", NOW), "has not picked up ct:100"),
+            (status(&service("error"), NOW), "can't run ct:100 (error)"),
+            (status(disarmed, NOW), "is disarmed"),
+        ] {
+            let check = look("ct: 100\n\n", &status, &Expected::default()).remove(0);
+            assert_eq!(check.is_fatal(), !text.is_empty(), "{check:?}");
+            assert!(check.finding.contains(text), "{text}: {check:?}");
+        }
+    }
+
+    #[test]
+    fn who_compares_views_knows_how_much_memory_is_left() {
+        let view = |name: &str, memory| View {
+            node: name.into(),
+            memory_available: Some(memory),
+            ..View::default()
+        };
+        let memory = |views| {
+            let expected = Expected { views, ..Expected::default() };
+            let checks = look("ct: 100\n\n", "", &expected);
+            checks.into_iter().find(|check| check.id == "ha-memory").unwrap().finding
+        };
+        assert!(memory(None).contains("not known"));
+        assert_eq!(memory(Some(vec![view("pve2", 1000)])), "");
+        assert!(memory(Some(vec![view("pve2", 800)])).contains("no room for ct:100 (900 MiB)"));
+    }
+}

@@ -1,0 +1,233 @@
+//! How tokens are read: as they were written, as they arrive, and not at all where something is wrong with them.
+
+use proptest::prelude::*;
+
+use super::pin::Family;
+use super::*;
+
+/// As the first program wrote it, which reads no other form.
+const FIRST: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/first.txt"));
+const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
+
+fn member(address: &str, pins: Vec<Pin>) -> Member {
+    Member { address: address.parse().unwrap(), port: None, pins }
+}
+
+fn context(addresses: &[&str]) -> Context {
+    let members = addresses.iter().map(|address| member(address, vec![Pin::Key(KEY.into())]));
+    Context { cluster: "sddc-cluster".into(), expires: 1_795_446_000, node: None, members: members.collect() }
+}
+
+fn three() -> Token {
+    Token::new(context(&["10.10.1.11", "10.10.1.12", "10.10.1.13"]))
+}
+
+fn text(token: &Token) -> String {
+    token.render().unwrap().expose_secret().to_owned()
+}
+
+fn is_same(token: &Token, text: &str) -> bool {
+    Token::parse(&text.into()).is_ok_and(|read| {
+        (&read.id, &read.context, read.seed) == (&token.id, &token.context, token.seed.clone())
+    })
+}
+
+fn error(text: &str) -> String {
+    Token::parse(&text.into()).map(drop).unwrap_err().to_string()
+}
+
+/// The first member's sshd has another port, for which the plain form has no room.
+fn three_compact() -> Token {
+    let mut token = three();
+    token.context.members[0].port = Some(2222);
+    token
+}
+
+#[test]
+fn a_token_is_short_enough_to_paste() {
+    assert_eq!(text(&three()).len(), 643);
+    assert_eq!(text(&three_compact()).len(), 273);
+}
+
+/// Programs in images know one form alone.
+#[test]
+fn a_new_token_has_the_form_that_every_program_reads() {
+    assert_eq!(text(&Token::parse(&FIRST.into()).unwrap()), FIRST.trim());
+    let text = text(&three());
+    let parts: Vec<&str> = text.split('.').collect();
+    let ["proxmox", id, seed, context, check] = parts[..] else { panic!("{text}") };
+    assert_eq!((id.len(), seed.len(), check.len()), (10, 43, 32));
+    let context: serde_json::Value = serde_json::from_slice(&base64::decode_url(context).unwrap()).unwrap();
+    assert_eq!(context["members"][0], serde_json::json!({"address": "10.10.1.11", "keys": [KEY]}));
+}
+
+#[test]
+fn a_token_shows_its_secret_nowhere() {
+    let token = three();
+    let (text, read) = (text(&token), Token::parse(&text(&token).into()).unwrap());
+    let secret = text.split('.').nth(2).unwrap();
+    assert!(!format!("{read:?}{}", read.public_key()).contains(secret));
+    assert!(text.starts_with(&format!("proxmox.{}.", token.id)) && root_keys::is_token_id(&token.id));
+}
+
+#[test]
+fn a_token_of_the_first_program_is_read() {
+    let token = Token::parse(&FIRST.into()).unwrap();
+    let key = |letters: &str| Pin::Key(format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letters}"));
+    let wanted = Context {
+        cluster: "oracle".into(),
+        expires: 1_795_446_000,
+        node: Some("pve4".into()),
+        members: vec![
+            member(
+                "10.88.0.11",
+                vec![
+                    key("AEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB"),
+                    key("AICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgIC"),
+                ],
+            ),
+            member("fd00::12", vec![key("AMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMD")]),
+        ],
+    };
+    assert_eq!((token.id.as_str(), &token.context), ("2hyai4ygjv", &wanted));
+    assert_eq!(
+        token.public_key(),
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFGdniog3HRiDY3fKWFfj1RkF3FcblERH9CuszYfdn0m"
+    );
+}
+
+#[test]
+fn a_token_is_read_as_it_arrives() {
+    let token = three_compact();
+    let compact = text(&token);
+    let first = Token::parse(&FIRST.into()).unwrap();
+    for (token, text) in [(&token, compact.as_str()), (&first, FIRST.trim())] {
+        let wrapped = |end: &str| -> String {
+            text.as_bytes().chunks(76).map(|line| String::from_utf8_lossy(line).into_owned() + end).collect()
+        };
+        for arrived in [
+            wrapped("\n"),
+            wrapped("\r\n"),
+            wrapped("\u{a0}\n> "),
+            wrapped("\u{200b}"),
+            format!("\u{feff}{text}\r\n"),
+            format!("\"{text}\""),
+            format!("„{text}“."),
+            format!("‘{text}’"),
+            format!("join_string: {text}"),
+            format!("        - {text}\n"),
+            format!("        \"{text}\"\n    ]\n}}\n"),
+            format!("The token of proxmox.example.com: {text}\n\nRegards, Ada"),
+            text.replace("--", "—").replace('-', "\u{2011}"),
+        ] {
+            assert!(is_same(token, &arrived), "{arrived:?}");
+        }
+    }
+}
+
+#[test]
+fn what_is_wrong_with_a_text_is_reported() {
+    let token = three_compact();
+    let text = text(&token);
+    let remedy = "take the whole text that pve_join_credential returned as join_string";
+    for (wrong, message) in [
+        (String::new(), "the text is not a join token, which begins with \"proxmox.\""),
+        (text.replace("proxmox", "k8s"), "the text is not a join token, which begins with \"proxmox.\""),
+        ("proxmox.abcdefghij".into(), "the token is truncated"),
+        (text[..40].into(), "the token is truncated"),
+        (text[..66].into(), "the token is truncated"),
+        (text[..text.len() - 1].into(), "the token is truncated, 272 of 273 characters are there"),
+        (text[..200].into(), "the token is truncated, 200 of 273 characters are there"),
+        (FIRST.trim()[..400].into(), "the token is truncated"),
+        (FIRST.trim()[..FIRST.trim().len() - 1].into(), "the token is truncated"),
+        (text.replacen(&token.id, "abcdefghij", 1), "the token was altered or damaged on its way"),
+        ("proxmox.".repeat(9000), "the text is too long for a join token"),
+    ] {
+        assert_eq!(error(&wrong), format!("{message}: {remedy}"), "{wrong}");
+    }
+}
+
+#[test]
+fn a_token_that_was_altered_anywhere_is_refused() {
+    let compact = text(&three_compact());
+    for text in [compact.as_str(), FIRST.trim()] {
+        for index in (0..text.len()).filter(|index| text.as_bytes()[*index] != b'.') {
+            for other in ["b", "c", "_", "!", "."] {
+                let mut altered = text.to_owned();
+                altered.replace_range(index..=index, other);
+                if altered != text {
+                    let error = error(&altered);
+                    assert!(!error.contains(&altered[20..40]), "{error}");
+                }
+            }
+        }
+    }
+}
+
+fn pins() -> impl Strategy<Value = Pin> {
+    (0..3, any::<[u8; 32]>()).prop_map(|(kind, bytes)| match kind {
+        0 => Pin::ed25519(&bytes),
+        1 => Pin::Fingerprint(Family::Rsa, bytes),
+        _ => Pin::Fingerprint(Family::Ecdsa, bytes),
+    })
+}
+
+fn members() -> impl Strategy<Value = Member> {
+    (any::<IpAddr>(), any::<Option<u16>>(), proptest::collection::vec(pins(), 0..4))
+        .prop_map(|(address, port, pins)| Member { address, port, pins })
+}
+
+fn contexts() -> impl Strategy<Value = Context> {
+    let node = proptest::option::of("[a-z][a-z0-9-]{0,62}");
+    (".{0,15}", any::<u32>(), node, proptest::collection::vec(members(), 0..20)).prop_map(
+        |(cluster, expires, node, members)| Context { cluster, expires: expires.into(), node, members },
+    )
+}
+
+proptest! {
+    #[test]
+    fn what_was_written_is_read_whatever_came_between(
+        context in contexts(), at in any::<Vec<(prop::sample::Index, char)>>(), end in "[^a-zA-Z0-9].*",
+    ) {
+        let token = Token::new(context);
+        let mut arrived: Vec<char> = text(&token).chars().collect();
+        // Whatever is no letter of a token may stand anywhere in it.
+        let strange = at.iter().filter(|(_, letter)| {
+            !letter.is_ascii_alphanumeric() && !"._-\u{2010}\u{2011}\u{2212}\u{2013}\u{2014}".contains(*letter)
+        });
+        for (index, letter) in strange {
+            arrived.insert(index.index(arrived.len()), *letter);
+        }
+        let arrived = arrived.into_iter().chain(end.chars()).collect::<String>();
+        prop_assert!(is_same(&token, &arrived), "{}", arrived);
+    }
+
+    #[test]
+    fn an_altered_character_is_refused(context in contexts(), at in any::<prop::sample::Index>(), by in 1..64usize) {
+        const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+        let mut altered = text(&Token::new(context)).into_bytes();
+        let at = at.index(altered.len());
+        if let Some(letter) = LETTERS.iter().position(|letter| *letter == altered[at]) {
+            altered[at] = LETTERS[(letter + by) % 64];
+            prop_assert!(Token::parse(&String::from_utf8(altered).unwrap().into()).is_err());
+        }
+    }
+}
+
+#[test]
+fn the_key_is_that_of_rfc_8032() {
+    // Section 7.1, test 1.
+    let hex = |text: &str| -> Vec<u8> {
+        (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    };
+    let seed = hex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60");
+    let mut token = three();
+    token.seed.copy_from_slice(&seed);
+    let public = hex("d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a");
+    let blob = base64::decode(token.public_key().strip_prefix("ssh-ed25519 ").unwrap()).unwrap();
+    assert_eq!(blob[blob.len() - 32..], public);
+    // What ssh-keygen -y prints for the private half is compared in the lab.
+    let private = token.private_key();
+    let read = PrivateKey::from_openssh(private.expose_secret()).unwrap();
+    assert_eq!(read.public_key().to_openssh().unwrap(), format!("{} {}", token.public_key(), token.id));
+}

@@ -1,0 +1,71 @@
+//! Notices that corosync has exited while this node waits for quorum. Nothing starts it again, so quorum would never come.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{panic, thread};
+
+use formats::corosync_conf::AUTHKEY;
+use host::deadline::Expired;
+use host::{Deadline, Node, Progress};
+use tools::{corosync_log, services};
+
+const LOOK: Duration = Duration::from_secs(1);
+const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// corosync does not run any more, for this reason.
+#[derive(Debug, thiserror::Error)]
+#[error("corosync has exited: {0}")]
+pub(super) struct Exited(String);
+
+/// Waits as `wait` does, unless corosync, which has been started, exits meanwhile.
+pub(super) fn while_running<T>(
+    node: &Node,
+    deadline: Deadline,
+    wait: impl Fn(Deadline) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    deadline.wait(node, "this node to have quorum", Duration::ZERO, || {
+        match wait(deadline.within(node, LOOK)).map_err(anyhow::Error::downcast::<Expired>) {
+            Ok(value) => Ok(Progress::Done(value)),
+            Err(Err(error)) => Err(error),
+            Err(Ok(_)) if ended_run(node).is_some() => Err(exited(node)),
+            Err(Ok(expired)) => Ok(Progress::Pending(expired.last)),
+        }
+    })
+}
+
+/// Runs a program that starts corosync and then waits for quorum without end. The flag is raised when corosync has exited.
+pub(super) fn beside<T>(
+    node: &Node,
+    program: impl FnOnce(&Arc<AtomicBool>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let (before, has_exited) = (ended_run(node), Arc::new(AtomicBool::new(false)));
+    let (running, ended) = mpsc::channel::<()>();
+    let outcome = thread::scope(|threads| {
+        let has_exited = &has_exited;
+        let watcher = threads.spawn(move || {
+            while ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
+                if node.exists(AUTHKEY) && ended_run(node).is_some_and(|run| run != 0 && Some(run) != before)
+                {
+                    return has_exited.store(true, Ordering::SeqCst);
+                }
+            }
+        });
+        let outcome = program(has_exited);
+        drop(running);
+        watcher.join().unwrap_or_else(|panic| panic::resume_unwind(panic));
+        outcome
+    });
+    if has_exited.load(Ordering::SeqCst) { Err(exited(node)) } else { outcome }
+}
+
+/// Says that corosync has exited, and why.
+pub(super) fn exited(node: &Node) -> anyhow::Error {
+    Exited(corosync_log::why_exited(node, TOOL_TIMEOUT)).into()
+}
+
+/// Of a systemd that does not answer nothing follows: the deadline still ends the wait.
+fn ended_run(node: &Node) -> Option<u64> {
+    services::ended_run(node, "corosync", TOOL_TIMEOUT).ok().flatten()
+}

@@ -1,0 +1,36 @@
+//! The Ansible modules of this area, one folder each.
+
+use ansible_module::Module;
+
+pub mod pve_cluster_create;
+pub mod pve_cluster_join;
+pub mod pve_cluster_member;
+pub mod pve_cluster_plan_info;
+pub mod pve_cluster_recover;
+pub mod pve_cluster_reset;
+pub mod pve_cluster_trust;
+pub mod pve_inventory_info;
+pub mod pve_join_credential;
+pub mod pve_join_credential_info;
+pub mod pve_leave_plan_info;
+pub mod pve_preflight;
+pub mod pve_qdevice;
+pub mod pve_reset_plan_info;
+
+/// Those of the program for nodes.
+pub static ON_NODES: &[&Module] = &[
+    &pve_preflight::MODULE,
+    &pve_cluster_create::MODULE,
+    &pve_cluster_join::MODULE,
+    &pve_cluster_member::MODULE,
+    &pve_cluster_plan_info::MODULE,
+    &pve_inventory_info::MODULE,
+    &pve_join_credential::MODULE,
+    &pve_join_credential_info::MODULE,
+    &pve_qdevice::MODULE,
+    &pve_cluster_trust::MODULE,
+    &pve_cluster_recover::MODULE,
+    &pve_leave_plan_info::MODULE,
+    &pve_reset_plan_info::MODULE,
+    &pve_cluster_reset::MODULE,
+];

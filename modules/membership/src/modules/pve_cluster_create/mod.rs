@@ -1,0 +1,119 @@
+//! `pve_cluster_create`: makes the first node a cluster of its own.
+
+mod plan;
+pub mod spec;
+
+use ansible_module::{Diff, Failure, Module, Outcome};
+use host::Node;
+use operation::Operation;
+use serde_json::{Value, json};
+use shell::operating::{Session, own_address};
+use shell::vocabulary::SIDE_EFFECTS;
+use tools::names;
+
+use crate::create::Request;
+use crate::{claim, effects};
+use plan::Plan;
+use spec::{Args, State};
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    if args.state != State::Present {
+        return keep(node, is_check, &args).map_err(refused);
+    }
+    let cluster_name = args.cluster_name.clone();
+    let target = |own: &str| request_target(&cluster_name, own);
+    let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
+    session.audit = args.audit;
+    if let Some(text) = session.unsettled.take() {
+        return Ok(session.outcome(true, text));
+    }
+    let name = session.facts.node.clone();
+    session.about(&cluster_name, None, vec![name.clone()]);
+    let what = format!("node {name:?} can't create cluster {cluster_name:?}");
+    let plan = plan::plan(&session.facts, &args).map_err(|faults| session.refusal(&what, &faults))?;
+    let address = own_address(&session.facts);
+    let outcome: Result<Outcome, Failure> = match plan {
+        Plan::Keep { differences } => {
+            let changed = session.attached.is_some();
+            session.warnings.extend(differences);
+            let msg = format!("node {name:?} is a quorate member of cluster {cluster_name:?}");
+            Ok(with_cluster(session.outcome(changed, msg), &seen(&session)))
+        }
+        Plan::Create { preview, .. } if is_check => {
+            let msg = format!("node {name:?} would create cluster {cluster_name:?}");
+            let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", preview));
+            let fingerprint = &session.facts.fingerprint;
+            Ok(with_cluster(
+                outcome,
+                &json!({ "cluster": cluster_name, "members": [name], "fingerprint": fingerprint }),
+            ))
+        }
+        Plan::Create { request, .. } => {
+            claim::check(node, args.claim.as_deref()).map_err(refused)?;
+            let result = session.perform(request)?;
+            let conf = node.read(formats::corosync_conf::SHARED_CONF)?.unwrap_or_default();
+            let msg = format!("node {name:?} created cluster {cluster_name:?}");
+            let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", conf));
+            Ok(with_cluster(outcome, &result))
+        }
+    };
+    let outcome = outcome?.with("address", address);
+    Ok(if outcome.diff.is_empty() {
+        outcome
+    } else {
+        outcome.diff(Diff::text(SIDE_EFFECTS, "", effects::OF_CREATION.concat()))
+    })
+}
+
+/// Keeps the node for one who is about to form a cluster, or gives it free. Lies below /run: no change of the node.
+fn keep(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
+    names::is_root(node)?;
+    let owner = args.claim.as_deref().unwrap_or_default();
+    match args.state {
+        _ if is_check => {}
+        State::Claimed => claim::take(node, owner, args.lifetime)?,
+        _ => claim::give_back(node, owner)?,
+    }
+    Ok(Outcome::unchanged("nothing on this node has changed").with("steps", [0; 0]).with("elapsed", 0))
+}
+
+/// Says whether to wait: the claim of another controller ends by itself, and nothing else does.
+fn refused(error: anyhow::Error) -> Failure {
+    let is_taken = error.is::<claim::Taken>();
+    Failure::from(error).with("claimed_by_another", is_taken)
+}
+
+fn request_target(cluster_name: &str, own: &str) -> String {
+    let request = Request {
+        cluster_name: cluster_name.to_owned(),
+        node: own.to_owned(),
+        links: Vec::new(),
+        nodeid: 1,
+        votes: 1,
+        token_coefficient: None,
+    };
+    request.target()
+}
+
+fn seen(session: &Session<'_>) -> Value {
+    let cluster = session.facts.cluster.as_ref();
+    json!({
+        "cluster": cluster.map(|cluster| &cluster.name),
+        "config_version": cluster.map(|cluster| cluster.config_version),
+        "members": session.facts.pmxcfs.online,
+        "fingerprint": session.facts.fingerprint,
+        "node": session.facts.node,
+    })
+}
+
+fn with_cluster(outcome: Outcome, result: &Value) -> Outcome {
+    let keys = ["node", "cluster", "config_version", "members", "fingerprint"];
+    keys.into_iter().fold(outcome, |outcome, key| outcome.with(key, &result[key]))
+}
+
+#[cfg(test)]
+mod tests;

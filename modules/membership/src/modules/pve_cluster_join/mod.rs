@@ -1,0 +1,187 @@
+//! `pve_cluster_join`: makes this node a member of a cluster, or leaves it as it was.
+
+mod entry;
+mod plan;
+pub mod spec;
+pub mod token_file;
+
+use ansible_module::{Diff, Failure, Module, Outcome};
+use host::Node;
+use operation::Operation;
+use serde_json::{Value, json};
+use shell::audit::Audit;
+use shell::operating::{Session, links_or_own};
+use shell::vocabulary::SIDE_EFFECTS;
+use tools::names;
+
+use crate::belongings::{self, COPIES, Settings};
+use crate::credential::seal;
+use crate::effects;
+use crate::join::{self, How, Request, is_complete, stopped_proof};
+use plan::Plan;
+use spec::{Args, State};
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    if !args.method.is_given && args.material.is_none() {
+        args.method.value = args.implied_method();
+    }
+    match args.state {
+        State::Requested => request(node, is_check, args.audit),
+        State::Present => join(node, is_check, args),
+        State::Settled => settle(node, is_check, &args),
+    }
+}
+
+/// Makes a key for this join. The key lies below /run and is of use for one hour: no change of the node.
+fn request(node: &Node, is_check: bool, audit: Audit) -> Result<Outcome, Failure> {
+    names::is_root(node)?;
+    let name = names::own_name(node)?;
+    if !is_check {
+        // Here, since a member admits the node before its join is begun.
+        audit.ensure_writable(node)?;
+    }
+    let request = if is_check { seal::sample_request(&name) } else { seal::request(node, &name)? };
+    let mut request = json!(request);
+    // A name that does not resolve is the join's to refuse.
+    if let Ok(address) = names::own_address(node) {
+        request["address"] = json!(address);
+    }
+    let msg = format!("node {name:?} has a key for join material");
+    Ok(Outcome::unchanged(msg).with("join_request", request).with("steps", [0; 0]).with("elapsed", 0))
+}
+
+/// Ends what an earlier run began, one way or the other: a play that finds it goes on from a node whose state is certain.
+fn settle(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
+    let target = |own: &str| join::target(own, &args.cluster_name);
+    let begun = Session::begin(node, args.timeout, is_check, Request::KIND, target);
+    let mut session = begun.map_err(|failure| match names::own_name(node) {
+        Ok(name) => with_stopped(node, &name, failure),
+        Err(_) => failure,
+    })?;
+    if let Some(text) = session.unsettled.take() {
+        return Ok(session.outcome(true, text));
+    }
+    let changed = session.attached.is_some() || !session.warnings.is_empty();
+    let name = &session.facts.node;
+    let cluster = session.facts.cluster.as_ref().map(|cluster| &cluster.name);
+    let msg = match cluster {
+        Some(cluster) => format!("no join is unfinished: node {name:?} is in cluster {cluster:?}"),
+        None => format!("no join is unfinished: node {name:?} is not in a cluster"),
+    };
+    let outcome = session.outcome(changed, msg).with("node", name).with("cluster", cluster);
+    Ok(left(node, name).into_iter().fold(outcome, |outcome, (key, value)| outcome.with(key, value)))
+}
+
+fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
+    let cluster = args.cluster_name.clone();
+    let target = |own: &str| join::target(own, &cluster);
+    let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
+    session.audit = args.audit;
+    if let Some(text) = session.unsettled.take() {
+        return Ok(session.outcome(true, text));
+    }
+    let name = session.facts.node.clone();
+    session.about(&cluster, json!(args.method.value).as_str(), vec![name.clone()]);
+    let mut links = links_or_own(args.links.clone(), &session.facts);
+    let wait_for_api = args.wait_for_api;
+    let what = format!("node {name:?} can't join cluster {cluster:?}");
+    let plan = plan::plan(&session.facts, &cluster, &links, is_complete(node, &name))
+        .map_err(|faults| session.refusal(&what, &faults))?;
+    if plan == Plan::Keep {
+        let msg = format!("node {name:?} is a member of cluster {cluster:?}");
+        let observed = seen(&session);
+        return Ok(with_proof(session.outcome(session.attached.is_some(), msg), &observed));
+    }
+    let (how, forecast) = match plan {
+        Plan::Finish => (Some(How::Finish), entry::Forecast::default()),
+        _ => entry::check(&mut session, is_check, args, &mut links, &what)
+            .map_err(|failure| with_stopped(node, &name, failure))?,
+    };
+    let own = match plan {
+        Plan::Finish => Settings::new(),
+        _ => belongings::settings(node)?,
+    };
+    let diffs = |outcome: Outcome| match outcome.diff(forecast.diff(&name, &cluster)) {
+        outcome if plan == Plan::Finish => outcome,
+        outcome => outcome.diff(Diff::text(SIDE_EFFECTS, "", effects::OF_JOIN.concat())),
+    };
+    let Some(how) = how.filter(|_| !is_check) else {
+        let msg = match plan {
+            Plan::Finish => format!("node {name:?} is a member of {cluster:?} and would be completed"),
+            _ => {
+                let lost = belongings::lost(&own, None)
+                    .map(|lost| format!(", and lose {lost}; a copy stays in {COPIES}"));
+                format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default())
+            }
+        };
+        return Ok(diffs(session.outcome(true, msg)).with("cluster", cluster));
+    };
+    let request = Request {
+        cluster_name: cluster.clone(),
+        node: name.clone(),
+        links,
+        nodes_before: forecast.nodes_before,
+        wait_for_api,
+        how,
+    };
+    let result = session.perform(request).map_err(|failure| with_stopped(node, &name, failure))?;
+    let msg = match plan {
+        Plan::Finish => format!("node {name:?}, a member of {cluster:?} already, was completed"),
+        _ => format!("node {name:?} joined cluster {cluster:?}"),
+    };
+    // It is a member, whether or not the cluster's settings can be read at this moment.
+    let lost = belongings::lost(&own, belongings::settings(node).ok().as_ref());
+    session
+        .warnings
+        .extend(lost.map(|lost| format!("{name} has lost by joining: {lost}. A copy is in {COPIES} on it")));
+    Ok(with_proof(diffs(session.outcome(true, msg)), &result))
+}
+
+fn with_stopped(node: &Node, name: &str, failure: Failure) -> Failure {
+    left(node, name).into_iter().fold(failure, |failure, (key, value)| failure.with(key, value))
+}
+
+/// What a join leaves of corosync here, for who has to take the node off the cluster's list.
+fn left(node: &Node, name: &str) -> Vec<(&'static str, Value)> {
+    let before = join::nodes_before(node, name).map(|count| ("nodes_before", json!(count)));
+    let proof = stopped_proof(node, name).ok();
+    let is_stopped =
+        proof.as_ref().is_some_and(|proof| proof.is_corosync_stopped && proof.is_configuration_gone);
+    let proof = proof.map(|proof| ("stopped_proof", json!(proof)));
+    before.into_iter().chain([("stopped", json!(is_stopped))]).chain(proof).collect()
+}
+
+fn seen(session: &Session<'_>) -> Value {
+    let cluster = session.facts.cluster.as_ref();
+    json!({
+        "node": session.facts.node,
+        "cluster": cluster.map(|cluster| &cluster.name),
+        "config_version": cluster.map(|cluster| cluster.config_version),
+        "members": session.facts.pmxcfs.online,
+        "fingerprint": session.facts.fingerprint,
+    })
+}
+
+fn with_proof(outcome: Outcome, result: &Value) -> Outcome {
+    let keys = ["node", "cluster", "config_version", "members", "fingerprint"];
+    keys.into_iter().fold(outcome, |outcome, key| outcome.with(key, &result[key]))
+}
+
+impl entry::Forecast {
+    fn diff(&self, name: &str, cluster: &str) -> Diff {
+        match &self.corosync_conf {
+            Some(text) => Diff::text("/etc/pve/corosync.conf", "", text.clone()),
+            None => Diff::structure(
+                json!({ "node": name, "cluster": null }),
+                json!({ "node": name, "cluster": cluster }),
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,128 @@
+//! `pve_cluster_recover`: what is wrong with a cluster, and those remedies of it that are safe on this node.
+
+pub mod spec;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use formats::finding::{Action, Finding};
+use formats::inventory::WantedNode;
+use host::{Deadline, Node};
+use shell::audit::{Audit, Entry};
+use shell::steps::Steps;
+use tools::names;
+
+use crate::recovery::{self, Picture};
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+
+/// What this node does itself.
+const OWN: [Action; 5] = [Action::Settle, Action::Adopt, Action::Reload, Action::Start, Action::Restart];
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    let mut steps = Steps::start(node);
+    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
+    let diagnosis = recovery::diagnose(&args.cluster_name, &args.nodes);
+    let (mut applied, mut failed) = (Vec::new(), Vec::new());
+    if args.apply {
+        names::is_root(node)?;
+        let own = names::own_name(node)?;
+        let mine: Vec<&Finding> = diagnosis
+            .diagnoses
+            .iter()
+            .filter(|found| found.node == own && OWN.contains(&found.action))
+            .collect();
+        if !mine.is_empty() && !is_check {
+            args.audit.ensure_writable(node)?;
+        }
+        for found in mine {
+            if is_check {
+                applied.push(format!("{own} [{}]: {} (would be done)", found.id, found.hint));
+                continue;
+            }
+            let done = steps.attempt(node, &found.id, || {
+                recovery::apply(node, found, diagnosis.newest.as_deref(), deadline)
+            });
+            let entry = Entry {
+                cluster: args.cluster_name.clone(),
+                operation: "recover".to_owned(),
+                method: Some(found.id.clone()),
+                subjects: vec![own.clone()],
+                duration: steps.elapsed(node),
+                ..Entry::default()
+            };
+            // What was repaired stays so, and the next remedy is not kept from the node.
+            match Audit::BestEffort.close(node, entry, done, &mut steps.warnings) {
+                Ok(text) => applied.push(format!("{own} [{}]: {text}", found.id)),
+                Err(error) => failed.push(format!("{own} [{}]: {error:#}", found.id)),
+            }
+        }
+    }
+    let msg = match (diagnosis.diagnoses.len(), applied.as_slice(), failed.as_slice()) {
+        (_, _, [_, ..]) => failed.join("\n"),
+        (_, [_, ..], _) => applied.join("; "),
+        (0, ..) => format!("nothing is wrong with {:?}", args.cluster_name),
+        (count, ..) => format!("{count} problem(s) in {:?}", args.cluster_name),
+    };
+    let fields = serde_json::json!({
+        "diagnoses": diagnosis.diagnoses.iter().map(as_result).collect::<Vec<_>>(),
+        "report": report(&args.nodes, &diagnosis),
+        "apply_on": OWN.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
+        "withdraw": diagnosis.nodes(Action::Withdraw),
+        "mend": diagnosis.nodes(Action::Repair),
+        "member": diagnosis.member,
+        "applied": applied,
+    });
+    let ended = match failed.is_empty() {
+        true => Ok(Outcome::new(!applied.is_empty(), msg).with_fields(fields)),
+        false => Err(Failure::new(msg).with_fields(fields)),
+    };
+    steps.close(node, ended)
+}
+
+/// An entry of the result `diagnoses`.
+fn as_result(found: &Finding) -> serde_json::Value {
+    let Finding { id, node, finding, hint, action, .. } = found;
+    serde_json::json!({"id": id, "node": node, "finding": finding, "remedy": hint, "action": action})
+}
+
+/// Who sees whom, then what is wrong, with its remedy.
+fn report(nodes: &[WantedNode], diagnosis: &Picture) -> Vec<String> {
+    let mut lines = vec![format!("{:16} {:12} {:7} {:9} {}", "NODE", "STATE", "CONFIG", "VOTES", "SEES")];
+    for node in nodes {
+        let Some(facts) = node.facts() else {
+            lines.push(format!("{:16} unreachable", node.name));
+            continue;
+        };
+        let conf = facts.cluster.as_ref();
+        let online =
+            conf.into_iter().flat_map(|conf| &conf.nodes).filter(|listed| listed.online == Some(true));
+        let online: Vec<&str> = online.map(|listed| listed.name.as_str()).collect();
+        let state = serde_json::json!(facts.state);
+        lines.push(format!(
+            "{:16} {:12} {:7} {:9} {}",
+            node.name,
+            state.as_str().unwrap_or_default(),
+            conf.map_or_else(|| "-".to_owned(), |conf| conf.config_version.to_string()),
+            facts.quorum.as_ref().map_or_else(
+                || "-".to_owned(),
+                |votes| format!("{}/{}", votes.total_votes, votes.expected_votes)
+            ),
+            if online.is_empty() { "-".to_owned() } else { online.join(" ") }
+        ));
+    }
+    for found in &diagnosis.diagnoses {
+        let by = if found.action == Action::Person { "by hand" } else { "safe to apply" };
+        let node = if found.node.is_empty() { "cluster" } else { &found.node };
+        lines.push(format!("{node} {found}"));
+        lines.push(format!("    {by}: {}", found.hint));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests;

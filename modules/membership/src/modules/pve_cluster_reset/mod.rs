@@ -1,0 +1,79 @@
+//! `pve_cluster_reset`: separates this node from its cluster.
+
+mod plan;
+pub mod spec;
+
+use ansible_module::{Diff, Failure, Module, Outcome};
+use host::Node;
+use operation::Operation;
+use serde_json::{Value, json};
+use shell::operating::Session;
+
+use crate::{dependents, reset};
+use plan::Plan;
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    // What only looks may count on somebody to disarm it; what separates the node may not.
+    args.ignore.retain(|id| is_check || id != "ha-active");
+    let cluster = args.confirm.clone();
+    let target = |own: &str| reset::target(own, &cluster);
+    let mut session = Session::begin(node, args.timeout, is_check, reset::Request::KIND, target)?;
+    if let Some(text) = session.unsettled.take() {
+        return Ok(session.outcome(true, text));
+    }
+    let name = session.facts.node.clone();
+    let what = format!("node {name:?} can't be reset");
+    let others_stay = args.scope == spec::Scope::Leaving;
+    let dependents =
+        dependents::look(node, &session.facts, others_stay).map_err(|error| session.failure(error))?;
+    let plan =
+        plan::plan(&session.facts, &dependents, &args).map_err(|faults| session.refusal(&what, &faults))?;
+    // Without the cluster's configuration only the journal of a reset that failed shows who the others were.
+    let earlier = match session.facts.cluster {
+        Some(_) => None,
+        None => session.look("look for a reset that failed", |node| reset::failed(node, &target(&name)))?,
+    };
+    let planned = match plan {
+        Plan::Reset(request) => Some(request),
+        Plan::Keep => None,
+    };
+    let Some(request) = earlier.or(planned) else {
+        let observed = json!({ "node": name, "fingerprint": session.facts.fingerprint });
+        let msg = format!("node {name:?} is not in a cluster, and nothing is left of one");
+        return Ok(with_result(session.outcome(session.attached.is_some(), msg), &observed));
+    };
+    session.warnings.extend(plan::warnings(&dependents, &args));
+    let before = session.facts.cluster.as_ref().map_or(String::new(), |cluster| cluster.text.clone());
+    let mut diffs = vec![Diff::text("/etc/pve/corosync.conf", before, "")];
+    let storages = reset::shared_storages::change(node, &request.storages);
+    if let Some((before, after)) = storages.map_err(|error| session.failure(error))? {
+        diffs.push(Diff::text(&format!("storage.cfg of {name}"), before, after));
+    }
+    if is_check {
+        let msg = format!("node {name:?} would leave cluster {cluster:?}");
+        let observed = json!({ "node": name, "cluster": cluster, "members": plan::online(&session.facts) });
+        return Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &observed));
+    }
+    let result = session.perform(request)?;
+    let msg = format!("node {name:?} left cluster {cluster:?} and can join again");
+    Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &result))
+}
+
+fn with_diffs(outcome: Outcome, diffs: Vec<Diff>) -> Outcome {
+    diffs.into_iter().fold(outcome, Outcome::diff)
+}
+
+fn with_result(outcome: Outcome, result: &Value) -> Outcome {
+    let keys = ["node", "cluster", "members", "copy", "fingerprint"];
+    keys.into_iter()
+        .filter(|key| !result[*key].is_null())
+        .fold(outcome, |outcome, key| outcome.with(key, &result[key]))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,182 @@
+//! `pve_inventory_info`: the hosts of an inventory as the nodes of a cluster. Pure: looks at nothing but its arguments.
+
+pub mod spec;
+
+use std::net::IpAddr;
+
+use ansible_module::{Failure, Module, Outcome};
+use formats::corosync_conf::ConfNode;
+use formats::facts::ClusterState;
+use formats::inventory::hosts::{self, Host};
+use formats::inventory::{WantedNode, is_node_name, node_name};
+use host::Node;
+use serde_json::{Map, Value, json};
+use shell::steps::Steps;
+
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+    let steps = Steps::start(node);
+    let hosts = hosts(args.hosts)?;
+    let nodes = hosts::nodes(&hosts, &args.cluster_name);
+    let listed = listed(&hosts, &args.cluster_name);
+    let (mut found, mut unknown, mut refused) = (Map::new(), Map::new(), Vec::new());
+    for asked in args.find.unwrap_or_default() {
+        match hosts::find(&asked, &nodes, &listed) {
+            Ok(name) => {
+                refused.extend(no_member(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
+                found.insert(asked, name.into());
+            }
+            Err(reason) if args.may_be_gone && is_name(&asked) => {
+                unknown.insert(node_name(&asked).to_owned(), reason.into());
+                found.insert(asked.clone(), node_name(&asked).into());
+            }
+            Err(reason) => refused.push(reason),
+        }
+    }
+    if !refused.is_empty() {
+        return Err(Failure::new(refused.join("; ")));
+    }
+    Ok(Outcome::unchanged(format!("{} nodes", nodes.len()))
+        .with_fields(fields_of(&hosts, &nodes))
+        .with("found", found)
+        .with("unknown", unknown)
+        .with("elapsed", steps.elapsed(node)))
+}
+
+/// The hosts, unless a number of one is wrong.
+pub fn hosts(written: Vec<spec::Written>) -> Result<Vec<Host>, Failure> {
+    let faults: Vec<String> = written.iter().filter_map(spec::fault).collect();
+    match faults.is_empty() {
+        true => Ok(written.into_iter().map(Host::from).collect()),
+        false => Err(Failure::new(faults.join("; "))),
+    }
+}
+
+/// The nodes, and how hosts and nodes find each other, as fields of a result.
+pub fn fields_of(hosts: &[Host], nodes: &[WantedNode]) -> Value {
+    // The hosts' names are told apart from the nodes, which not every module takes them with.
+    let plain: Vec<WantedNode> = nodes.iter().map(|node| WantedNode { host: None, ..node.clone() }).collect();
+    let pairs = || hosts.iter().zip(nodes);
+    let node_of: Map<String, Value> = pairs().map(|(host, node)| (host.host.clone(), json!(node))).collect();
+    let name_of: Map<String, Value> =
+        pairs().map(|(host, node)| (host.host.clone(), node.name.clone().into())).collect();
+    let host_of: Map<String, Value> =
+        pairs().rev().map(|(host, node)| (node.name.clone(), host.host.clone().into())).collect();
+    json!({ "nodes": plain, "node_of": node_of, "name_of": name_of, "host_of": host_of })
+}
+
+/// Why a node can't act as a member now.
+fn no_member(name: &str, nodes: &[WantedNode], cluster_name: &str) -> Option<String> {
+    let why = match nodes.iter().find(|node| node.name == name).and_then(WantedNode::facts) {
+        Some(facts) if facts.state == ClusterState::Member => return None,
+        Some(_) => format!("is not a quorate member of {cluster_name}"),
+        None => "can't be reached".to_owned(),
+    };
+    Some(format!("{name} {why}, and nothing has changed: sddc.pve.recover says what is wrong"))
+}
+
+/// Of a node, and no address.
+fn is_name(asked: &str) -> bool {
+    asked.parse::<IpAddr>().is_err() && is_node_name(node_name(asked))
+}
+
+/// The nodes of the cluster as a member that answered lists them.
+fn listed(hosts: &[Host], cluster_name: &str) -> Vec<ConfNode> {
+    let clusters = hosts.iter().filter_map(|host| host.info.as_ref()?.cluster.as_ref());
+    let cluster = clusters.into_iter().find(|cluster| cluster.name == cluster_name);
+    let nodes = cluster.map(|cluster| cluster.nodes.as_slice()).unwrap_or_default();
+    nodes.iter().map(formats::facts::ClusterNode::listed).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use fake::Fake;
+    use fake::calling::{called, fields, invocation};
+    use observe::gather::gather;
+
+    use super::*;
+
+    fn call(args: Value) -> Map<String, Value> {
+        let fake = Fake::standalone("any", "10.88.0.1");
+        let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+        assert!(fake.calls().is_empty());
+        result
+    }
+
+    fn hosts() -> Value {
+        let info = gather(&Fake::standalone("pve1", "10.88.0.11").node(), Duration::from_secs(1));
+        json!([
+            {"host": "10.88.0.11", "reached_at": "10.88.0.11", "name": null, "info": info},
+            {"host": "pve2.home.example", "reached_at": "10.88.0.12", "votes": 2},
+        ])
+    }
+
+    #[test]
+    fn hosts_become_nodes_and_each_knows_the_other() {
+        let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["PVE2"]}));
+        let link = |last: u8| json!([{"number": 0, "address": format!("10.88.0.1{last}")}]);
+        assert_eq!(
+            result["nodes"],
+            json!([
+                {"name": "pve1", "address": "10.88.0.11", "links": link(1)},
+                {"name": "pve2", "address": "10.88.0.12", "links": link(2), "votes": 2},
+            ])
+        );
+        assert_eq!(result["name_of"], json!({"10.88.0.11": "pve1", "pve2.home.example": "pve2"}));
+        assert_eq!(result["host_of"], json!({"pve1": "10.88.0.11", "pve2": "pve2.home.example"}));
+        assert_eq!(result["found"], json!({"PVE2": "pve2"}));
+        assert_eq!(
+            result["node_of"]["10.88.0.11"],
+            json!({"name": "pve1", "address": "10.88.0.11", "links": link(1), "host": "10.88.0.11"})
+        );
+    }
+
+    #[test]
+    fn who_must_be_a_member_has_answered_and_has_quorum() {
+        let mut hosts = hosts();
+        let find = |hosts: &Value, name: &str| {
+            let args =
+                json!({"cluster_name": "prod", "hosts": hosts, "find": [name], "must_be_members": true});
+            call(args)["msg"].as_str().unwrap().to_owned()
+        };
+        assert!(find(&hosts, "pve1").starts_with("pve1 is not a quorate member of prod,"));
+        assert!(find(&hosts, "PVE2").starts_with("pve2 can't be reached,"));
+        hosts[0]["info"]["state"] = "member".into();
+        assert_eq!(find(&hosts, "pve1"), "2 nodes");
+    }
+
+    #[test]
+    fn a_node_that_may_be_gone_is_found_by_its_own_name() {
+        let find = json!(["PVE2", "pve9.home.example"]);
+        let result =
+            call(json!({"cluster_name": "prod", "hosts": hosts(), "find": find, "may_be_gone": true}));
+        assert_eq!(result["found"], json!({"PVE2": "pve2", "pve9.home.example": "pve9"}));
+        let message = result["unknown"]["pve9"].as_str().unwrap();
+        assert!(
+            message.starts_with("there is no node \"pve9.home.example\": the nodes are pve1 (10.88.0.11 of"),
+            "{message}"
+        );
+        for none in ["10.88.0.99", "../..", ""] {
+            let result =
+                call(json!({"cluster_name": "prod", "hosts": hosts(), "find": [none], "may_be_gone": true}));
+            assert!(result["msg"].as_str().unwrap().starts_with("there is no node"), "{result:?}");
+        }
+    }
+
+    #[test]
+    fn a_name_that_nobody_has_is_an_error_that_lists_those_there_are() {
+        let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["pve2", "pve3"]}));
+        assert_eq!(
+            result["msg"],
+            "there is no node \"pve3\": the nodes are pve1 (10.88.0.11 of the inventory), pve2 (pve2.home.example of the inventory)"
+        );
+    }
+}

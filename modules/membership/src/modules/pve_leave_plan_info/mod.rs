@@ -1,0 +1,23 @@
+//! `pve_leave_plan_info`: who does what when nodes leave a cluster. Pure: looks at nothing but its arguments.
+
+mod plan;
+pub mod spec;
+
+use ansible_module::{Failure, Module, Outcome};
+
+use spec::Args;
+
+pub(crate) use plan::lifetime;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(args: Args) -> Result<Outcome, Failure> {
+    let plan = plan::plan(&args)?;
+    let names: Vec<&str> = plan.turns.iter().map(|turn| turn.name.as_str()).collect();
+    Ok(Outcome::unchanged(format!("nodes leave in this order: {}", names.join(", "))).with_fields(&plan))
+}
+
+#[cfg(test)]
+mod tests;

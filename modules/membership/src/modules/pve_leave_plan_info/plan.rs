@@ -1,0 +1,122 @@
+//! Who separates itself, which member removes it, and which refusals do not apply.
+
+use anyhow::{Context, ensure};
+use formats::facts::{ClusterConfig, ClusterState};
+use formats::inventory::WantedNode;
+use serde::Serialize;
+use serde_json::{Value, json};
+use shell::commas;
+
+use super::spec::Args;
+
+const CEPH: &str = "ceph-services";
+const STORAGES: &str = "shared-storages";
+const HA: &str = "ha-active";
+/// Refusals of a removal that end when the node has separated itself.
+const SETTLED_BY_SEPARATION: [&str; 3] = ["node-online", "node-answers", HA];
+/// Seconds that high availability stays disarmed beyond the work, and at most.
+const SPARE: u64 = 120;
+const LONGEST: u64 = 3600;
+
+/// The fields of the result.
+#[derive(Debug, Serialize)]
+pub(super) struct Plan {
+    pub(super) turns: Vec<Turn>,
+    separated: Vec<String>,
+    members: Vec<String>,
+    staying: Vec<String>,
+    lost: Vec<String>,
+    foreseen: Vec<&'static str>,
+    removal_ignores: Vec<String>,
+    separation_ignores: Vec<&'static str>,
+    disarm: bool,
+    lifetime: u64,
+}
+
+/// A node that leaves.
+#[derive(Debug, Serialize)]
+pub(super) struct Turn {
+    pub(super) name: String,
+    /// Its host, if it has answered.
+    host: Option<String>,
+    /// As `pve_cluster_member` takes it.
+    node: Value,
+}
+
+pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
+    let leavers = commas::split(&args.leave);
+    let ignored = commas::split(&args.ignore);
+    let is_ignored = |id: &str| ignored.iter().any(|ignored| ignored == id);
+    let stays = args.nodes.iter().filter(|node| !leavers.contains(&node.name));
+    let members: Vec<(&WantedNode, &ClusterConfig)> =
+        stays.filter_map(|node| Some((node, cluster_of(node, &args.cluster_name)?))).collect();
+    let (_, cluster) = members.first().with_context(|| {
+        format!(
+            "no quorate member of {} other than {} can be reached: sddc.pve.recover says what is wrong",
+            args.cluster_name,
+            leavers.join(", ")
+        )
+    })?;
+
+    let turns: Vec<Turn> = leavers.iter().map(|name| turn(name, &args.nodes)).collect();
+    let silent: Vec<String> =
+        turns.iter().filter(|turn| turn.host.is_none()).map(|turn| turn.name.clone()).collect();
+    ensure!(
+        !args.reachable || silent.is_empty(),
+        "{} can't be reached, and nothing has changed",
+        silent.join(", ")
+    );
+    // A node that is silent separates nothing, so what the cluster still sees of it counts.
+    let all_separate = silent.iter().all(|name| args.unknown.contains(name));
+    // Who ignores Ceph's daemons leaves Ceph as it is.
+    let lost = if is_ignored(CEPH) { Vec::new() } else { silent };
+
+    let mut removal_ignores: Vec<String> = ignored.iter().filter(|id| *id != STORAGES).cloned().collect();
+    if lost.len() == leavers.len() {
+        removal_ignores.push(CEPH.to_owned());
+    }
+    let separation =
+        [(CEPH, is_ignored(CEPH)), (STORAGES, is_ignored(STORAGES) || args.returns), (HA, args.disarm)];
+    // The others keep quorum: only a node that leaves could reset itself.
+    let leaving = args.nodes.iter().filter(|node| leavers.contains(&node.name));
+    let is_armed = leaving.filter_map(WantedNode::facts).any(|facts| facts.ha.active);
+    let listed = cluster.nodes.iter().map(|node| node.name.clone());
+    Ok(Plan {
+        separated: turns.iter().filter_map(|turn| turn.host.clone()).collect(),
+        turns,
+        members: members.iter().map(|(node, _)| host_of(node)).collect(),
+        staying: listed.filter(|name| !leavers.contains(name)).collect(),
+        lost,
+        foreseen: if all_separate { SETTLED_BY_SEPARATION.to_vec() } else { Vec::new() },
+        removal_ignores,
+        separation_ignores: separation.into_iter().filter(|(_, is_so)| *is_so).map(|(id, _)| id).collect(),
+        disarm: args.disarm && is_armed,
+        // Each node is separated, then removed.
+        lifetime: lifetime(2 * args.timeout * leavers.len() as u64),
+    })
+}
+
+/// Seconds for which high availability is disarmed, for work that may take so many.
+pub(crate) fn lifetime(work: u64) -> u64 {
+    (work + SPARE).min(LONGEST)
+}
+
+/// The cluster as a node lists it that is a quorate member of it.
+fn cluster_of<'n>(node: &'n WantedNode, name: &str) -> Option<&'n ClusterConfig> {
+    let facts = node.facts().filter(|facts| facts.state == ClusterState::Member)?;
+    facts.cluster.as_ref().filter(|cluster| cluster.name == name)
+}
+
+fn turn(name: &str, nodes: &[WantedNode]) -> Turn {
+    let known = nodes.iter().find(|node| node.name == name);
+    Turn {
+        name: name.to_owned(),
+        host: known.filter(|node| node.facts().is_some()).map(host_of),
+        node: known
+            .map_or_else(|| json!({ "name": name }), |node| json!(WantedNode { host: None, ..node.clone() })),
+    }
+}
+
+fn host_of(node: &WantedNode) -> String {
+    node.host.clone().unwrap_or_else(|| node.name.clone())
+}

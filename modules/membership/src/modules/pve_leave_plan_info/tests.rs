@@ -1,0 +1,93 @@
+//! Plans for a cluster of four: pve1 to pve3 answer, pve4 is off.
+
+use fake::calling::{fields, invocation};
+use serde_json::{Map, Value, json};
+
+use super::*;
+
+fn nodes() -> Value {
+    let listed = (1..=4).map(|id| json!({"name": format!("pve{id}"), "nodeid": id, "votes": 1, "links": {}}));
+    let cluster = json!({"name": "prod", "nodes": listed.collect::<Vec<_>>()});
+    let node = |id: u8| {
+        let name = format!("pve{id}");
+        let info = (id < 4).then(|| json!({"node": name, "state": "member", "cluster": cluster}));
+        json!({"name": name, "host": format!("host{id}"), "address": format!("10.88.0.1{id}"), "info": info})
+    };
+    (1..=4).map(node).collect()
+}
+
+fn call(nodes: &Value, mut args: Value) -> Map<String, Value> {
+    args["cluster_name"] = "prod".into();
+    args["nodes"] = nodes.clone();
+    fields(run(invocation(&MODULE, args).args().unwrap()))
+}
+
+#[test]
+fn a_node_that_answers_separates_itself_and_a_member_that_stays_removes_it() {
+    let plan = call(&nodes(), json!({"leave": ["pve1", "pve1"]}));
+    let node = json!({"name": "pve1", "address": "10.88.0.11", "links": null});
+    assert_eq!(plan["turns"], json!([{"name": "pve1", "host": "host1", "node": node}]));
+    assert_eq!((&plan["separated"], &plan["members"]), (&json!(["host1"]), &json!(["host2", "host3"])));
+    assert_eq!(plan["staying"], json!(["pve2", "pve3", "pve4"]));
+    assert_eq!(plan["foreseen"], json!(["node-online", "node-answers", "ha-active"]));
+    assert_eq!((&plan["lost"], &plan["removal_ignores"]), (&json!([]), &json!([])));
+}
+
+#[test]
+fn nothing_is_foreseen_of_a_silent_node_and_ceph_forgets_it() {
+    let plan = call(&nodes(), json!({"leave": ["pve4"]}));
+    assert_eq!((&plan["separated"], &plan["foreseen"]), (&json!([]), &json!([])));
+    assert_eq!((&plan["lost"], &plan["removal_ignores"]), (&json!(["pve4"]), &json!(["ceph-services"])));
+    // The daemons of the one that answers still count.
+    let both = call(&nodes(), json!({"leave": ["pve3", "pve4"]}));
+    assert_eq!((&both["foreseen"], &both["removal_ignores"]), (&json!([]), &json!([])));
+}
+
+#[test]
+fn a_name_that_nobody_lists_keeps_no_other_node_from_leaving() {
+    let plan = call(&nodes(), json!({"leave": ["pve3", "pve9"], "unknown": ["pve9"]}));
+    assert_eq!(plan["turns"][1], json!({"name": "pve9", "host": null, "node": {"name": "pve9"}}));
+    assert_eq!(plan["foreseen"][0], "node-online");
+}
+
+#[test]
+fn each_module_ignores_only_what_it_knows() {
+    let plan =
+        call(&nodes(), json!({"leave": ["pve4"], "ignore": "replication, shared-storages,ceph-services"}));
+    assert_eq!(plan["removal_ignores"], json!(["replication", "ceph-services"]));
+    assert_eq!(plan["separation_ignores"], json!(["ceph-services", "shared-storages"]));
+    assert_eq!(plan["lost"], json!([]));
+    let rejoin = call(&nodes(), json!({"leave": ["pve3"], "returns": true}));
+    assert_eq!(rejoin["separation_ignores"], json!(["shared-storages"]));
+}
+
+#[test]
+fn high_availability_is_disarmed_only_if_allowed_and_active_on_a_node_that_leaves() {
+    let mut nodes = nodes();
+    nodes[2]["info"]["ha"] = json!({"active": true, "resources": []});
+    let plan = |name: &str, disarm: bool| call(&nodes, json!({"leave": [name], "disarm": disarm}));
+    let disarmed = plan("pve3", true);
+    assert_eq!((&disarmed["disarm"], &disarmed["lifetime"]), (&json!(true), &json!(480)));
+    assert_eq!(disarmed["separation_ignores"], json!(["ha-active"]));
+    assert_eq!(
+        (&plan("pve3", false)["disarm"], &plan("pve2", true)["disarm"]),
+        (&json!(false), &json!(false))
+    );
+    assert_eq!(call(&nodes, json!({"leave": ["pve3"], "timeout": 9000}))["lifetime"], 3600);
+}
+
+#[test]
+fn only_a_quorate_member_of_this_cluster_removes_nodes() {
+    let mut nodes = nodes();
+    nodes[0]["info"]["state"] = "no_quorum".into();
+    nodes[1]["info"]["cluster"]["name"] = "other".into();
+    assert_eq!(call(&nodes, json!({"leave": ["pve4"]}))["members"], json!(["host3"]));
+    let refused = call(&nodes, json!({"leave": ["pve3"]}));
+    assert!(refused["msg"].as_str().unwrap().starts_with("no quorate member of prod other than pve3"));
+}
+
+#[test]
+fn who_must_be_reachable_is_refused_when_silent() {
+    let refused = call(&nodes(), json!({"leave": ["pve3", "pve4"], "reachable": true}));
+    assert_eq!(refused["msg"], "pve4 can't be reached, and nothing has changed");
+}

@@ -1,0 +1,246 @@
+//! `pve_preflight`: all checks of a node, one verdict. Reads; never changes.
+
+mod nodes;
+pub mod spec;
+
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use formats::facts::NodeFacts;
+use formats::finding::{Finding, Status, fatal_lines, warning_lines};
+use host::Node;
+use observe::gather::gather;
+use serde_json::json;
+use shell::steps::Steps;
+
+use crate::preflight::{self, Purpose, Wanted};
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+    let mut steps = Steps::start(node);
+    let limit = Duration::from_secs(args.timeout);
+    let facts = steps.run(node, "gather facts", || gather(node, limit));
+    let purpose = purpose(args.purpose.value, &facts, &args.cluster_name);
+    let is_report_only = args.report_only;
+    let own = args.node.clone().unwrap_or_else(|| facts.node.clone());
+    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own, &facts);
+    let advisory = if nodes.is_plain { advisory(&args) } else { Vec::new() };
+    let wanted = Wanted { own, nodes: nodes.described, named: nodes.named, advisory, ..args.into() };
+    let checks = steps.run(node, "check", || preflight::run(node, &facts, &wanted, purpose, limit))?;
+
+    let fatal = fatal_lines(&checks);
+    let ok = fatal.is_empty();
+    let msg = sentence(&facts, &checks, &fatal);
+    if !is_report_only {
+        steps.warnings = warning_lines(&checks);
+    }
+    let fields = json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &wanted.cluster_name) });
+    let ended = match ok || is_report_only {
+        true => Ok(Outcome::unchanged(msg).with_fields(fields)),
+        false => Err(Failure::new(msg).with_fields(fields)),
+    };
+    steps.close(node, ended)
+}
+
+/// A node that is in the wanted cluster already is a member, whatever the task takes it for.
+fn purpose(asked: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
+    if is_member(facts, cluster_name) { Purpose::Member } else { asked }
+}
+
+fn is_member(facts: &NodeFacts, cluster_name: &str) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| cluster.name == cluster_name)
+}
+
+/// Checks of what nobody has asked for, and a cluster forms without.
+fn advisory(args: &Args) -> Vec<&'static str> {
+    let by_default = [(args.bridges.is_given, "bridge-up"), (args.purpose.is_given, "no-guests")];
+    let by_default = by_default.into_iter().filter(|(is_given, _)| !is_given).map(|(_, id)| id);
+    by_default.chain(["time-synchronised"]).collect()
+}
+
+fn sentence(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
+    let count = |status: Status| checks.iter().filter(|check| check.status == status).count();
+    if fatal.is_empty() {
+        let ignored = match count(Status::Ignored) {
+            0 => String::new(),
+            ignored => format!(", {ignored} ignored"),
+        };
+        return format!("node {:?} is ready: {} checks passed{ignored}", facts.node, count(Status::Passed));
+    }
+    format!(
+        "node {:?} is not ready: {} of {} checks failed\n{}",
+        facts.node,
+        fatal.len(),
+        checks.len(),
+        fatal.join("\n")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::calling::{called, fields, invocation, tree};
+    use fake::{Fake, golden};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn args(extra: Value) -> Value {
+        let mut args = json!({
+            "cluster_name": "prod",
+            "nodes": [{"name": "pve1", "address": "10.88.0.11", "links": [{"number": 0, "address": "10.88.0.11"}]}],
+        });
+        args.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
+        args
+    }
+
+    fn call(fake: &Fake, extra: Value) -> serde_json::Map<String, Value> {
+        fields(called(run, &fake.node(), &invocation(&MODULE, args(extra))))
+    }
+
+    fn status<'a>(result: &'a serde_json::Map<String, Value>, id: &str) -> &'a str {
+        let checks = result["checks"].as_array().unwrap();
+        checks.iter().find(|check| check["id"] == id).unwrap()["status"].as_str().unwrap()
+    }
+
+    #[test]
+    fn a_healthy_node_is_ready_and_untouched() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let before = tree(&fake.path("/"));
+        let result = call(&fake, json!({}));
+        assert_eq!((&result["ok"], &result["changed"]), (&json!(true), &json!(false)));
+        assert!(result["msg"].as_str().unwrap().starts_with("node \"pve1\" is ready: "));
+        assert_eq!(tree(&fake.path("/")), before);
+    }
+
+    #[test]
+    fn every_failed_check_is_in_the_message_with_its_remedy() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/corosync/authkey", "key");
+        let result = call(&fake, json!({"bridges": ["vmbr0", "vmbr9"]}));
+        assert_eq!((&result["failed"], &result["ok"]), (&json!(true), &json!(false)));
+        let lines: Vec<&str> = result["msg"].as_str().unwrap().lines().collect();
+        assert_eq!(
+            lines,
+            [
+                "node \"pve1\" is not ready: 2 of 55 checks failed",
+                "[ERROR bridge-up] there is no vmbr9 (see /etc/network/interfaces, then ifreload -a)",
+                "[ERROR no-remnants] /etc/corosync/authkey: the key of a cluster this node is not in \
+             (if the node is to be in no cluster, stop corosync and remove what is named: pvecm(1), \"separate a node \
+             without reinstalling\", says how)",
+            ]
+        );
+    }
+
+    #[test]
+    fn what_is_ignored_is_a_warning_that_stays_visible() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let call = invocation(&MODULE, args(json!({"bridges": ["vmbr9"], "ignore": ["bridge-up"]})));
+        let outcome = called(run, &fake.node(), &call).unwrap();
+        let hint = "see /etc/network/interfaces, then ifreload -a";
+        assert_eq!(outcome.warnings, [format!("ignored: [ERROR bridge-up] there is no vmbr9 ({hint})")]);
+        assert!(outcome.msg.ends_with(", 1 ignored"));
+    }
+
+    #[test]
+    fn a_member_of_the_wanted_cluster_is_checked_as_one() {
+        let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
+        let fake = Fake::member("pve1", "10.88.0.11", &conf);
+        let result = call(&fake, json!({"cluster_name": "oracle"}));
+        assert_eq!((&result["ok"], status(&result, "corosync-not-running")), (&json!(true), "skipped"));
+        assert_eq!(status(&call(&fake, json!({})), "not-in-foreign-cluster"), "failed");
+    }
+
+    #[test]
+    fn reporting_only_never_fails() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let only = json!({"report_only": true, "only": ["packages-installed", "firewall-open"], "packages": ["chrony"]});
+        let result = call(&fake, only);
+        assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)));
+        assert_eq!(status(&result, "packages-installed"), "failed");
+    }
+
+    fn plain(fake: &Fake, more: Value) -> serde_json::Map<String, Value> {
+        let mut args = json!({"cluster_name": "prod"});
+        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    }
+
+    #[test]
+    fn a_fresh_node_passes_without_nodes_and_with_names_or_addresses() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        for address in ["10.88.0.12:22", "10.88.0.12:8006"] {
+            fake.machine().ports.insert(address.parse().unwrap(), fake::Port::Open);
+        }
+        for nodes in [
+            json!(null),
+            json!(["pve1", "pve2", "pve3"]),
+            json!("pve1, pve2"),
+            json!(["PVE1.example.org", "pve2.example.org"]),
+            json!(["10.88.0.11", "10.88.0.12"]),
+            json!([{"name": "pve1"}, "pve2"]),
+        ] {
+            let result = plain(&fake, json!({"nodes": nodes}));
+            assert_eq!(
+                (&result["ok"], result.get("warnings")),
+                (&json!(true), None),
+                "{nodes}: {}",
+                result["msg"]
+            );
+            assert_eq!((status(&result, "links-local"), &result["is_member"]), ("passed", &json!(false)));
+        }
+    }
+
+    #[test]
+    fn names_that_only_an_inventory_has_do_not_keep_a_node_from_joining() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let described =
+            json!([{"name": "pve1", "address": "10.88.0.11"}, {"name": "pve2", "address": "10.88.0.12"}]);
+        for (more, warning) in [
+            (json!({"nodes": described, "ports": []}), "\"pve2\" does not resolve"),
+            (json!({"nodes": ["node1", "node2"]}), "node \"pve1\" is not among node1, node2"),
+            (json!({"nodes": ["pve1", "10.88.0.12"]}), "10.88.0.12:22: refused"),
+        ] {
+            let result = plain(&fake, more);
+            assert_eq!(result["ok"], true, "{}", result["msg"]);
+            assert!(result["warnings"][0].as_str().unwrap().contains(warning), "{:?}", result["warnings"]);
+        }
+    }
+
+    #[test]
+    fn a_plain_call_fails_for_what_the_join_needs_or_was_asked_for() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
+        std::fs::rename(fake.path("/sys/class/net/vmbr0"), fake.path("/sys/class/net/eno1")).unwrap();
+        "eno1".clone_into(&mut fake.machine().addresses[0].interface);
+        fake.machine().synchronised = Some(false);
+        let result = plain(&fake, json!({}));
+        assert_eq!(result["ok"], true, "{}", result["msg"]);
+        for id in ["time-synchronised", "bridge-up", "no-guests"] {
+            assert!(result["warnings"].to_string().contains(id), "{id}: {}", result["warnings"]);
+        }
+        let fails = |more: Value, id: &str| {
+            let msg = plain(&fake, more)["msg"].to_string();
+            assert!(msg.contains(&format!("[ERROR {id}]")), "{msg}");
+        };
+        fails(json!({"purpose": "join"}), "no-guests");
+        fails(json!({"bridges": ["vmbr0"]}), "bridge-up");
+        fails(args(json!({})), "no-guests");
+        fails(json!({"nodes": ["pve1", "pve2.a.example", "pve2.b.example"]}), "inventory-consistent");
+        fake.machine().names.insert("pve1".into(), vec!["127.0.1.1".into()]);
+        fails(json!({}), "own-name-resolves");
+    }
+
+    #[test]
+    fn the_node_option_overrules_the_host_name() {
+        let fake = Fake::standalone("other", "10.88.0.11");
+        let result = call(&fake, json!({"node": "pve1", "only": ["node-name-matches"]}));
+        let text = "[ERROR node-name-matches] the host name is \"other\", the inventory calls the node \"pve1\" \
+                    (change either: a node's name cannot be changed once it is in a cluster)";
+        assert_eq!(result["msg"].as_str().unwrap().lines().nth(1), Some(text));
+    }
+}

@@ -1,0 +1,133 @@
+//! What the votes decide: two nodes that become three, members that are off, and those that come back.
+
+use super::*;
+
+/// A cluster of so many nodes, as `pve1` has it.
+fn conf(count: u8, quorum: &str) -> String {
+    let mut conf = CorosyncConf::parse(&without(&["pve2", "pve3"])).unwrap();
+    for number in 2..=count {
+        let links = BTreeMap::from([(0, format!("10.88.0.1{number}"))]);
+        let name = format!("pve{number}");
+        conf.put_node(&formats::corosync_conf::ConfNode { name, nodeid: number.into(), votes: 1, links });
+        conf.increase_version();
+    }
+    let text = conf.render().replace("quorum {\n", &format!("quorum {{\n{quorum}"));
+    CorosyncConf::parse(&text).unwrap().render()
+}
+
+/// A member, in a cluster all of whose nodes have been members.
+fn settled(name: &str, conf: &str, online: &[&str]) -> WantedNode {
+    let fake = Fake::member(name, &address(name), conf);
+    fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
+    fake.write(
+        "/etc/pve/pve-root-ca.pem",
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../base/fake/samples/certificates/chain.pem")),
+    );
+    for listed in CorosyncConf::parse(conf).unwrap().nodes() {
+        let path = formats::pmxcfs::certificate(&listed.name);
+        if !fake.path(&path).exists() {
+            fake.write(&path, "certificate");
+        }
+    }
+    gathered(&fake);
+    node(name, gathered(&fake))
+}
+
+#[test]
+fn a_third_node_ends_two_node() {
+    let two = conf(2, "  two_node: 1\n  wait_for_all: 0\n");
+    let plan = plan(&request(vec![
+        settled("pve1", &two, &["pve2"]),
+        settled("pve2", &two, &["pve1"]),
+        fresh("pve3"),
+    ]));
+    assert_eq!(
+        (actions(&plan), plan.outgrown.as_slice()),
+        (vec![Nothing, Nothing, Join], &["two_node: 1".to_owned()][..])
+    );
+    let expected = conf(3, "  wait_for_all: 0\n").replace("config_version: 5", "config_version: 6");
+    assert_eq!(plan.conf_after, expected);
+    assert_eq!(
+        lines(&plan)[3..5],
+        [
+            "wave 1: pve3 joins: 2 of 2 votes, quorum 1, survives 1 failure -> 3 of 3 votes, quorum 2, survives 1 failure, \
+             quorate all the while",
+            "note: \"two_node: 1\" is removed from corosync.conf before pve3 is admitted: with more than two nodes \
+             every part of the cluster would have quorum",
+        ]
+    );
+}
+
+#[test]
+fn two_nodes_that_go_on_alone_get_a_warning() {
+    let two = conf(2, "  two_node: 1\n");
+    let plan = plan(&request(vec![settled("pve1", &two, &["pve2"]), settled("pve2", &two, &["pve1"])]));
+    assert!(plan.outgrown.is_empty() && plan.conf_after == two);
+    assert!(
+        plan.notes[0]
+            .starts_with("two nodes and two_node: 1: when they don't see each other both keep quorum"),
+        "{:?}",
+        plan.notes
+    );
+}
+
+#[test]
+fn a_node_joins_while_a_member_is_off_and_the_member_is_named() {
+    let four = conf(4, "");
+    let online = ["pve1", "pve2", "pve3"];
+    let mut nodes: Vec<WantedNode> = online.iter().map(|name| settled(name, &four, &online)).collect();
+    nodes.extend([unreached("pve4"), fresh("pve5")]);
+    let plan = plan(&request(nodes.clone()));
+    assert_eq!(actions(&plan), [Nothing, Nothing, Nothing, Nothing, Join]);
+    assert_eq!(
+        (plan.absent.as_slice(), plan.forecast[0].quorate_meanwhile),
+        (&["pve4".to_owned()][..], true)
+    );
+    assert!(plan.notes[0].starts_with("pve4 not online: run sddc.pve.site as soon"), "{:?}", plan.notes);
+    // A second one would take quorum until it is up.
+    nodes.push(fresh("pve6"));
+    assert_eq!(super::plan(&request(nodes)).waves, [["pve5"], ["pve6"]]);
+}
+
+#[test]
+fn who_comes_back_with_an_older_configuration_gets_the_clusters() {
+    let (older, newer) = (conf(4, ""), conf(5, ""));
+    let online = ["pve1", "pve2", "pve3", "pve5"];
+    let mut nodes: Vec<WantedNode> = online.iter().map(|name| settled(name, &newer, &online)).collect();
+    nodes.push(settled("pve4", &older, &[]));
+    let returned = plan(&request(nodes.clone()));
+    assert_eq!(
+        (actions(&returned), returned.behind.as_slice()),
+        (vec![Nothing; 5], &["pve4".to_owned()][..])
+    );
+    assert_eq!(
+        reason(&returned, "pve4"),
+        "its corosync.conf is out of date (version 6, the cluster has 7), so corosync keeps it out: it gets the \
+         cluster's corosync.conf and comes back"
+    );
+    assert!(returned.has_work() && !returned.has_joins());
+    nodes[4].info.as_mut().unwrap().ha.active = true;
+    let armed = plan(&request(nodes));
+    assert_eq!((actions(&armed)[4], armed.behind.len()), (Refuse, 0));
+}
+
+#[test]
+fn no_node_joins_where_high_availability_would_not_outlast_a_new_membership() {
+    let slow = conf(2, "").replace("token_coefficient: 125", "token_coefficient: 20000");
+    let mut nodes = vec![
+        settled("pve1", &slow, &["pve1", "pve2"]),
+        settled("pve2", &slow, &["pve1", "pve2"]),
+        fresh("pve3"),
+    ];
+    let is_named = |text: &str| text.contains("with 3 nodes corosync needs 50 s");
+    let noted = plan(&request(nodes.clone()));
+    assert_eq!(actions(&noted)[2], Join);
+    assert!(noted.notes.iter().any(|note| is_named(note)), "{:?}", noted.notes);
+    nodes[0].info.as_mut().unwrap().ha.active = true;
+    let refused = plan(&request(nodes));
+    assert!(
+        actions(&refused)[2] == Refuse && is_named(reason(&refused, "pve3")),
+        "{}",
+        reason(&refused, "pve3")
+    );
+}

@@ -1,0 +1,98 @@
+//! `pve_link_probe`: starts and stops the responder against which other nodes measure corosync's links.
+
+pub mod spec;
+
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use host::{Deadline, Node};
+use serde_json::Value;
+use shell::steps::Steps;
+use tools::names;
+
+use crate::link_probe::datagram::Key;
+use crate::link_probe::unit;
+use crate::modules::probing::own_name;
+use crate::modules::{pve_link_findings_info, pve_link_probe_info};
+use spec::{Args, State};
+
+/// The module.
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    let mut steps = Steps::start(node);
+    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
+    let ended = match args.state {
+        State::Listening => listening(node, args, is_check, deadline, &mut steps),
+        State::Probed => return pve_link_probe_info::run(node, args.into(), is_check),
+        State::Absent => absent(node, is_check, deadline, &mut steps),
+        State::Compared => return pve_link_findings_info::run(node, args.into(), is_check),
+    };
+    steps.close(node, ended)
+}
+
+fn listening(
+    node: &Node,
+    args: Args,
+    is_check: bool,
+    deadline: Deadline,
+    steps: &mut Steps,
+) -> anyhow::Result<Outcome> {
+    names::is_root(node)?;
+    let own = own_name(node, args.node)?;
+    let key = Key::new(args.key.unwrap_or_default())?;
+    let links = args.links.unwrap_or_default();
+    anyhow::ensure!(!links.is_empty(), "links is empty: give at least the address of link 0");
+    if is_check {
+        let message = format!("{own} would answer on {} links for {} s", links.len(), args.lifetime);
+        return Ok(Outcome::new(true, message).with("listener", Value::Null));
+    }
+    let listener = steps.attempt(node, "start the responder", || {
+        unit::start(node, &own, links, &key, args.lifetime, deadline)
+    })?;
+    let ports: Vec<String> =
+        listener.links.iter().map(|ear| format!("{} UDP {}", ear.address, ear.port)).collect();
+    let beside: Vec<String> =
+        listener.links.iter().filter(|ear| ear.is_beside).map(|ear| ear.number.to_string()).collect();
+    let beside = match beside.as_slice() {
+        [] => String::new(),
+        numbers => format!("; corosync's port of link {} is taken, so it is another one", numbers.join(", ")),
+    };
+    let msg = format!("{own} answers for {} s at {}{beside}", args.lifetime, ports.join(", "));
+    Ok(Outcome::new(true, msg).with("listener", listener.to_json()))
+}
+
+fn absent(node: &Node, is_check: bool, deadline: Deadline, steps: &mut Steps) -> anyhow::Result<Outcome> {
+    names::is_root(node)?;
+    let changed = unit::is_present(node);
+    let msg = match (changed, is_check) {
+        (false, _) => "no responder runs",
+        (true, false) => "the responder is stopped",
+        (true, true) => "the responder would be stopped",
+    };
+    let listener = match changed && !is_check {
+        true => steps.attempt(node, "stop the responder", || unit::stop(node, deadline))?,
+        false => None,
+    };
+    Ok(Outcome::new(changed, msg).with("listener", listener.map(|listener| listener.to_json())))
+}
+
+impl From<Args> for pve_link_probe_info::spec::Args {
+    fn from(args: Args) -> Self {
+        let Args { listeners, key, node, count, latency_limit, loss_limit, timeout, .. } = args;
+        let (listeners, key) = (listeners.unwrap_or_default(), key.unwrap_or_default());
+        Self { listeners, key, node, count, latency_limit, loss_limit, timeout }
+    }
+}
+
+impl From<Args> for pve_link_findings_info::spec::Args {
+    fn from(args: Args) -> Self {
+        let Args { rows, listeners, latency_limit, loss_limit, ignore, .. } = args;
+        Self { rows: rows.unwrap_or_default(), listeners, latency_limit, loss_limit, ignore }
+    }
+}
+
+#[cfg(test)]
+mod tests;

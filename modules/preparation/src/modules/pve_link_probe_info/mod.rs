@@ -1,0 +1,61 @@
+//! `pve_link_probe_info`: measures this node's links to the responders of all others.
+
+pub mod spec;
+
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Outcome};
+use host::{Deadline, Node};
+use serde_json::Value;
+use shell::steps::Steps;
+
+use crate::link_probe::datagram::Key;
+use crate::link_probe::measure::{self, Request};
+use crate::link_probe::{Limits, Listener, Path};
+use crate::modules::probing::{own_name, returned};
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    let mut steps = Steps::start(node);
+    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
+    let ended = probed(node, args, is_check, deadline, &mut steps);
+    steps.close(node, ended)
+}
+
+fn probed(
+    node: &Node,
+    args: Args,
+    is_check: bool,
+    deadline: Deadline,
+    steps: &mut Steps,
+) -> anyhow::Result<Outcome> {
+    let request = Request {
+        limits: Limits { latency: f64::from(args.latency_limit), loss: f64::from(args.loss_limit) },
+        own: own_name(node, args.node)?,
+        listeners: returned(&args.listeners, Listener::of_json),
+        key: Key::new(args.key)?,
+        count: args.count,
+    };
+    if is_check && request.listeners.is_empty() {
+        return Ok(
+            Outcome::unchanged("nobody listens in check mode: nothing is measured").with("row", Value::Null)
+        );
+    }
+    let row = steps.attempt(node, "measure", || measure::measure(node, &request, deadline))?;
+    let answered: Vec<&Path> = row.paths.iter().filter(|path| path.answered > 0).collect();
+    let medians = answered.iter().filter_map(|path| Some(path.round_trip.as_ref()?.median));
+    let worst = medians.reduce(f64::max).map(|median| format!(", the slowest in {median:.2} ms"));
+    let msg = format!(
+        "{}: {} of {} paths answer{}",
+        row.node,
+        answered.len(),
+        row.paths.len(),
+        worst.unwrap_or_default()
+    );
+    Ok(Outcome::unchanged(msg).with("row", row.to_json()))
+}

@@ -1,0 +1,86 @@
+//! The module over a fake node: what it reports, writes and leaves alone.
+
+use std::time::Duration;
+
+use fake::Fake;
+use fake::calling::{called, fields, invocation, tree};
+use observe::gather::gather;
+use serde_json::{Map, Value, json};
+
+use super::*;
+
+fn args(fake: &Fake) -> Value {
+    let info = gather(&fake.node(), Duration::from_secs(1));
+    json!({
+        "cluster_name": "prod",
+        "nodes": [{"name": "pve1", "address": "10.88.0.11", "info": info}],
+        "firewall": false,
+    })
+}
+
+fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
+    let mut call = invocation(&MODULE, args);
+    call.check_mode = is_check;
+    fields(called(run, &fake.node(), &call))
+}
+
+#[test]
+fn check_mode_reports_all_and_touches_nothing_then_the_first_run_changes_and_the_second_does_not() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    fake.write("/etc/hosts", "127.0.1.1 pve1\n");
+    let before = tree(&fake.path("/"));
+    let foretold = call(&fake, args(&fake), true);
+    assert_eq!(tree(&fake.path("/")), before);
+    let files = json!(["/etc/hosts", "/etc/ssh/ssh_known_hosts2", "/etc/logrotate.d/sddc-pve"]);
+    assert_eq!((&foretold["changed"], &foretold["supplied"]), (&json!(true), &files));
+    assert!(foretold["msg"].as_str().unwrap().starts_with("to be supplied: /etc/hosts, "));
+
+    let first = call(&fake, args(&fake), false);
+    assert_eq!((&first["changed"], &first["supplied"]), (&json!(true), &files));
+    let second = call(&fake, args(&fake), false);
+    assert_eq!((&second["changed"], &second["supplied"]), (&json!(false), &json!([])));
+}
+
+#[test]
+fn an_inventory_that_is_not_true_changes_nothing() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    let mut args = args(&fake);
+    args["nodes"][0]["address"] = "10.88.0.99".into();
+    let before = tree(&fake.path("/"));
+    let result = call(&fake, args, false);
+    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(
+        result["msg"],
+        "nothing was changed, since the inventory does not match the nodes: pve1: link 0 is 10.88.0.99, which the node does not \
+         have: it has 10.88.0.11: correct the address in the inventory, or configure it"
+    );
+}
+
+#[test]
+fn the_public_repository_comes_before_the_packages() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    let line = "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n";
+    std::fs::remove_file(fake.path("/etc/apt/sources.list.d/pve.sources")).unwrap();
+    fake.write("/etc/apt/sources.list", line);
+    fake.on(|machine, cmd| {
+        let is_asked = cmd.program == "env" && cmd.line().contains(" apt-get ");
+        let is_usable = machine.read("/etc/apt/sources.list").starts_with("# deb");
+        if is_asked && cmd.args.iter().any(|arg| arg == "install") && is_usable {
+            let new = "Package: chrony\nStatus: install ok installed\nVersion: 4.6\n\n";
+            let status = machine.read("/var/lib/dpkg/status");
+            machine.write("/var/lib/dpkg/status", status + new);
+        }
+        is_asked.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
+    });
+    let mut args = args(&fake);
+    args["repository"] = "no-subscription".into();
+    args["packages"] = json!(["chrony"]);
+    let result = call(&fake, args.clone(), false);
+    let supplied: Vec<&str> =
+        result["supplied"].as_array().unwrap().iter().take(3).filter_map(Value::as_str).collect();
+    assert_eq!(
+        supplied,
+        ["/etc/apt/sources.list", "/etc/apt/sources.list.d/sddc-pve.sources", "packages chrony"]
+    );
+    assert_eq!(call(&fake, args, false)["changed"], false);
+}

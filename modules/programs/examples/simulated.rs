@@ -1,0 +1,242 @@
+//! Stands in for the binary on nodes that are not there, so that `site.yml` can run for more of them than a machine carries.
+//! Steps, plan, facts, views and the comparison of links are the product's own, over the fake node; what would change a node
+//! changes the folder that `SIMULATED` names. `cargo xtask large` runs it.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ansible_module::{Failure, Invocation, Module, Options, Outcome};
+use anyhow::{Context, Result};
+use fake::{Fake, golden};
+use formats::base64;
+use formats::check::Check;
+use formats::corosync_conf::{ConfNode, CorosyncConf};
+use formats::facts::{HostKey, NodeFacts};
+use formats::finding::Finding;
+use health::modules::pve_cluster_validate;
+use health::validate::View;
+use membership::modules::pve_cluster_member::spec::Asked;
+use membership::modules::{pve_cluster_create, pve_cluster_join, pve_preflight};
+use observe::gather::gather;
+use preparation::link_probe::{Ear, Heard, Listener, Path, RoundTrip, Row};
+use serde_json::{Map, Value, json};
+use site::{Call, Caller};
+
+static MODULES: &[&Module] = &[
+    &Module {
+        spec: &site::SPEC,
+        run: |call| counted(call, |host| site::run(&host.fresh()?.node(), call, host)),
+    },
+    &Module { spec: pve_preflight::MODULE.spec, run: |call| task(call, Call::Preflight) },
+    &Module { spec: pve_cluster_create::MODULE.spec, run: |call| task(call, Call::Create) },
+    &Module { spec: pve_cluster_join::MODULE.spec, run: |call| task(call, Call::Join) },
+    &Module { spec: pve_cluster_validate::MODULE.spec, run: |call| task(call, Call::Validate) },
+];
+const PROBES: u32 = 20;
+
+fn main() {
+    ansible_module::main(MODULES);
+}
+
+/// One of the nodes `pve1`, `pve2`, …, which have the addresses 10.88.0.11, 10.88.0.12, ….
+struct Host {
+    name: String,
+    /// Has the cluster's `corosync.conf`, a file in `nodes` for each node and one in `members` for each member, and `calls`.
+    /// Where it has `ha`, high availability is in use; a file `HOST MODULE STATE` lets that call fail. `claims` has the last word on each claim.
+    folder: PathBuf,
+}
+
+fn task<Args: Options>(call: &Invocation, of: fn(Args) -> Call) -> Result<Outcome, Failure> {
+    counted(call, |host| host.call(of(call.args()?), call.check_mode))
+}
+
+/// Runs on the host that the inventory's `ansible_target_log_info` names, and notes what that has cost.
+fn counted(
+    call: &Invocation,
+    run: impl FnOnce(&mut Host) -> Result<Outcome, Failure>,
+) -> Result<Outcome, Failure> {
+    let folder = std::env::var_os("SIMULATED").context("SIMULATED names no folder")?.into();
+    let mut host = Host { name: call.target_log_info.clone().context("no host")?, folder };
+    let ended = run(&mut host);
+    let returned = ended.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
+    let mut calls =
+        File::options().create(true).append(true).open(host.folder.join("calls")).context("calls")?;
+    let line = format!("{} {}\n", size(&call.params) + returned, ticks()?);
+    calls.write_all(line.as_bytes()).context("calls")?;
+    ended
+}
+
+fn size(fields: &Map<String, Value>) -> usize {
+    json!(fields).to_string().len()
+}
+
+/// The processor's time that this process has had: `utime` and `stime` of proc_pid_stat(5).
+fn ticks() -> Result<u64> {
+    let stat = fs::read_to_string("/proc/self/stat")?;
+    let fields = stat.rsplit_once(") ").context("/proc/self/stat")?.1.split(' ');
+    fields.skip(11).take(2).map(|field| Ok(field.parse::<u64>()?)).sum()
+}
+
+fn number(name: &str) -> Result<u32> {
+    name.trim_start_matches("pve").parse().with_context(|| format!("{name} is not simulated"))
+}
+
+fn address(name: &str) -> Result<String> {
+    Ok(format!("10.88.0.{}", 10 + number(name)?))
+}
+
+impl Caller for Host {
+    fn facts(&mut self) -> NodeFacts {
+        self.fake().and_then(|fake| self.facts_of(&fake)).expect("the folder can be read")
+    }
+
+    /// What a module would answer on the node.
+    fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure> {
+        let (module, state) = match &call {
+            Call::Prepare(_) => ("pve_node_prepare", String::new()),
+            Call::Responder(args) => ("pve_link_probe", format!("{:?}", args.state)),
+            Call::Measure(_) => ("pve_link_probe_info", String::new()),
+            Call::JudgeLinks(_) => ("pve_link_findings_info", String::new()),
+            Call::Create(args) => ("pve_cluster_create", format!("{:?}", args.state)),
+            Call::Member(args) => ("pve_cluster_member", format!("{:?}", args.state)),
+            Call::Join(args) => ("pve_cluster_join", format!("{:?}", args.state)),
+            _ => ("", String::new()),
+        };
+        let (state, done) = (state.to_lowercase(), Outcome::unchanged("simulated"));
+        let name = format!("{} {module} {state}", self.name);
+        if self.folder.join(name.trim_end()).exists() {
+            return Err(Failure::new(format!("{} is to fail", name.trim_end())));
+        }
+        Ok(match (call, state.as_str()) {
+            (call @ Call::JudgeLinks(_), _) => return (&self.fresh()?.node()).call(call, is_check),
+            (Call::Preflight(_), _) => done.with("checks", passed_checks()),
+            (Call::Responder(_), "listening") => done.with("listener", self.listener(&[])?),
+            (Call::Responder(_), _) => done.with("listener", self.listener(&self.others()?)?),
+            (Call::Measure(_), _) => done.with("row", self.row()?),
+            (Call::Create(_), "present") => {
+                self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
+                self.come_up()?
+            }
+            (Call::Create(_), state) => self.write(&format!("claims/{}", self.name), state).map(|()| done)?,
+            (Call::Member(args), "present") => self.admit(&args.nodes)?,
+            (Call::Join(_), "requested") => {
+                done.with("join_request", json!({ "public_key": "k".repeat(44) }))
+            }
+            (Call::Join(_), "present") => self.come_up()?,
+            (Call::Validate(_), _) => {
+                let fake = self.fake()?;
+                done.with("view", View::of(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
+            }
+            _ => done,
+        })
+    }
+}
+
+/// As many as a node reports.
+fn passed_checks() -> Vec<Finding> {
+    let passed = |check: &Check<_>| {
+        Finding::of_check(check.id, check.severity, Finding::passed("as it should be on a node"))
+    };
+    membership::preflight::checks().iter().map(passed).collect()
+}
+
+impl Host {
+    fn fresh(&self) -> Result<Fake> {
+        Ok(Fake::standalone(&self.name, &address(&self.name)?))
+    }
+
+    fn write(&self, file: &str, text: &str) -> Result<()> {
+        fs::write(self.folder.join(file), text).with_context(|| format!("can't write {file}"))
+    }
+
+    fn conf(&self) -> Result<CorosyncConf> {
+        Ok(CorosyncConf::parse(&fs::read_to_string(self.folder.join("corosync.conf"))?)?)
+    }
+
+    fn names(&self, of: &str) -> Result<Vec<String>> {
+        let entries = fs::read_dir(self.folder.join(of)).with_context(|| format!("no {of}"))?;
+        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    }
+
+    fn others(&self) -> Result<Vec<String>> {
+        Ok(self.names("nodes")?.into_iter().filter(|name| *name != self.name).collect())
+    }
+
+    fn come_up(&self) -> Result<Outcome> {
+        anyhow::ensure!(self.conf()?.node(&self.name).is_some(), "{} was not admitted", self.name);
+        self.write(&format!("members/{}", self.name), "")?;
+        Ok(Outcome::changed("simulated"))
+    }
+
+    fn admit(&self, nodes: &[Asked]) -> Result<Outcome> {
+        let mut conf = self.conf()?;
+        let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
+        for name in &names {
+            let links = [(0, address(name)?)].into();
+            conf.put_node(&ConfNode { name: (*name).to_owned(), nodeid: number(name)?, votes: 1, links });
+        }
+        conf.increase_version();
+        self.write("corosync.conf", &conf.render())?;
+        let material = base64::encode(conf.render().as_bytes());
+        let material: Value = names.into_iter().map(|name| (name, material.clone())).collect();
+        Ok(Outcome::changed("simulated").with("join_material", material))
+    }
+
+    fn fake(&self) -> Result<Fake> {
+        let (members, address) = (self.names("members")?, address(&self.name)?);
+        if !members.contains(&self.name) {
+            return self.fresh();
+        }
+        let fake = Fake::member(&self.name, &address, &self.conf()?.render());
+        let pem = |of: &str| {
+            format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                base64::encode(of.as_bytes())
+            )
+        };
+        fake.write("/etc/pve/pve-root-ca.pem", pem("the authority"));
+        members.iter().for_each(|name| fake.write(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"), pem(name)));
+        if self.folder.join("ha").exists() {
+            fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
+        }
+        Ok(fake)
+    }
+
+    /// With host keys of its own, as long as those that Debian makes.
+    fn facts_of(&self, fake: &Fake) -> Result<NodeFacts> {
+        let own = number(&self.name)?;
+        let key = |(algorithm, length): (&str, usize)| HostKey {
+            algorithm: algorithm.to_owned(),
+            key: format!("{own:A>length$}"),
+            fingerprint: format!("SHA256:{length}{own:A>40}"),
+        };
+        let host_keys = [("ssh-ed25519", 68), ("ecdsa-sha2-nistp256", 140), ("ssh-rsa", 544)].map(key).into();
+        Ok(NodeFacts { host_keys, ..gather(&fake.node(), Duration::from_secs(1)) })
+    }
+
+    fn listener(&self, heard: &[String]) -> Result<Value> {
+        let links = vec![Ear { number: 0, address: address(&self.name)?, port: 5405, is_beside: false }];
+        let heard = heard.iter().map(|node| Heard { node: node.clone(), link: 0, count: PROBES }).collect();
+        Ok(Listener { node: self.name.clone(), links, heard }.to_json())
+    }
+
+    fn row(&self) -> Result<Value> {
+        let path = |to: String| -> Result<Path> {
+            Ok(Path {
+                address: address(&to)?,
+                to,
+                port: 5405,
+                sent: PROBES,
+                answered: PROBES,
+                round_trip: Some(RoundTrip { fastest: 0.112, median: 0.205, p99: 0.331, jitter: 0.021 }),
+                path_mtu: Some(1500),
+                interface_mtu: Some(1500),
+                ..Path::default()
+            })
+        };
+        let paths = self.others()?.into_iter().map(path).collect::<Result<_>>()?;
+        Ok(Row { node: self.name.clone(), paths, corosync: None }.to_json())
+    }
+}

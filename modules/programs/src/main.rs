@@ -1,0 +1,109 @@
+//! The one multi-call binary: runs the module that is named, an operation, a responder or a service apart from the module
+//! that began it, or the answer to the key of a join token.
+
+use std::io::Read;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context;
+use datacenter::address;
+use ha::disarm;
+use health::modules::pve_audit_info;
+use health::monitor;
+use host::{Cmd, Node};
+use machines::{debian, network};
+use membership::answer;
+use membership::answer::pvecm::{self, Served};
+use membership::credential::{password, question};
+use membership::modules::pve_cluster_join::{self, token_file};
+use preparation::link_probe;
+use preparation::prepare::firewall::trial;
+
+fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().take(32).collect();
+    match words.as_slice() {
+        [_, command, id] if command == operation::COMMAND => {
+            ended(operation::run_unit(&Node::real_that_undoes(), id).context(format!("operation {id}")))
+        }
+        [_, command] if command == link_probe::unit::COMMAND => {
+            ended(link_probe::unit::run(&Node::real()).context("link probe"))
+        }
+        [_, command] if command == monitor::COMMAND => {
+            ended(monitor::write(&Node::real()).context("metrics"))
+        }
+        // A unit of an earlier release.
+        [_, command] if command == "__provision" => {
+            let cmd = Cmd::new(&operation::installer(), [command.as_str()], Duration::MAX);
+            eprintln!("{}: run sddc.pve.provision again", Node::real().become_program(&cmd));
+            ExitCode::FAILURE
+        }
+        [_, command] if command == password::COMMAND => printed(password::restore_as_unit(&Node::real())),
+        [_, command] if command == disarm::COMMAND => printed(disarm::arm_as_unit(&Node::real())),
+        [_, command] if command == trial::COMMAND => printed(trial::undo_as_unit(&Node::real())),
+        [_, command] if command == network::trial::COMMAND => {
+            printed(network::trial::undo_as_unit(&Node::real()))
+        }
+        [_, command] if command == debian::boot::COMMAND => {
+            printed(debian::boot::undo_as_unit(&Node::real()))
+        }
+        [_, command, cluster] if command == address::ALIVE => {
+            ended(address::ensure_alive(&Node::real(), cluster))
+        }
+        [_, command, cluster] if command == address::RENEW => ended(address::renew(&Node::real(), cluster)),
+        [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {
+            None => replied(&answer::answer(&Node::real(), id, &question())),
+            Some(served) => serve(served),
+        },
+        [_, command] if command == answer::ADMIT => {
+            replied(&answer::answer_admin(&Node::real(), &question()))
+        }
+        [_, command, verb] if command == "audit" && verb == "verify" => {
+            match pve_audit_info::verify(&Node::real()) {
+                Ok(is_good) => ExitCode::from(u8::from(!is_good)),
+                Err(error) => {
+                    eprintln!("{error:#}");
+                    ExitCode::from(2)
+                }
+            }
+        }
+        words => match token_file::arguments(&Node::real(), words) {
+            Some(args) => ansible_module::main_with(&pve_cluster_join::MODULE, args),
+            None => ansible_module::main(&programs::modules()),
+        },
+    }
+}
+
+fn ended(outcome: anyhow::Result<()>) -> ExitCode {
+    let Err(error) = outcome else { return ExitCode::SUCCESS };
+    eprintln!("{error:#}");
+    ExitCode::FAILURE
+}
+
+fn printed(outcome: anyhow::Result<impl std::fmt::Display>) -> ExitCode {
+    ended(outcome.map(|text| println!("{text}")))
+}
+
+fn question() -> String {
+    let mut question = String::new();
+    let read = std::io::stdin().lock().take(answer::LIMIT).read_to_string(&mut question);
+    read.map(|_| question).unwrap_or_default()
+}
+
+fn replied(reply: &question::Reply) -> ExitCode {
+    println!("{}", serde_json::json!(reply));
+    ExitCode::from(u8::from(!reply.ok))
+}
+
+/// Gives pvecm what it asked for, or lets rsync do so.
+fn serve(served: Result<Served, impl std::fmt::Display>) -> ExitCode {
+    let error = match served {
+        Ok(Served::Output(text)) => {
+            print!("{text}");
+            return ExitCode::SUCCESS;
+        }
+        Ok(Served::Becomes(cmd)) => Node::real().become_program(&cmd).to_string(),
+        Err(error) => format!("{error:#}"),
+    };
+    eprintln!("{error}");
+    ExitCode::FAILURE
+}

@@ -1,0 +1,11 @@
+//! The program for nodes knows every kind of operation that a journal may name.
+
+#[test]
+fn each_kind_is_known_once() {
+    assert!(!programs::modules().is_empty());
+    let mut names: Vec<&str> = operation::Kind::names().collect();
+    names.sort_unstable();
+    let stored =
+        "admit ceph ceph_upgrade create debian join maintenance remove reset update upgrade withdraw";
+    assert_eq!(names.join(" "), stored);
+}

@@ -1,0 +1,239 @@
+//! Tokens, keys, passwords and claims that were given with a program of version 1, and are used, listed and ended with the
+//! present one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use fake::Fake;
+use formats::corosync_conf::LinkAddress;
+use health::validate;
+use host::{Deadline, Node};
+use membership::credential::password::{self, Restored};
+use membership::credential::question::{self, Action, Question, Reply};
+use membership::credential::registry::Registered;
+use membership::credential::token::Token;
+use membership::credential::{ask, issue, seal};
+use membership::{admission, answer, claim, join, qdevice};
+use preparation::link_probe;
+use serde_json::json;
+use tools::services;
+
+use super::scene::{Scene, assert_kept};
+
+const CLUSTER: &str = "sddc-cluster";
+const KEYS: &str = "/etc/pve/priv/authorized_keys";
+const TOKENS: &str = "/etc/pve/priv/sddc-pve/tokens/";
+const UNUSED: &str = "xzwz3ng833";
+const USED: &str = "dewnhei2j3";
+const FOR_PVECM: &str = "si8sjx53tu";
+const BEING_ISSUED: &str = "wefcxgju7w";
+
+/// A member; pve3, which has used a token, is not up yet.
+fn member() -> Fake {
+    let fake = Scene::read("credentials").machine();
+    fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
+    fake
+}
+
+fn token(path: &str) -> Token {
+    Token::parse(&Scene::read("credentials").text(path).into()).unwrap()
+}
+
+/// What a node asks with a token, as `pve_cluster_join` does.
+fn question(node: &Node, token: &Token, name: &str) -> Question {
+    let address = |number| LinkAddress {
+        number,
+        address: format!("10.9{number}.0.1{}", name.trim_start_matches("pve")),
+        priority: None,
+    };
+    let asked = join::question(node, token, name, &[address(0), address(1)], false).unwrap();
+    Question { action: Action::Join, ..asked }
+}
+
+/// Whether a member's answer holds what makes this node a member.
+fn opens(node: &Node, name: &str, reply: &Reply) -> bool {
+    let sealed = reply.material.as_deref().unwrap_or_else(|| panic!("{reply:?}"));
+    let material = seal::Material::open(node, name, sealed).unwrap();
+    material.cluster_name == CLUSTER && material.corosync_conf.contains(&format!("name: {name}\n"))
+}
+
+#[test]
+fn every_token_is_listed_as_it_stands() {
+    let listed = issue::list(&member().node()).unwrap();
+    let observed = |id: &str| {
+        let token = listed.iter().find(|token| token.id == id).unwrap();
+        json!([token.node, token.state, token.spent_by, token.is_authorised, token.issued_on, token.expires])
+    };
+    assert_eq!(listed.len(), 4);
+    assert_eq!(observed(UNUSED), json!(["pve4", "unspent", null, true, "pve1", "2026-12-24T20:48:31Z"]));
+    assert_eq!(observed(USED), json!(["pve3", "spent", "pve3", true, "pve1", "2026-12-24T20:48:32Z"]));
+    assert_eq!(observed(FOR_PVECM), json!(["pve5", "unspent", null, true, "pve1", "2026-12-17T21:03:34Z"]));
+    assert_eq!(observed(BEING_ISSUED), json!([null, "unspent", null, false, "pve1", "2026-12-18T20:48:36Z"]));
+}
+
+#[test]
+fn what_is_registered_of_a_token_is_read_whole() {
+    let scene = Scene::read("credentials");
+    let tokens: Vec<_> = scene.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
+    assert_eq!(tokens.len(), 4);
+    tokens.iter().for_each(|file| assert_kept::<Registered>(&file.text));
+}
+
+#[test]
+fn a_token_lets_its_node_in() {
+    let (member, joiner) = (member(), Fake::standalone("pve4", "10.90.0.14"));
+    joiner.machine().booted = member.machine().booted;
+    let token = token("/root/join-token");
+    let node = joiner.node();
+    assert_eq!(ask::faults(&node, &token, CLUSTER, "pve4"), Vec::<String>::new());
+    assert_eq!(ask::Door::of(&token).members[0].address.to_string(), "10.90.0.11");
+    // pve3 has to be there: an admission never costs quorum.
+    member.machine().online = None;
+
+    // sshd has the line, and runs what it says.
+    let line =
+        Scene::read("credentials").text(KEYS).lines().find(|line| line.contains(UNUSED)).unwrap().to_owned();
+    assert!(line.contains(&token.public_key()));
+    assert!(line.contains(&format!("/pve {} {UNUSED}\"", question::COMMAND)), "{line}");
+    let question = serde_json::to_string(&question(&node, &token, "pve4")).unwrap();
+    let reply = answer::answer(&member.node(), UNUSED, &question);
+    assert!(opens(&node, "pve4", &reply));
+}
+
+#[test]
+fn a_node_that_has_used_its_token_gets_the_same_again() {
+    let (member, joiner) = (member(), Scene::read("join-late").machine());
+    let (node, token) = (joiner.node(), token("/root/join-token.used"));
+    let asked = question(&node, &token, "pve3");
+    assert!(admission::was_asked_by(&member.node(), "pve3", &asked.public_key).unwrap());
+    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&asked).unwrap());
+    assert!(opens(&node, "pve3", &reply));
+
+    let stranger = Fake::standalone("pve3", "10.90.0.13");
+    stranger.machine().booted = joiner.machine().booted;
+    let asked = question(&stranger.node(), &token, "pve3");
+    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&asked).unwrap());
+    assert!(reply.error.unwrap().contains("was used already, by node \"pve3\""));
+}
+
+#[test]
+fn the_dedicated_user_asks_with_the_key_that_it_had() {
+    let scene = Scene::read("asker");
+    let fake = scene.machine();
+    let path = "/var/lib/sddc-pve/asker-key.json";
+    seal::lasting_request(&fake.node(), "pve2", &seal::Asker::User, false).unwrap();
+    assert_eq!(fake.machine().read(path), scene.text(path), "another key was made");
+}
+
+#[test]
+fn a_join_request_waits_for_its_material() {
+    let scene = Scene::read("join-early");
+    let fake = scene.machine();
+    let path = "/run/sddc-pve/join-key.json";
+    let request = seal::request(&fake.node(), "pve2").unwrap();
+    assert_eq!(fake.machine().read(path), scene.text(path), "another key was made");
+    let sealed = seal::seal_bytes(&request.public_key, b"material").unwrap();
+    assert_eq!(*seal::open_bytes(&fake.node(), "it", &sealed).unwrap(), b"material");
+}
+
+#[test]
+fn tokens_are_revoked_and_nobody_elses_line_goes() {
+    let fake = member();
+    let node = fake.node();
+    let ids = [UNUSED, USED, FOR_PVECM].map(str::to_owned);
+    assert_eq!(issue::revoke(&node, &ids).unwrap(), ids);
+    let left = fake.machine().read(KEYS);
+    let names: Vec<_> = left.lines().filter_map(|line| line.split(' ').next_back()).collect();
+    assert_eq!(names, ["sddc-pve-lab", "root@pve1", "root@pve2", "root@pve3"]);
+    assert_eq!(node.list(TOKENS).unwrap(), [BEING_ISSUED]);
+}
+
+#[test]
+fn a_token_that_nobody_got_is_revoked() {
+    let fake = member();
+    let node = fake.node();
+    let mut lines = Vec::new();
+    issue::revoke_left_over(&node, |token| lines.push(token.id)).unwrap();
+    assert_eq!(lines, [BEING_ISSUED]);
+    assert!(node.list("/var/lib/sddc-pve/issuing").unwrap().is_empty());
+    assert!(!node.exists(&format!("{TOKENS}{BEING_ISSUED}")));
+}
+
+#[test]
+fn roots_password_of_before_comes_back() {
+    let fake = member();
+    let node = fake.node();
+    let there = password::listed(&node).unwrap().unwrap();
+    assert_eq!((there.id.as_str(), there.expires.as_str()), ("3k7j82b89p", "2026-12-17T21:48:54Z"));
+    let unit =
+        Scene::read("credentials").text("/etc/systemd/system/sddc-pve-restore-password.service").to_owned();
+    assert!(unit.contains(&format!("/pve {}\n", password::COMMAND)), "{unit}");
+
+    assert_eq!(password::restore(&node).unwrap(), Restored::PutBack);
+    let line =
+        "root:$y$j9T$WPiik2I.iwJBjJ5m5ZHVa/$tjDSfBYnkNM1dla.SH9/IBWi6rlB5g366/PQ4NgfhF.:20804:0:99999:7:::\n";
+    assert_eq!(fake.machine().read("/etc/shadow"), format!("daemon:*:20804:0:99999:7:::\n{line}"));
+    assert!(node.list("/etc/systemd/system").unwrap().is_empty());
+    assert!(!password::has_traces(&node));
+}
+
+#[test]
+fn a_claim_holds_until_its_time() {
+    let fake = Scene::read("join-early").machine();
+    let node = fake.node();
+    claim::check(&node, Some("abcdefghij0123456789")).unwrap();
+    let error = claim::check(&node, Some("another")).unwrap_err().to_string();
+    assert!(error.contains("for 588 s at most"), "{error}");
+}
+
+#[test]
+fn a_responder_reports_what_it_heard() {
+    let fake = member();
+    let soon = Deadline::after(&fake.node(), Duration::from_secs(5));
+    let result = link_probe::unit::stop(&fake.node(), soon).unwrap().unwrap();
+    let ears: Vec<_> =
+        result.links.iter().map(|ear| (ear.number, ear.address.as_str(), ear.port, ear.is_beside)).collect();
+    assert_eq!(
+        (result.node.as_str(), ears),
+        ("pve1", vec![(0, "10.90.0.11", 5412, true), (1, "10.91.0.11", 5411, true)])
+    );
+}
+
+#[test]
+fn who_validates_still_finds_what_was_written_for_him() {
+    let fake = member();
+    let path = "/etc/pve/priv/sddc-pve-seen/pve1";
+    let before = fake.machine().read(path);
+    let expected = validate::Expected { cluster_name: CLUSTER.to_owned(), ..Default::default() };
+    validate::look(&fake.node(), &expected, Duration::from_secs(5));
+    let after = fake.machine().read(path);
+    assert!(after.ends_with(&before) && after.lines().count() == 3, "{after}");
+}
+
+/// These stand in files that outlive the program that wrote them: a unit, a line of keys, a rule of sudo.
+#[test]
+fn kept_programs_are_called_by_the_words_of_version_1() {
+    let words =
+        [question::COMMAND, answer::ADMIT, operation::COMMAND, password::COMMAND, link_probe::unit::COMMAND];
+    assert_eq!(words, ["__token", "admit", "__operation", "__restore-password", "__link-responder"]);
+    let units = [operation::UNIT, link_probe::unit::NAME];
+    assert_eq!(units, ["sddc-pve-operation.service", "sddc-pve-link-probe.service"]);
+    let program = operation::install(&Fake::standalone("pve1", "10.90.0.11").node()).unwrap();
+    assert_eq!(program, "/usr/local/lib/sddc-pve/0.1.0/pve");
+}
+
+#[test]
+fn a_quorum_device_is_whole() {
+    let scene = Scene::read("qdevice");
+    let fake = scene.machine();
+    fake.machine().install_qdevice();
+    services::systemctl(&fake.node(), &["enable", "--now", qdevice::UNIT], Duration::from_secs(5)).unwrap();
+    let authority = scene.text("/etc/corosync/qdevice/net/nssdb/QNet CA").to_owned();
+    let request = qdevice::Request {
+        cluster_name: CLUSTER.to_owned(),
+        host: "10.90.0.13".to_owned(),
+        authority: Some(authority),
+        certificate: None,
+    };
+    assert!(qdevice::look(&fake.node(), &request).unwrap().is_whole(&request));
+}

@@ -1,0 +1,135 @@
+//! Returns a node to service, and its guests to the node.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use host::{Node, Progress};
+use observe::standing::Standing;
+use operation::Run;
+use serde_json::{Value, json};
+use tools::guests::Kind;
+use tools::{ceph, ha_manager};
+
+use super::look::{guests_of, has_ha, split_by_ha};
+use super::movement::{migrate, start_all};
+use super::{LOOK, Moved, Record, Request, Stopped, TOOL_TIMEOUT};
+
+/// More than one round of the HA manager, which has ten seconds.
+const HA_ROUNDS: Duration = Duration::from_secs(12);
+
+pub(super) fn come_back(run: &mut Run<'_>, request: &Request, with_guests: bool) -> anyhow::Result<Value> {
+    let moved = return_to_service(run, &request.own, with_guests, true)?;
+    if has_ha(run.node)? {
+        for guest in ha_manager::status(run.node, TOOL_TIMEOUT)?.failed() {
+            run.warn(format!(
+                "high availability has given up {guest}: \"journalctl -u pve-ha-lrm\" there says why"
+            ));
+        }
+    }
+    Ok(json!({ "moved": moved, "stopped": [] }))
+}
+
+/// Gives the node back, and returns the guests that are to move back. High availability brings its own back by itself: who is patient
+/// waits for that.
+pub(super) fn return_to_service(
+    run: &mut Run<'_>,
+    own: &str,
+    with_guests: bool,
+    is_patient: bool,
+) -> anyhow::Result<Vec<Moved>> {
+    let mut record = Record::load(run.node, own)?.unwrap_or_default();
+    let places = observe::all_guests(run.node)?;
+    let is_here = |vmid: u32| places.get(own).is_some_and(|here| here.iter().any(|found| found.vmid == vmid));
+    // A container whose migration was cut off is off, and never left.
+    let never_left = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_here(guest.vmid));
+    let never_left: Vec<Stopped> =
+        never_left.map(|guest| Stopped { vmid: guest.vmid, kind: guest.kind }).collect();
+    let (managed, unmanaged) = split_by_ha(run.node, [record.stopped.clone(), never_left].concat())?;
+    // These need not wait for high availability, which takes minutes to bring its guests back.
+    let mut failed = start_all(run, own, &unmanaged);
+    if has_ha(run.node)? {
+        run.step("give the node back to high availability", |run| {
+            ha_manager::set_maintenance(run.node, own, false, TOOL_TIMEOUT)?;
+            let what = format!("high availability to use {own} again, and to bring its guests back");
+            // It decides a round later who moves back: who is idle in two looks that are further apart is idle.
+            let mut rests_since = None;
+            run.deadline.wait(run.node, &what, LOOK, || {
+                let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
+                let moving = if is_patient { status.moving() } else { status.moving_on(own) };
+                if status.is_in_maintenance(own) || !moving.is_empty() {
+                    rests_since = None;
+                    let mode =
+                        format!("{own} is {}", status.nodes.get(own).map_or("unknown", String::as_str));
+                    return Ok(Progress::Pending(if moving.is_empty() { mode } else { moving.join(", ") }));
+                }
+                let since = *rests_since.get_or_insert(run.node.monotonic());
+                let is_settled = run.node.monotonic().saturating_sub(since) >= HA_ROUNDS;
+                Ok(match is_settled {
+                    true => Progress::Done(((), "none of its guests is moving".to_owned())),
+                    false => Progress::Pending("it may still move guests".to_owned()),
+                })
+            })
+        })?;
+    }
+    // Also where none of its OSDs came up again.
+    if record.is_ceph_waiting && run.node.exists(ceph::CONF) {
+        run.step("stop Ceph from waiting for the node", |run| {
+            ceph::set_waits_for(run.node, own, false)?;
+            record.is_ceph_waiting = false;
+            record.save(run.node, own).map(|()| ((), String::new()))
+        })?;
+    }
+    failed.extend(start_all(run, own, &managed));
+    record.stopped.clear();
+    let places = observe::all_guests(run.node)?;
+    // A guest that somebody has moved since is where it must be.
+    let is_there = |guest: &Moved| {
+        places.get(&guest.to).is_some_and(|there| there.iter().any(|found| found.vmid == guest.vmid))
+    };
+    record.moved.retain(|guest| with_guests && is_there(guest));
+    record.is_back = true;
+    run.step("remove the node from those in maintenance", |run| {
+        match record.moved.is_empty() {
+            true => drop(Record::forget(run.node, own)?),
+            false => record.save(run.node, own)?,
+        }
+        Ok(((), format!("{} guests are to move back", record.moved.len())))
+    })?;
+    ensure!(
+        failed.is_empty(),
+        "{own} is in service, and guests do not start: {}. Start them yourself, and run again, which brings the \
+         others back",
+        failed.join("; ")
+    );
+    Ok(record.moved)
+}
+
+pub(super) fn send_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
+    let own = &request.own;
+    let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
+    if !Standing::of(run.node, &conf)?.online.contains(to) {
+        bail!("{to} is not online: its guests stay here until it is");
+    }
+    let guests = guests_of(run.node, to, own)?;
+    for guest in &guests {
+        run.step(&format!("migrate {} {} to {to}", guest.kind.word(), guest.vmid), |run| {
+            migrate(run, own, guest, to, request.local_disks)
+        })?;
+        forget_guest(run.node, to, guest.vmid)?;
+    }
+    // Those that are no longer where they went stay where they are.
+    if let Some(mut record) = Record::load(run.node, to)? {
+        record.moved.retain(|guest| guest.to != *own);
+        match record.moved.is_empty() && record.stopped.is_empty() {
+            true => drop(Record::forget(run.node, to)?),
+            false => record.save(run.node, to)?,
+        }
+    }
+    Ok(json!({ "moved": guests, "stopped": [] }))
+}
+
+fn forget_guest(node: &Node, name: &str, vmid: u32) -> anyhow::Result<()> {
+    let Some(mut record) = Record::load(node, name)? else { return Ok(()) };
+    record.moved.retain(|guest| guest.vmid != vmid);
+    record.save(node, name)
+}

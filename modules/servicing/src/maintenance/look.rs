@@ -1,0 +1,136 @@
+//! What runs on this node, and what the cluster has for it elsewhere. Reads only.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context;
+use formats::guest_config;
+use formats::inventory::WantedNode;
+use host::{Deadline, Node, Progress};
+use observe::standing::Standing;
+use operation::audit;
+use tools::guests::{self, Kind};
+use tools::{ceph, ha_manager, lrm, names};
+
+use super::{
+    Action, Facts, Guest, LOOK, Moved, Record, Request, Stopped, TOOL_TIMEOUT, in_maintenance, record,
+};
+
+const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
+
+/// Names of the nodes that are out of service, by the record of it or by high availability's own mode.
+pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    let mut names: BTreeSet<String> = record::out_of_service(node)?.into_iter().collect();
+    names.extend(lrm::Manager::read(node)?.in_maintenance().map(str::to_owned));
+    Ok(names)
+}
+
+/// Looks at this node. `nodes` report how much memory the others have left.
+pub fn look(node: &Node, nodes: &[WantedNode], action: &Action) -> anyhow::Result<Facts> {
+    let own = names::own_name(node)?;
+    let conf = observe::shared_conf(node)?
+        .context("this node is not in a cluster: there is nowhere for its guests to go")?;
+    let mut here = Vec::new();
+    for (vmid, kind) in running(node, &own)? {
+        let path = format!("/etc/pve/nodes/{own}/{}/{vmid}.conf", kind.directory());
+        let config = guest_config::parse(&node.read(&path)?.unwrap_or_default());
+        let machine = if config.has_clipboard { guests::machine(node, vmid, TOOL_TIMEOUT)? } else { None };
+        here.push(Guest { vmid, kind, config, machine });
+    }
+    let reported = || nodes.iter().filter_map(|node| Some((node.name.clone(), node.facts()?)));
+    Ok(Facts {
+        guests: here,
+        standing: Standing::of(node, &conf)?,
+        // Also those that somebody has put there by high availability's own mode.
+        in_maintenance: out_of_service(node)?.into_iter().chain(in_maintenance(node)?).collect(),
+        out_of_service: out_of_service(node)?.into_iter().collect(),
+        ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
+        rules: ha::Config::read(node)?.placement(),
+        storages: node.read("/etc/pve/storage.cfg")?.unwrap_or_default(),
+        replication: node.read("/etc/pve/replication.cfg")?.unwrap_or_default(),
+        mappings: observe::mappings(node)?,
+        memory: reported().filter_map(|(name, facts)| Some((name, facts.memory_available?))).collect(),
+        interfaces: reported().filter_map(|(name, facts)| Some((name, facts.interfaces.clone()?))).collect(),
+        hook_scripts: reported()
+            .filter_map(|(name, facts)| Some((name, facts.hook_scripts.clone()?)))
+            .collect(),
+        processors: reported().filter_map(|(name, facts)| Some((name, facts.processor.clone()?))).collect(),
+        cpus: reported().filter_map(|(name, facts)| Some((name, facts.cpus?))).collect(),
+        id_ranges: reported().filter_map(|(name, facts)| Some((name, facts.id_ranges.clone()?))).collect(),
+        releases: reported()
+            .filter_map(|(name, facts)| Some((name, facts.version.as_ref()?.major)))
+            .collect(),
+        controller: controller(node)?,
+        // After a reboot, Ceph may be without a manager for a while, and then does not answer this.
+        ceph: if matches!(action, Action::Leave) { ceph::needs(node, &own)? } else { Vec::new() },
+        own,
+    })
+}
+
+/// Whether there is nothing to do.
+pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<bool> {
+    let is_marked = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own));
+    Ok(match &request.action {
+        Action::Leave => {
+            let is_known = Record::load(node, &facts.own)?.is_some_and(|record| !record.is_back);
+            let is_empty = facts.guests.iter().all(|guest| request.stays.contains(&guest.vmid));
+            is_known && is_empty && (facts.ha.is_none() || is_marked)
+        }
+        Action::Return { .. } => Record::load(node, &facts.own)?.is_none() && !is_marked,
+        Action::SendHome { to } => guests_of(node, to, &facts.own)?.is_empty(),
+    })
+}
+
+/// Waits until this node has no guest that runs: for who is about to switch it off.
+pub fn ensure_empty(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+    let own = names::own_name(node)?;
+    deadline.wait(node, &format!("all guests to leave {own}"), LOOK, || {
+        let left: Vec<String> = running(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
+        Ok(if left.is_empty() { Progress::Done(()) } else { Progress::Pending(left.join(", ")) })
+    })
+}
+
+/// Guests of this node that run, or those that are on it and off.
+pub(super) fn running(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>> {
+    let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
+    let mut found = Vec::new();
+    for kind in [Kind::Qemu, Kind::Lxc] {
+        // Each program takes a second: only who has such guests is asked.
+        if here.iter().any(|guest| Kind::of(&guest.kind) == kind) {
+            found.extend(guests::running(node, kind, TOOL_TIMEOUT)?.into_iter().map(|vmid| (vmid, kind)));
+        }
+    }
+    Ok(found)
+}
+
+/// The mode of a node outlives the last resource, and the next one would find it so.
+pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
+    let has_resources = node.read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
+    Ok(has_resources || lrm::Manager::read(node)?.has_maintenance())
+}
+
+/// Those of the guests that high availability manages, and the others.
+pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
+    if guests.is_empty() || !has_ha(node)? {
+        return Ok((Vec::new(), guests));
+    }
+    let status = ha_manager::status(node, TOOL_TIMEOUT)?;
+    Ok(guests.into_iter().partition(|guest| status.manages(&guest.kind.sid(guest.vmid))))
+}
+
+/// Guests of another node that went to this one for its maintenance, and are here still.
+pub(super) fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved>> {
+    let here = observe::guests(node, own)?;
+    let record = Record::load(node, name)?.unwrap_or_default();
+    Ok(record.moved.into_iter().filter(|guest| guest.to == own && here.contains(&guest.vmid)).collect())
+}
+
+/// The IP address that Ansible comes from, and the MAC address that this node reaches it at (proc(5), `net/arp`).
+fn controller(node: &Node) -> anyhow::Result<Vec<String>> {
+    let Some(connection) = audit::connection(node) else { return Ok(Vec::new()) };
+    let address = connection.split(' ').next().unwrap_or_default().to_lowercase();
+    let table = node.read("/proc/net/arp")?.unwrap_or_default();
+    let neighbours = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let hardware = neighbours.filter(|words| words.first() == Some(&address.as_str()));
+    let hardware: Vec<String> = hardware.filter_map(|words| Some(words.get(3)?.to_lowercase())).collect();
+    Ok([address].into_iter().chain(hardware).collect())
+}

@@ -1,0 +1,85 @@
+//! What the cluster remembers of a node in maintenance: which guests went where, and which were shut down. It lies in /etc/pve,
+//! since the nodes that have the guests now send them back.
+
+use host::paths::MAINTENANCE;
+use host::{FileMode, Node};
+use serde::{Deserialize, Serialize};
+use tools::guests::Kind;
+
+/// Guests of a node in maintenance.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub struct Record {
+    /// Form of this file.
+    pub version: u32,
+    /// Guests that went to another node, or were about to.
+    pub moved: Vec<Moved>,
+    /// Guests that were shut down, or were about to be.
+    pub stopped: Vec<Stopped>,
+    /// Whether Ceph was asked for this to wait for the node, which is undone with it.
+    pub is_ceph_waiting: bool,
+    /// Whether the node is back in service, and only guests are still to move back.
+    pub is_back: bool,
+}
+
+/// A guest that went away.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub struct Moved {
+    /// Its number.
+    pub vmid: u32,
+    /// What it is.
+    pub kind: Kind,
+    /// Where it went.
+    pub to: String,
+}
+
+/// A guest that was shut down.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub struct Stopped {
+    /// Its number.
+    pub vmid: u32,
+    /// What it is.
+    pub kind: Kind,
+}
+
+fn path(name: &str) -> String {
+    format!("{MAINTENANCE}/{name}.json")
+}
+
+impl Record {
+    /// That of a node; `None` where it is in service.
+    pub fn load(node: &Node, name: &str) -> anyhow::Result<Option<Self>> {
+        // What can't be read is a record all the same: the node is in maintenance.
+        Ok(node.read(&path(name))?.map(|text| serde_json::from_str(&text).unwrap_or_default()))
+    }
+
+    /// Writes it down.
+    pub fn save(&self, node: &Node, name: &str) -> anyhow::Result<()> {
+        node.create_private_dir(MAINTENANCE)?;
+        node.write(&path(name), &serde_json::to_vec(self)?, FileMode::Private).map(|_| ())
+    }
+
+    /// The node is in service again.
+    pub fn forget(node: &Node, name: &str) -> anyhow::Result<bool> {
+        node.remove(&path(name))
+    }
+}
+
+/// Names of those that may be switched off.
+pub fn out_of_service(node: &Node) -> anyhow::Result<Vec<String>> {
+    let mut out = Vec::new();
+    for name in all(node)? {
+        if Record::load(node, &name)?.is_some_and(|record| !record.is_back) {
+            out.push(name);
+        }
+    }
+    Ok(out)
+}
+
+/// Names of all nodes in maintenance.
+pub fn all(node: &Node) -> anyhow::Result<Vec<String>> {
+    let files = node.list(MAINTENANCE)?;
+    Ok(files.iter().filter_map(|file| file.strip_suffix(".json")).map(str::to_owned).collect())
+}

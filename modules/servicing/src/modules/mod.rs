@@ -1,0 +1,24 @@
+//! The Ansible modules of this area, one folder each.
+
+use ansible_module::Module;
+
+pub mod pve_maintenance;
+pub mod pve_update;
+pub mod pve_update_info;
+pub mod pve_update_plan_info;
+pub mod pve_upgrade;
+pub mod pve_upgrade_ceph;
+pub mod pve_upgrade_info;
+pub mod pve_upgrade_plan_info;
+
+/// Those of the program for nodes.
+pub static ON_NODES: &[&Module] = &[
+    &pve_maintenance::MODULE,
+    &pve_update::MODULE,
+    &pve_update_info::MODULE,
+    &pve_update_plan_info::MODULE,
+    &pve_upgrade::MODULE,
+    &pve_upgrade_info::MODULE,
+    &pve_upgrade_plan_info::MODULE,
+    &pve_upgrade_ceph::MODULE,
+];

@@ -1,0 +1,199 @@
+//! A node of three goes out of service and comes back, over a fake node.
+
+use fake::calling::{called, fields, invocation, tree};
+use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::{Fake, golden};
+use serde_json::{Map, Value, json};
+
+use super::*;
+
+const NAS: &str = "nfs: nas\n\tserver x\n\ndir: local\n\tpath /var/lib/vz\n";
+
+/// pve3 with a VM, a container and a VM of high availability.
+fn member() -> Fake {
+    let fake =
+        Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+    fake.write("/etc/pve/storage.cfg", NAS);
+    let mut machine = fake.machine();
+    machine.put_guest(100, "qemu", "pve3", "memory: 512\nname: web\nscsi0: nas:100/a\n");
+    machine.put_guest(101, "lxc", "pve3", "hostname: dns\nrootfs: nas:101/a\n");
+    machine.put_guest(102, "qemu", "pve3", "scsi0: nas:102/a\n");
+    machine.write("/etc/pve/ha/resources.cfg", "vm: 102\n\tstate started\n");
+    machine.guests.managed.insert("vm:102".to_owned(), "pve3".to_owned());
+    machine.guests.looks = 4;
+    drop(machine);
+    fake
+}
+
+fn args(state: &str) -> Value {
+    json!({"cluster_name": "oracle", "node": "pve3", "state": state})
+}
+
+fn call(fake: &Fake, args: Value) -> Map<String, Value> {
+    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+}
+
+#[test]
+fn all_guests_leave_and_the_second_run_changes_nothing() {
+    let fake = member();
+    let before = state(&fake);
+    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args("present")), true)));
+    assert_unchanged(&fake, &before);
+    let result = call(&fake, args("present"));
+    assert_eq!(result["changed"], true, "{result:?}");
+    assert_eq!(result["report"], foretold["report"]);
+    assert_eq!(
+        result["report"],
+        json!([
+            "VM 100 (web) migrates to pve1",
+            "container 101 (dns) migrates to pve1, where it is restarted",
+            "VM 102 is moved by high availability"
+        ])
+    );
+    assert!(fake.machine().guests.running.is_empty());
+    let again = call(&fake, args("present"));
+    assert_eq!(
+        (&again["changed"], &again["msg"]),
+        (&json!(false), &json!("pve3 is out of service: no guest runs there"))
+    );
+
+    let back = call(&fake, args("absent"));
+    assert_eq!(back["moved"].as_array().map(Vec::len), Some(2), "{back:?}");
+    assert!(fake.machine().guests.maintenance.is_empty());
+}
+
+#[test]
+fn only_a_node_that_leaves_asks_whether_ceph_can_do_without_it() {
+    for (state, asks) in [("present", true), ("absent", false)] {
+        let fake = member();
+        fake.write("/etc/pve/ceph.conf", "[global]\n");
+        fake.write("/var/lib/ceph/osd/ceph-2/keyring", "");
+        call(&fake, args(state));
+        assert_eq!(fake.calls().iter().any(|line| line.contains("ok-to-stop")), asks, "{state}");
+    }
+}
+
+#[test]
+fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
+    let fake = member();
+    fake.machine().put_guest(103, "qemu", "pve3", "hostpci0: 0000:01:00.0\n");
+    let before = tree(&fake.path("/etc"));
+    let refused = call(&fake, args("present"));
+    assert_eq!(tree(&fake.path("/etc")), before);
+    assert_eq!(fake.machine().guests.running.len(), 4);
+    let msg = refused["msg"].as_str().unwrap();
+    assert!(
+        msg.starts_with(
+            "nothing was changed: pve3 can't go out of service: [guest-stays] VM 103 can't move: it uses"
+        ),
+        "{msg}"
+    );
+
+    assert!(msg.ends_with("To shut it down: pve_maintenance_shutdown=103"), "{msg}");
+    let mut arguments = args("present");
+    arguments["shutdown"] = json!([103]);
+    assert_eq!(call(&fake, arguments)["stopped"], json!([{"vmid": 103, "kind": "qemu"}]));
+    assert!(fake.machine().guests.running.is_empty());
+    call(&fake, args("absent"));
+    assert_eq!(fake.machine().guests.running, [103]);
+}
+
+#[test]
+fn a_migration_that_fails_is_reported_and_the_next_run_goes_on() {
+    let fake = member();
+    fake.machine().guests.stuck = vec![101];
+    let failed = call(&fake, args("present"));
+    let msg = failed["msg"].as_str().unwrap();
+    assert!(msg.contains("container 101 did not migrate, and runs on pve3: migration aborted"), "{msg}");
+    assert_eq!(fake.machine().guests.running, [101]);
+    fake.machine().guests.stuck.clear();
+    assert_eq!(call(&fake, args("present"))["changed"], true);
+    // Those of both runs move back.
+    assert_eq!(call(&fake, args("absent"))["moved"].as_array().map(Vec::len), Some(2));
+}
+
+/// With two containers that can't move, of which high availability manages 104; and the arguments that allow to shut them down.
+fn with_devices() -> (Fake, Value) {
+    let fake = member();
+    for vmid in [103, 104] {
+        fake.machine().put_guest(vmid, "lxc", "pve3", "dev0: /dev/ttyUSB0\n");
+    }
+    fake.machine().guests.managed.insert("ct:104".to_owned(), "pve3".to_owned());
+    let mut arguments = args("present");
+    arguments["shutdown"] = json!([103, 104]);
+    (fake, arguments)
+}
+
+#[test]
+fn only_a_guest_of_high_availability_is_off_for_all_of_its_maintenance_mode() {
+    let (fake, arguments) = with_devices();
+    call(&fake, arguments);
+    call(&fake, args("absent"));
+    let order = [
+        "pct shutdown 104",
+        "node-maintenance enable",
+        "pct shutdown 103",
+        "pct start 103",
+        "node-maintenance disable",
+        "pct start 104",
+    ];
+    let calls = fake.calls();
+    let found: Vec<&str> =
+        calls.iter().filter_map(|call| order.into_iter().find(|words| call.contains(words))).collect();
+    assert_eq!(found, order);
+}
+
+#[test]
+fn a_guest_that_can_t_move_runs_for_as_long_as_its_node_stays_on() {
+    let (fake, before_reboot) = with_devices();
+    let mut before_update = before_reboot.clone();
+    before_update["stays_on"] = json!(true);
+    assert_eq!(call(&fake, before_update.clone())["stopped"], json!([{"vmid": 104, "kind": "lxc"}]));
+    assert_eq!(fake.machine().guests.running, [103]);
+    assert_eq!(call(&fake, before_update)["changed"], false);
+    call(&fake, before_reboot);
+    assert!(fake.machine().guests.running.is_empty());
+    call(&fake, args("absent"));
+    assert_eq!(fake.machine().guests.running, [103, 104]);
+}
+
+#[test]
+fn a_container_that_starts_nowhere_else_runs_on_its_own_node_again() {
+    let fake = member();
+    fake.machine().guests.homebound = vec![101];
+    let failed = call(&fake, args("present"));
+    let msg = failed["msg"].as_str().unwrap();
+    assert!(msg.contains("container 101 does not start on pve1, and runs on pve3 again: "), "{msg}");
+    assert_eq!(fake.machine().guests.running, [101]);
+    assert!(fake.machine().guests.maintenance.is_empty());
+}
+
+#[test]
+fn a_node_that_high_availability_has_in_maintenance_gets_no_guest() {
+    let fake = member();
+    fake.write("/etc/pve/ha/manager_status", r#"{"node_status": {"pve1": "maintenance", "pve2": "online"}}"#);
+    let mut wanted = args("present");
+    wanted["ignore"] = json!(["maintenance-forecast"]);
+    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, wanted), true)));
+    assert_eq!(foretold["report"][0], "VM 100 (web) migrates to pve2", "{foretold:?}");
+}
+
+#[test]
+fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+    for number in 1.. {
+        let fake = member();
+        let call_it = |node: &Node| called(run, node, &invocation(&MODULE, args("present")));
+        if killed_at(&fake, number, call_it).is_some() {
+            break;
+        }
+        let result = call(&fake, args("present"));
+        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
+        assert!(fake.machine().guests.running.is_empty(), "killed at {number}");
+        assert_eq!(call(&fake, args("present"))["changed"], false, "killed at {number}");
+        assert_eq!(
+            call(&fake, args("absent"))["moved"].as_array().map(Vec::len),
+            Some(2),
+            "killed at {number}"
+        );
+    }
+}

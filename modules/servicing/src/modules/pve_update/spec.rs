@@ -1,0 +1,114 @@
+//! The table of `pve_update`.
+
+#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+
+use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use serde::Deserialize;
+use shell::audit::Audit;
+use shell::vocabulary::{
+    ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, STEPS,
+};
+
+/// Checked arguments.
+#[derive(Clone, Deserialize, Options)]
+pub struct Args {
+    #[option(like = CLUSTER_NAME)]
+    pub cluster_name: String,
+    /// V(present) updates them.
+    ///
+    /// V(settled) finishes what an earlier run began on the node, then waits until high availability and Ceph have
+    /// settled: no guest migrating, no redundancy lost.
+    ///
+    /// V(looked) is the former way to call M(sddc.pve.pve_update_info).
+    #[option(default = "looked")]
+    pub state: State,
+    #[option(like = AUDIT)]
+    pub audit: Audit,
+    /// Seconds for the whole operation.
+    #[option(default = 3600, range = ANY_SECONDS)]
+    pub timeout: u64,
+}
+
+#[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum State {
+    Looked,
+    Present,
+    Settled,
+}
+
+/// The table.
+pub static SPEC: Spec = TABLE.as_sent();
+
+const TABLE: Spec = Spec {
+    options: Args::OPTIONS,
+    supports_check_mode: true,
+    check_mode_details: &[
+        "Says which packages have updates. The lists of packages are refreshed, which this needs.",
+    ],
+    supports_diff: false,
+    examples: EXAMPLES,
+    returns: RETURNS,
+    notes: &[
+        "An update runs detached from the SSH connection, and the next run continues one that was interrupted. A \
+         configuration file that you changed stays.",
+        "An update that would remove Proxmox VE itself is refused: apt proposes that when a package source is missing. So is \
+         an upgrade to another release of Proxmox VE, Debian or Ceph.",
+        "Waits up to ten minutes for another program that installs packages, then fails and names it.",
+    ],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before.")],
+    requirements: &[ROOT],
+    author: AUTHOR,
+    ..Spec::new(
+        "pve_update",
+        "Update the packages of a Proxmox VE node",
+        &[
+            "Updates all packages of a node (C(apt-get dist-upgrade)), and says whether a new kernel, a package or a service asks for a \
+             reboot. Does not reboot.",
+        ],
+    )
+};
+
+pub(crate) const RETURNS: &[Ret] = &[
+    MSG,
+    Ret::new(
+        "packages",
+        Kind::List,
+        &["Packages that would change: C(name), C(from), C(to); C(null) where it is not there."],
+    )
+    .elements(Kind::Dict)
+    .sample(r#"[{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]"#),
+    Ret::new("reboot", Kind::List, &["Why the node should be rebooted as it is now."])
+        .elements(Kind::Str)
+        .sample(r#"["kernel 6.17.2-1-pve is installed, 6.14.8-2-pve runs"]"#),
+    Ret::new(
+        "reboot_after",
+        Kind::List,
+        &["Why it will have to be rebooted after the update, as far as that is known before."],
+    )
+    .elements(Kind::Str),
+    Ret::new("unfinished", Kind::List, &["Packages that an earlier update has left half configured."])
+        .elements(Kind::Str),
+    Ret::new(
+        "is_due",
+        Kind::Bool,
+        &["Whether there is anything to do: packages, a reboot, or an unfinished \
+                                      maintenance."],
+    ),
+    Ret::new(
+        "has_monitor",
+        Kind::Bool,
+        &["Whether a monitor of Ceph is on the node: such nodes are updated first."],
+    ),
+    Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
+    ATTACHED,
+    OPERATION,
+    STEPS,
+    ELAPSED,
+];
+
+const EXAMPLES: &str = r#"- name: Update the node
+  sddc.pve.pve_update:
+    cluster_name: sddc-cluster
+    state: present
+"#;

@@ -1,0 +1,47 @@
+//! The table of `pve_update_info`.
+
+#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+
+use ansible_module::{Options, SeeAlso, Spec};
+use serde::Deserialize;
+use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ROOT, SECONDS};
+
+use crate::modules::pve_update::spec::RETURNS;
+
+/// Checked arguments.
+#[derive(Clone, Deserialize, Options)]
+pub struct Args {
+    #[option(like = CLUSTER_NAME)]
+    pub cluster_name: String,
+    /// Seconds after which it gives up.
+    #[option(default = 3600, range = SECONDS)]
+    pub timeout: u64,
+}
+
+/// The table.
+pub static SPEC: Spec = TABLE.as_sent();
+
+const TABLE: Spec = Spec {
+    options: Args::OPTIONS,
+    supports_check_mode: true,
+    examples: EXAMPLES,
+    returns: RETURNS,
+    notes: &["Refreshes apt's lists of packages, also in check mode."],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Installs the updates.")],
+    requirements: &[ROOT],
+    author: AUTHOR,
+    version_added: "1.0.0",
+    ..Spec::new(
+        "pve_update_info",
+        "List the updates of a Proxmox VE node",
+        &[
+            "Says which packages have updates, and whether a new kernel, a package or a service asks for a reboot.",
+        ],
+    )
+};
+
+const EXAMPLES: &str = r#"- name: Look for updates
+  sddc.pve.pve_update_info:
+    cluster_name: sddc-cluster
+  register: updates
+"#;

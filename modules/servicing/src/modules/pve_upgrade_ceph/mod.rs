@@ -1,0 +1,44 @@
+//! `pve_upgrade_ceph`: one node's turn in the upgrade of Ceph.
+
+pub mod spec;
+#[cfg(test)]
+mod tests;
+
+use ansible_module::{Failure, Module, Outcome};
+use host::Node;
+use operation::Operation;
+use shell::operating::Session;
+use shell::settings;
+
+use crate::upgrade::ceph::{self, Request};
+use spec::Args;
+
+/// The module.
+pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+
+/// What the module does, given arguments that are within their ranges.
+pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+    let Args { cluster_name, to, part, may_pause, audit, timeout } = args;
+    let mut session = Session::begin(node, timeout, is_check, Request::KIND, ceph::target)?;
+    session.audit = audit;
+    let own = session.facts.node.clone();
+    session.about(&cluster_name, None, vec![own.clone()]);
+    if let Some(text) = session.unsettled.take() {
+        return Ok(session.outcome(true, text));
+    }
+    let request = Request { cluster_name, own: own.clone(), to, part, may_pause };
+    let is_due = session.look("look at Ceph", |node| {
+        settings::ensure_member(node, &request.cluster_name)?;
+        request.is_due(node)
+    })?;
+    if !is_due {
+        return Ok(
+            session.outcome(session.attached.is_some(), format!("{own} has nothing to do for Ceph {to}"))
+        );
+    }
+    if is_check {
+        return Ok(session.outcome(true, format!("{own} would do its part for Ceph {to}")));
+    }
+    session.perform(request)?;
+    Ok(session.outcome(true, format!("{own} has done its part for Ceph {to}")))
+}

@@ -1,0 +1,305 @@
+//! What prevents the upgrade of this node: our own checks, and those of Proxmox's checklist. Changes nothing but apt's lists.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ::ceph::release;
+use anyhow::{Context, ensure};
+use formats::apt_sources::{host_of, place_of};
+use formats::check::{Check, Selection};
+use formats::finding::Finding;
+use formats::inventory::WantedNode;
+use host::Node;
+use tools::apt::{self, Change};
+use tools::checklist::Message;
+use tools::{packages, restarts};
+
+use super::releases::Release;
+use super::sources::{self, Files};
+use super::{TOOL_TIMEOUT, cards, ceph, checklist, install};
+use crate::maintenance::{self, update};
+
+/// What is asked.
+#[derive(Clone, Copy)]
+pub struct Question<'a> {
+    /// The release that is wanted.
+    pub release: &'static Release,
+    /// Ids of findings that a person accepts.
+    pub accepted: &'a [String],
+    /// All nodes, with what each has for guests.
+    pub nodes: &'a [WantedNode],
+    /// How this node would go out of service.
+    pub leaving: &'a maintenance::Request,
+    /// For each program that reads from the network or looks into guests.
+    pub limit: Duration,
+}
+
+/// What the checks look at.
+pub struct Subject<'a> {
+    node: &'a Node,
+    asked: Question<'a>,
+    sources: Files,
+    /// What the upgrade would change, or why apt can't say.
+    rehearsed: anyhow::Result<Vec<Change>>,
+    /// What Proxmox's checklist says.
+    listed: anyhow::Result<Vec<Message>>,
+}
+
+type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+
+/// Our own checks.
+pub const CHECKS: &[Check<Look>] = &[
+    Check::guard("release", "The node has a release from which the upgrade leads.", is_recent),
+    Check::error("up-to-date", "It has all updates of that release.", is_up_to_date),
+    Check::error("held-packages", "No package is held at its version.", has_no_holds),
+    Check::error("space", "5 GiB are free for packages, and 300 MiB for the kernel.", has_space),
+    Check::error("third-party-sources", "All package sources are Debian's or Proxmox's.", has_known_sources),
+    Check::guard(
+        "new-packages",
+        "With the new sources apt would install the new release, and remove nothing vital.",
+        would_arrive,
+    ),
+    Check::warning("removed-packages", "apt would remove nothing but libraries.", removes_nothing),
+    Check::guard("ceph-packages", "The sources have each release of Ceph on the way.", has_ceph_packages),
+    Check::error("ceph-elsewhere", "Ceph has no daemons outside of the cluster.", has_all_of_ceph),
+    Check::error("kernel", "No kernel is pinned, and Debian's own is not installed.", boots_new_kernel),
+    Check::error("card-names", "Each network card that is in use can be pinned to its name.", keeps_names),
+    Check::error("network-at-boot", "The next boot brings up the network that runs now.", keeps_network),
+    Check::guard("guests", "Its guests can leave, and the cluster can do without it.", can_leave),
+    Check::warning("ha-groups", "High availability has no groups, which become rules.", has_no_groups),
+    Check::error(
+        "checklist",
+        "Proxmox's checklist, as C(pve8to9), runs to its end. Each of its warnings and failures is an error with an id of its own.",
+        has_listed,
+    ),
+];
+
+/// Fails for an id that nothing has: a misspelt one would accept nothing.
+pub fn ensure_known(release: &Release, accepted: &[String]) -> anyhow::Result<()> {
+    let own: Vec<String> = accepted.iter().filter(|id| !checklist::has_id(release, id)).cloned().collect();
+    Selection::ignoring(&own).ensure_known(CHECKS)
+}
+
+/// All findings.
+pub fn look(node: &Node, asked: Question<'_>) -> anyhow::Result<Vec<Finding>> {
+    let Question { release, accepted, limit, .. } = asked;
+    let sources = sources::read(node)?;
+    let rehearsed = sources::rehearse(node, &sources::for_release(&sources, release), limit);
+    let listed = tools::checklist::run(node, release.checklist, true, limit);
+    let subject = Subject { node, asked, sources, rehearsed, listed };
+    let mut found = Selection::ignoring(accepted).run(CHECKS, &subject);
+    found.extend(checklist::findings(release, subject.listed.as_deref().unwrap_or_default(), accepted));
+    Ok(found)
+}
+
+fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Release { major, least, .. } = subject.asked.release;
+    let version = packages::pve_version(subject.node)?.context("pve-manager is not installed")?;
+    let finding = format!("pve-manager is {}, and the upgrade to {major} begins at {least}", version.manager);
+    if version.major + 1 < *major {
+        return Finding::failed(finding, "one major release at a time");
+    }
+    match packages::missing(subject.node, &[format!("pve-manager>={least}")])?.is_empty() {
+        true => Finding::passed(finding),
+        false => Finding::failed(finding, "run sddc.pve.update first"),
+    }
+}
+
+fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let has_suite =
+        |suite: &str| sources::entries(&subject.sources).any(|one| one.suites.contains(&suite.into()));
+    let offered = sources::entries(&subject.sources).flat_map(|source| source.uris);
+    let offered = offered.filter_map(|uri| sources::ceph_of(&uri)).max();
+    let is_ceph_ahead = ceph::installed(subject.node)?.is_some_and(|own| offered > Some(own));
+    if !has_suite(subject.asked.release.old_suite) || is_ceph_ahead && ceph::is_here(subject.node)? {
+        return Finding::skipped("its sources are those of a later release already");
+    }
+    let due = update::look(subject.node, subject.asked.limit)?;
+    let names: Vec<&str> = due.packages.iter().map(|change| change.name.as_str()).collect();
+    match names.is_empty() {
+        true => Finding::passed(""),
+        false => {
+            Finding::failed(format!("updates are pending: {}", some(&names)), "run sddc.pve.update first")
+        }
+    }
+}
+
+fn has_no_holds(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let held = packages::held(subject.node)?;
+    let problems: Vec<String> = held.iter().map(|name| format!("{name} is held")).collect();
+    Finding::failed_if_any(&problems, "\"apt-mark unhold PACKAGE\" releases one")
+}
+
+/// MiB for the packages as they are fetched and unpacked, and for a kernel with its initramfs.
+const SPACE: [(&str, u64); 3] = [("/", 5 << 10), ("/var/cache/apt", 2 << 10), ("/boot", 300)];
+
+fn has_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let mut problems = Vec::new();
+    for (path, needed) in SPACE {
+        let free = tools::mounts::free(subject.node, path)? >> 10;
+        if free < needed {
+            problems.push(format!("{free} MiB are free for {path}, and the upgrade needs {needed}"));
+        }
+    }
+    Finding::failed_if_any(&problems, "\"apt-get autoremove --purge\" and \"apt-get clean\" make room")
+}
+
+fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let origins = apt::origins(subject.node, TOOL_TIMEOUT)?;
+    let is_known = |uri: &String| {
+        let is_vendor = |origin: &String| origin.starts_with("Debian") || origin.starts_with("Proxmox");
+        [".debian.org", ".proxmox.com"].iter().any(|domain| host_of(uri).ends_with(domain))
+            || origins.iter().any(|(place, origin)| shown(place) == shown(uri) && is_vendor(origin))
+    };
+    let uris = sources::entries(&subject.sources).flat_map(|source| source.uris);
+    let foreign: BTreeSet<String> = uris.filter(|uri| !is_known(uri)).map(|uri| shown(&uri)).collect();
+    let problems: Vec<String> = foreign.iter().map(|place| format!("{place} is a third party's")).collect();
+    let Release { major, suite, .. } = subject.asked.release;
+    let hint = format!(
+        "ask the vendor whether its packages work with Proxmox VE {major}; an accepted source is switched to {suite} too"
+    );
+    Finding::failed_if_any(&problems, &hint)
+}
+
+/// Host and path, without a login.
+fn shown(uri: &str) -> String {
+    place_of(uri).rsplit('@').next().unwrap_or_default().to_owned()
+}
+
+fn would_arrive(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let release = subject.asked.release;
+    let unfinished = packages::unfinished(subject.node)?;
+    if !unfinished.is_empty() {
+        let finding = format!("packages are half configured: {}", unfinished.join(", "));
+        return Finding::failed(finding, "\"dpkg --configure -a\" finishes their installation");
+    }
+    match &subject.rehearsed {
+        Ok(changes) => Finding::failed_if_any(
+            &install::faults(subject.node, release, changes)?,
+            "a source of Debian, Proxmox VE or Ceph is missing, or a package of another vendor is in the way",
+        ),
+        Err(error) => Finding::failed(
+            format!("apt fails with the sources of {}: {error:#}", release.suite),
+            "correct the source that it names, or switch it off",
+        ),
+    }
+}
+
+fn removes_nothing(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Ok(changes) = &subject.rehearsed else { return Finding::skipped("apt can't say") };
+    let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
+    let removed: Vec<&str> = removed.filter(|name| !name.starts_with("lib")).collect();
+    match removed.is_empty() {
+        true => Finding::passed(format!("{} packages change", changes.len())),
+        false => Finding::failed(format!("the upgrade removes {}", removed.join(", ")), ""),
+    }
+}
+
+fn has_ceph_packages(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(own) = ceph::installed(subject.node)?.filter(|_| ceph::is_here(subject.node).unwrap_or(true))
+    else {
+        return Finding::skipped("no daemon of Ceph is here");
+    };
+    let mut problems = Vec::new();
+    for next in own + 1..=subject.asked.release.ceph {
+        let files = sources::for_ceph(&subject.sources, next);
+        let changes = sources::rehearse(subject.node, &files, subject.asked.limit)?;
+        problems.extend(ceph::faults(subject.node, next, &changes)?);
+    }
+    let name = release::name(own).unwrap_or_default();
+    Finding::failed_if_any(&problems, &format!("the node needs a source whose address ends with ceph-{name}"))
+}
+
+fn has_all_of_ceph(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if ceph::oldest(subject.node)?.is_none_or(|oldest| oldest >= subject.asked.release.ceph) {
+        return Finding::skipped("Ceph needs no other release");
+    }
+    let is_member = |host: &String| subject.asked.nodes.iter().any(|node| node.name == *host);
+    let hosts = ceph::hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
+    let problems: Vec<String> = hosts.map(|host| format!("Ceph has daemons on {host}")).collect();
+    Finding::failed_if_any(
+        &problems,
+        "upgrade those yourself: the playbook stops where Ceph's order needs them",
+    )
+}
+
+fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if let Some(pinned) = restarts::pinned_kernel(subject.node)? {
+        let finding = format!("kernel {pinned} is pinned, and would boot the new release");
+        return Finding::failed(finding, "unpin it, as \"Host Bootloader\" in the manual of Proxmox VE says");
+    }
+    match packages::versions(subject.node, &["linux-image-amd64"])?.is_empty() {
+        true => Finding::passed(""),
+        false => Finding::failed("Debian's kernel linux-image-amd64 is installed", "remove that package"),
+    }
+}
+
+fn keeps_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let cards = cards::look(subject.node)?;
+    if !cards.doubtful.is_empty() {
+        let hint = "pin the names as \"Overriding Network Device Names\" in the manual of Proxmox VE says, and reboot";
+        return Finding::failed_if_any(&cards.doubtful, hint);
+    }
+    let names: Vec<&str> = cards.loose.iter().map(|card| card.name.as_str()).collect();
+    Finding::passed(if names.is_empty() { String::new() } else { format!("pins {}", names.join(", ")) })
+}
+
+fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    const FILE: &str = "/etc/network/interfaces";
+    let text = subject.node.read(FILE)?.unwrap_or_default();
+    if subject.node.read(&format!("{FILE}.new"))?.is_some_and(|staged| staged != text) {
+        let finding = format!("{FILE}.new has changes that the reboot would apply");
+        return Finding::failed(finding, "apply or revert them under System, Network");
+    }
+    let is_stuck = |line: &str| {
+        line.trim().starts_with("post-up") && line.contains("restart frr") && !line.contains("is-active")
+    };
+    match text.lines().any(is_stuck) {
+        true => Finding::failed(
+            format!("a post-up line of {FILE} restarts FRR, which then hangs the boot"),
+            "let that line restart FRR only where it is active already",
+        ),
+        false => Finding::passed(""),
+    }
+}
+
+fn can_leave(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let mut facts = maintenance::look(subject.node, subject.asked.nodes, &maintenance::Action::Leave)?;
+    // Whoever is out of service now goes first, and is back by this node's turn.
+    facts.in_maintenance.clear();
+    facts.out_of_service.clear();
+    match maintenance::plan(&facts, subject.asked.leaving) {
+        Ok(plan) => Finding::passed(plan.report.join("; ")),
+        Err(faults) => {
+            let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
+            Finding::failed_if_any(&faults, "the variables pve_maintenance_* apply")
+        }
+    }
+}
+
+fn has_no_groups(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let groups = ha::Config::read(subject.node)?.groups;
+    if groups.is_empty() || !subject.asked.release.converts_ha_groups {
+        return Finding::passed("");
+    }
+    let names: Vec<&str> = groups.iter().map(|group| group.id.as_str()).collect();
+    Finding::failed(
+        format!("the groups {} of high availability become rules after the last node", names.join(", ")),
+        "change none until then; scripts that manage groups stop working",
+    )
+}
+
+fn has_listed(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let listed = subject.listed.as_ref();
+    ensure!(listed.is_ok(), "{}", listed.err().map(|error| format!("{error:#}")).unwrap_or_default());
+    Finding::passed("")
+}
+
+/// The first few.
+fn some(names: &[&str]) -> String {
+    const SHOWN: usize = 8;
+    match names.len().saturating_sub(SHOWN) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..SHOWN].join(", ")),
+    }
+}

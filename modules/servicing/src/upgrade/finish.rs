@@ -1,0 +1,57 @@
+//! The end of an upgrade: what is left for a person on a node and in the cluster, and what high availability does by itself.
+
+use std::time::Duration;
+
+use host::{Deadline, Node, Progress};
+use tools::ceph;
+
+use super::record::Record;
+use super::releases::Release;
+use super::{checklist, conffiles};
+
+/// The manager tries once a minute.
+const LOOK: Duration = Duration::from_secs(2);
+
+/// What a person should see to on this node, which has the new release.
+pub fn left_on_node(node: &Node, release: &Release, limit: Duration) -> anyhow::Result<Vec<String>> {
+    let program = release.checklist;
+    let mut left: Vec<String> = match tools::checklist::run(node, program, false, limit) {
+        Ok(messages) => {
+            let found = checklist::findings(release, &messages, &[]);
+            found.iter().map(|found| format!("{program}: {}", found.finding)).collect()
+        }
+        Err(error) => vec![format!("Run {program} yourself, which failed here: {error:#}")],
+    };
+    for offered in conffiles::offered(node)? {
+        left.push(format!("Compare {offered} with the file that was kept, then delete it."));
+    }
+    Ok(left)
+}
+
+/// The node is back in service. Returns whether it had an upgrade under way.
+pub fn close(node: &Node) -> anyhow::Result<bool> {
+    super::ensure_not_under_way(node)?;
+    Record::forget(node)
+}
+
+/// What a person should see to once, when all nodes have the new release.
+pub fn left_in_cluster(node: &Node, release: &Release) -> anyhow::Result<Vec<String>> {
+    let mut left: Vec<String> = release.afterwards.iter().map(|text| (*text).to_owned()).collect();
+    if ceph::has_old_keys(node)? {
+        left.push("Ceph calls its keys insecure: replace them as Proxmox's guide says.".to_owned());
+    }
+    Ok(left)
+}
+
+/// Waits until the HA manager has turned its groups into rules. It does once all nodes are online with the new release and none is in
+/// maintenance mode; without resources no manager is active (PVE/HA/Manager.pm, `try_persistent_group_migration`).
+pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> anyhow::Result<()> {
+    let what = "high availability to turn its groups into rules (its master logs why it does not)";
+    deadline.wait(node, what, LOOK, || {
+        let config = ha::Config::read(node)?;
+        Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
+            true => Progress::Done(()),
+            false => Progress::Pending(format!("{} has {} groups", ha::GROUPS, config.groups.len())),
+        })
+    })
+}

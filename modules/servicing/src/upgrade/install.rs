@@ -1,0 +1,159 @@
+//! Installs the next release on this node. Until all packages are fetched, a failure gives the node its old sources again. After that
+//! there is only the way forward: what failed or was cut off goes on.
+
+use anyhow::{Context, ensure};
+use host::{Cmd, Node};
+use operation::audit::Entry;
+use operation::{Operation, Run};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tools::apt::{self, Change};
+use tools::{packages, restarts};
+
+use super::dist_upgrade::{complete, unreached};
+use super::record::{Record, Stage};
+use super::releases::{self, Release};
+use super::{TOOL_TIMEOUT, cards, ceph, conffiles, sources};
+use crate::maintenance::update;
+
+/// The mark that holds the request.
+const MARK: &str = "upgrade";
+
+/// The upgrade that is wanted.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Request {
+    /// Cluster name.
+    pub cluster_name: String,
+    /// This node's name.
+    pub own: String,
+    /// The release that it leads to.
+    pub to: u32,
+}
+
+/// What the operation is about.
+pub fn target(own: &str) -> String {
+    format!("Proxmox VE on {own}")
+}
+
+operation::register!(Request);
+
+impl Operation for Request {
+    const KIND: &'static str = "upgrade";
+    const GOES_ON_AFTER_A_CRASH: bool = true;
+
+    fn target(&self) -> String {
+        target(&self.own)
+    }
+
+    fn audit_entry(&self) -> Entry {
+        Entry::about(&self.cluster_name, vec![self.own.clone()])
+    }
+
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        let release = releases::find(self.to)?;
+        let mut record = match Record::load(run.node)? {
+            Some(record) => record,
+            None => Record { to: self.to, sources: sources::read(run.node)?, ..Record::default() },
+        };
+        if record.stage == Stage::Fetching {
+            prepare(run, release, &mut record)?;
+        }
+        install(run, release, &mut record)
+    }
+
+    /// Goes on where dpkg had begun. Before that it is undone, so that the cluster is checked again before there is no way back.
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+        match Record::load(run.node)?.filter(|record| record.stage != Stage::Fetching) {
+            Some(mut record) => install(run, releases::find(record.to)?, &mut record).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+        let Some(record) = Record::load(run.node)? else { return Ok(true) };
+        if record.stage != Stage::Fetching {
+            return Ok(false);
+        }
+        sources::write(run.node, &record.sources)?;
+        Record::forget(run.node)?;
+        if let Err(error) = apt::refresh(run.node, run.deadline.left(run.node)) {
+            run.warn(format!("apt has its old sources again, and can't read their lists: {error:#}"));
+        }
+        Ok(true)
+    }
+}
+
+/// Why these changes would not leave a node of that release.
+pub(super) fn faults(node: &Node, release: &Release, changes: &[Change]) -> anyhow::Result<Vec<String>> {
+    let mut faults: Vec<String> =
+        update::vital_losses(changes).iter().map(|name| format!("apt would remove {name}")).collect();
+    let mut wanted =
+        vec![("proxmox-ve", release.major), ("pve-manager", release.major), ("base-files", release.debian)];
+    if ceph::is_here(node)? {
+        wanted.push((ceph::PACKAGE, release.ceph));
+    }
+    for (name, major) in wanted {
+        faults.extend(unreached(node, name, major, changes)?);
+    }
+    Ok(faults)
+}
+
+fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<()> {
+    run.step("switch the package sources", |run| {
+        record.save(run.node, Stage::Fetching)?;
+        let changed = sources::write(run.node, &sources::for_release(&record.sources, release))?;
+        Ok(((), changed.join(", ")))
+    })?;
+    run.step("fetch the packages", |run| {
+        apt::refresh(run.node, run.deadline.left(run.node))?;
+        let (changes, _) = apt::updates(run.node, TOOL_TIMEOUT)?;
+        let faults = faults(run.node, release, &changes)?;
+        ensure!(faults.is_empty(), "{}", faults.join("; "));
+        apt::fetch(run.node, run.deadline.left(run.node))?;
+        Ok(((), format!("{} packages change", changes.len())))
+    })?;
+    run.step("pass the point of no return", |run| {
+        record.save(run.node, Stage::Installing).map(|()| ((), String::new()))
+    })
+}
+
+fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<Value> {
+    let settle_sources = |node: &Node| {
+        sources::write(node, &sources::without_newcomers(&sources::read(node)?, &record.sources)).map(drop)
+    };
+    run.step("pin the names of the network cards", |run| Ok(((), cards::pin(run.node)?.join(", "))))?;
+    run.step("install the packages", |run| {
+        complete(run, settle_sources, |node, changes| faults(node, release, changes))
+            .context("do not reboot this node. Remove the cause, then run sddc.pve.upgrade again")
+    })?;
+    run.step("take the maintainers' configuration files", |run| {
+        Ok(((), conffiles::adopt(run.node, release)?.join(", ")))
+    })?;
+    run.step("check that the node can boot", |run| {
+        let text = "do not reboot this node before that is repaired, then run sddc.pve.upgrade again";
+        let detail = ensure_bootable(run.node, release).context(text)?;
+        // Updated services restart; who is to be rebooted must be a member again before.
+        observe::wait_until_writable(run.node, run.deadline)?;
+        Ok(((), detail))
+    })?;
+    record.save(run.node, Stage::Installed)?;
+    Ok(Value::Null)
+}
+
+/// What a node needs to come back from its reboot, and to let somebody in.
+fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
+    let unfinished = packages::unfinished(node)?;
+    ensure!(unfinished.is_empty(), "packages are not configured: {}", unfinished.join(", "));
+    let faults = faults(node, release, &[])?;
+    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    node.run_ok(&Cmd::new("sshd", ["-t"], TOOL_TIMEOUT))?;
+    let kernel = restarts::next_kernel(node)?.context("/boot has no kernel of Proxmox VE")?;
+    ensure!(node.exists(&format!("/boot/initrd.img-{kernel}")), "kernel {kernel} has no initramfs in /boot");
+    if node.exists("/etc/kernel/proxmox-boot-uuids") {
+        // The firmware may boot from any of these partitions.
+        node.run_ok(&Cmd::new("proxmox-boot-tool", ["refresh"], 5 * TOOL_TIMEOUT))?;
+    }
+    Ok(format!("kernel {kernel} boots next"))
+}

@@ -1,0 +1,186 @@
+//! Sources, configuration files, cards and the checklist, by literal texts.
+
+use fake::Fake;
+use formats::finding::{Finding, fatal_lines};
+use tools::checklist::parse;
+
+use super::releases::{self, Release};
+use super::sources::{self, Files};
+use super::{cards, checklist, conffiles, dist_upgrade};
+
+fn nine() -> &'static Release {
+    releases::find(9).unwrap()
+}
+
+fn files(texts: &[(&str, &str)]) -> Files {
+    texts.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect()
+}
+
+#[test]
+fn sources_keep_their_mirrors_options_and_remarks() {
+    let before = files(&[
+        (
+            "a.list",
+            "deb http://bookworm.example/debian bookworm main contrib # bookworm\n\
+             deb http://s.example bookworm-security main\n\
+             deb http://d.example/debian bookworm-backports main\n\
+             # deb https://enterprise.proxmox.com/debian/pve bookworm pve-enterprise\n\
+             deb [signed-by=/etc/apt/trusted.gpg.d/proxmox-release-bookworm.gpg] http://m.example/pve bookworm pvetest\n\
+             deb\thttp://m.example/ceph-quincy/ bookworm no-subscription\n\
+             deb http://vendor.example/bookworm/ stable main",
+        ),
+        (
+            "b.sources",
+            "Types: deb\nURIs: http://d.example\nSuites:bookworm bookworm-backports\n bookworm-updates\n",
+        ),
+    ]);
+    let after = sources::for_release(&before, nine());
+    assert_eq!(
+        after["a.list"],
+        "deb http://bookworm.example/debian trixie main contrib # bookworm\n\
+         deb http://s.example trixie-security main\n\
+         # deb http://d.example/debian bookworm-backports main\n\
+         # deb https://enterprise.proxmox.com/debian/pve bookworm pve-enterprise\n\
+         deb [signed-by=/usr/share/keyrings/proxmox-archive-keyring.gpg] http://m.example/pve trixie pve-test\n\
+         deb\thttp://m.example/ceph-squid/ trixie no-subscription\n\
+         deb http://vendor.example/trixie/ stable main"
+    );
+    assert_eq!(after["b.sources"], "Types: deb\nURIs: http://d.example\nSuites:trixie \n trixie-updates\n");
+    assert_eq!(sources::for_release(&after, nine()), after);
+}
+
+#[test]
+fn a_source_of_ceph_never_goes_back() {
+    let before =
+        files(&[("c.list", "deb http://m/ceph-quincy bookworm x\ndeb http://m/ceph-squid bookworm x\n")]);
+    assert_eq!(
+        sources::for_ceph(&before, 18)["c.list"],
+        "deb http://m/ceph-reef bookworm x\ndeb http://m/ceph-squid bookworm x\n"
+    );
+}
+
+#[test]
+fn the_enterprise_source_that_a_package_brings_is_on_only_where_it_replaces_one() {
+    let line = ("old.list", "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
+    let brought =
+        ("new.sources", "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
+    let is_on = |now: &[(&str, &str)], before: &[(&str, &str)]| {
+        sources::entries(&sources::without_newcomers(&files(now), &files(before))).count() == 1
+    };
+    assert!(!is_on(&[brought], &[]));
+    assert!(!is_on(&[line, brought], &[line]));
+    assert!(is_on(&[brought], &[line]));
+}
+
+const SSHD: &str = "Include /etc/ssh/sshd_config.d/*.conf\nKbdInteractiveAuthentication no\nUsePAM yes\n";
+
+#[test]
+fn the_maintainer_s_file_is_taken_only_where_no_setting_of_a_person_is_lost() {
+    let [lvm, sshd] = nine().conffiles else { panic!("two files") };
+    let new = format!("# new\n{SSHD}");
+    let merged = |own: &str| conffiles::merged(sshd, own, &new);
+    assert_eq!(
+        merged(&format!("PermitRootLogin yes\n{SSHD}")),
+        Some(format!("{new}\nPermitRootLogin yes\n"))
+    );
+    assert_eq!(merged(&format!("{SSHD}Port 2222\n")), None);
+    assert_eq!(merged(&SSHD.replace("UsePAM yes\n", "")), None);
+    let own =
+        "devices {\n\t# filter = []\n}\ndevices {\n  global_filter=[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n";
+    let taken = conffiles::merged(lvm, own, "# new\n").unwrap();
+    assert!(
+        taken.starts_with("# new\n") && taken.ends_with("[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n"),
+        "{taken}"
+    );
+    assert_eq!(conffiles::merged(lvm, &own.replace("# filter", "filter"), "# new\n"), None);
+}
+
+#[test]
+fn a_file_that_its_program_rejects_is_not_taken_and_is_left_to_a_person() {
+    const PATH: &str = "/etc/ssh/sshd_config";
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    fake.write("/var/lib/ucf/hashfile", format!("0382ac  {PATH}\n"));
+    fake.write(PATH, SSHD);
+    fake.write(&format!("{PATH}.ucf-dist"), format!("# new\n{SSHD}"));
+    fake.answer("sshd -t", 255, "");
+    assert!(conffiles::adopt(&fake.node(), nine()).unwrap().is_empty());
+    assert_eq!(fake.machine().read(PATH), SSHD);
+    assert_eq!(conffiles::offered(&fake.node()).unwrap(), [format!("{PATH}.ucf-dist")]);
+    fake.answer("sshd -t", 0, "");
+    let drafts = ["/etc/ssh/.sshd_config.sddc.hNRWCW", "/etc/ssh/.sshd_config.ucf-old.sddc.x7Gk2a"];
+    drafts.iter().for_each(|draft| fake.write(draft, "of a run that was killed"));
+    assert_eq!(conffiles::adopt(&fake.node(), nine()).unwrap(), [PATH]);
+    assert!(!drafts.iter().any(|draft| fake.path(draft).exists()));
+    assert!(
+        fake.machine().read(PATH).starts_with("# new")
+            && conffiles::offered(&fake.node()).unwrap().is_empty()
+    );
+}
+
+#[test]
+fn cards_are_pinned_unless_a_person_has_or_it_would_not_hold() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    let listed = [("eno1", 1), ("lan", 2), ("eth0", 3), ("wan1", 4), ("wan2", 4)].map(|(name, mac)| {
+        serde_json::json!({"ifname": name, "link_type": "ether", "address": format!("02:00:00:00:00:0{mac}"), "flags": ["UP"]})
+    });
+    fake.answer("ip -json -details address", 0, &serde_json::to_string(&listed).unwrap());
+    for (name, index, file) in
+        [("eno1", 2, "/usr/lib/systemd/network/99-default"), ("lan", 3, "/etc/systemd/network/70-lan")]
+    {
+        fake.write(&format!("/sys/class/net/{name}/ifindex"), format!("{index}\n"));
+        fake.write(&format!("/run/udev/data/n{index}"), format!("E:ID_NET_LINK_FILE={file}.link\n"));
+    }
+    let doubtful = cards::look(&fake.node()).unwrap().doubtful;
+    assert_eq!(doubtful.iter().map(|text| &text[..4]).collect::<Vec<_>>(), ["eth0", "wan1", "wan2"]);
+    assert_eq!(cards::pin(&fake.node()).unwrap(), ["eno1"]);
+    let pin = fake.machine().read("/etc/systemd/network/50-sddc-pve-eno1.link");
+    assert!(pin.contains("MACAddress=02:00:00:00:00:01\n") && pin.ends_with("Name=eno1\n"), "{pin}");
+}
+
+/// `pve8to9 --full` of pve-manager 8.4.21.
+const LISTED: &str = include_str!("../../tests/checklist/pve8to9-8.4.21.txt");
+
+#[test]
+fn each_warning_and_failure_of_the_checklist_has_an_id_unless_the_upgrade_sees_to_it() {
+    let messages = parse(LISTED).unwrap();
+    let ids = |found: &[Finding]| -> Vec<String> {
+        found.iter().filter(|found| found.is_fatal()).map(|found| found.id.clone()).collect()
+    };
+    let found = checklist::findings(nine(), &messages, &[]);
+    assert_eq!(ids(&found), ["running-kernel", "vm-monitor-privilege", "sysctl-conf", "microcode"]);
+    assert!(found.last().unwrap().finding.ends_with("and run: apt install intel-microcode"));
+    let unknown = parse("WARN: storage 'nas' enabled but not active!\nWARNINGS: 1\nFAILURES: 0\n").unwrap();
+    let id = checklist::findings(nine(), &unknown, &[]).remove(0).id;
+    assert!(id == "pve8to9-storage-enabled-but-not-active" && checklist::has_id(nine(), &id), "{id}");
+    assert!(fatal_lines(&checklist::findings(nine(), &messages, &ids(&found))).is_empty());
+}
+
+#[test]
+fn a_checklist_that_is_cut_off_or_not_understood_says_nothing() {
+    let error = |text: &str| parse(text).unwrap_err().to_string();
+    assert_eq!(error(LISTED.split("= SUMMARY").next().unwrap()), "it ended before its summary");
+    assert!(error(&LISTED.replace("FAIL: ", "FATAL: ")).starts_with("its summary counts"));
+}
+
+#[test]
+fn a_source_that_was_written_by_half_leaves_nothing() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    let draft = "/etc/apt/sources.list.d/.ceph.list.sddc.hNRWCW";
+    fake.write(draft, "deb");
+    sources::write(&fake.node(), &files(&[("/etc/apt/sources.list.d/ceph.list", "deb x")])).unwrap();
+    assert!(!fake.path(draft).exists());
+}
+
+#[test]
+fn a_package_whose_script_has_failed_is_not_missing() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    fake.write(
+        "/var/lib/dpkg/status",
+        "Package: pve-manager\nStatus: install ok half-configured\nVersion: 9.1.10\n",
+    );
+    let fault = |name: &str| dist_upgrade::unreached(&fake.node(), name, 9, &[]).unwrap();
+    assert_eq!(
+        (fault("pve-manager"), fault("proxmox-ve")),
+        (None, Some("proxmox-ve would be missing".into()))
+    );
+}

@@ -1,0 +1,97 @@
+//! The modules that steps call, each with its own type of arguments. Tests and the simulation of large clusters answer in their
+//! place.
+
+use std::time::Duration;
+
+use ansible_module::{Failure, Options, Outcome};
+use formats::facts::NodeFacts;
+use ha::modules::pve_ha_disarm;
+use health::modules::pve_cluster_validate;
+use host::Node;
+use membership::modules::{
+    pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_cluster_recover, pve_cluster_trust,
+    pve_join_credential, pve_preflight,
+};
+use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info, pve_node_prepare};
+use shell::needs::with_proxmox;
+
+/// How long each small program may take while facts are gathered.
+const TOOL_LIMIT: Duration = Duration::from_secs(10);
+
+/// Does on a node what a step asks for.
+pub trait Caller {
+    /// The facts of the node now.
+    fn facts(&mut self) -> NodeFacts;
+
+    /// Runs a module, in check mode or not.
+    fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure>;
+}
+
+/// The arguments of a module that steps call.
+pub(crate) trait Arguments: Options + Into<Call> {
+    fn spec() -> &'static ansible_module::Spec;
+}
+
+macro_rules! calls {
+    ($($name:ident($module:ident),)*) => {
+        /// One call of a module.
+        #[derive(Clone)]
+        pub enum Call {
+            $(#[doc = concat!("`", stringify!($module), "`.")] $name($module::spec::Args),)*
+        }
+
+        $(
+            impl From<$module::spec::Args> for Call {
+                fn from(args: $module::spec::Args) -> Self {
+                    Self::$name(args)
+                }
+            }
+
+            impl Arguments for $module::spec::Args {
+                fn spec() -> &'static ansible_module::Spec {
+                    $module::MODULE.spec
+                }
+            }
+        )*
+    };
+}
+
+calls! {
+    Prepare(pve_node_prepare),
+    Preflight(pve_preflight),
+    Responder(pve_link_probe),
+    Measure(pve_link_probe_info),
+    JudgeLinks(pve_link_findings_info),
+    Create(pve_cluster_create),
+    Member(pve_cluster_member),
+    Credential(pve_join_credential),
+    Join(pve_cluster_join),
+    Disarm(pve_ha_disarm),
+    Recover(pve_cluster_recover),
+    Trust(pve_cluster_trust),
+    Validate(pve_cluster_validate),
+}
+
+impl Caller for &Node {
+    fn facts(&mut self) -> NodeFacts {
+        observe::gather::gather(self, TOOL_LIMIT)
+    }
+
+    fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure> {
+        match call {
+            Call::Prepare(args) => pve_node_prepare::run(self, args, is_check),
+            Call::Preflight(args) => pve_preflight::run(self, args, is_check),
+            Call::Responder(args) => pve_link_probe::run(self, args, is_check),
+            Call::Measure(args) => pve_link_probe_info::run(self, args, is_check),
+            Call::JudgeLinks(args) => pve_link_findings_info::run(self, args, is_check),
+            Call::Create(args) => with_proxmox(self, || pve_cluster_create::run(self, args, is_check)),
+            Call::Member(args) => with_proxmox(self, || pve_cluster_member::run(self, args, is_check)),
+            Call::Credential(args) => with_proxmox(self, || pve_join_credential::run(self, args, is_check)),
+            Call::Join(args) => with_proxmox(self, || pve_cluster_join::run(self, args, is_check)),
+            Call::Disarm(args) => with_proxmox(self, || pve_ha_disarm::run(self, args, is_check)),
+            Call::Recover(args) => with_proxmox(self, || pve_cluster_recover::run(self, args, is_check)),
+            Call::Trust(args) => with_proxmox(self, || pve_cluster_trust::run(self, args, is_check)),
+            Call::Validate(args) => with_proxmox(self, || pve_cluster_validate::run(self, args, is_check)),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! What the plan is made of: the facts of a node, and the variables of its host.
+
+use ansible_module::Failure;
+use formats::excerpts::PublicFacts;
+use formats::facts::{ClusterState, NodeFacts};
+use formats::finding::Finding;
+use host::Node;
+use membership::belongings::{self, Settings};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::fields::{Fields, sharing};
+use super::plan::Key;
+use super::probe::{self, Measured};
+use super::step::Step;
+use super::{admit, check, claim};
+
+/// What a host shares for the plan.
+#[derive(Default, Deserialize, Serialize)]
+pub(crate) struct Look {
+    pub facts: NodeFacts,
+    /// As the controller has sent them: the plan names the mistakes of all hosts at once.
+    pub variables: Fields,
+    /// Ansible runs on this node itself.
+    pub is_local: bool,
+    /// The role `node_prepare` has run before, on its own.
+    pub is_prepared: bool,
+    pub is_script_due: bool,
+    /// What it has in /etc/pve: of a member, only what a new node may have too.
+    pub settings: Settings,
+    /// The checks that have not passed. This and the rest are known under the claim only.
+    pub unmet: Vec<Finding>,
+    pub measured: Option<Measured>,
+    pub key: Option<Key>,
+}
+
+/// The first look.
+pub(crate) fn look(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+    gather(node, step, Look::default())
+}
+
+/// The look under the claim: what was heard on the links, the checks that had not passed, and a key where the node joins.
+pub(crate) fn look_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let part = step.part()?;
+    // The responder has corosync's ports, which are checked.
+    let measured = probe::stop(step)?;
+    let unmet = check::again(step, part, measured.is_outdated)?;
+    let key = admit::make_key(step, part)?;
+    claim::renew(step, part);
+    gather(node, step, Look { unmet, measured: Some(measured), key, ..Look::default() })
+}
+
+fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failure> {
+    let (args, facts) = (step.args, step.facts());
+    step.say(&health::modules::pve_cluster_info::sentence(&facts));
+    // For the plays that follow.
+    let mut info = json!(PublicFacts::from(facts.clone()));
+    info["state"] = json!(facts.state);
+    let mut result = sharing(Look {
+        settings: match facts.state {
+            ClusterState::Standalone if facts.pmxcfs.mounted => belongings::settings(node)?,
+            ClusterState::Member => belongings::common_settings(node)?,
+            _ => Settings::new(),
+        },
+        facts,
+        variables: args.variables.clone().unwrap_or_default(),
+        is_local: args.is_local,
+        is_prepared: args.is_prepared,
+        is_script_due: args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark)),
+        ..found
+    });
+    result.insert("info".to_owned(), info);
+    Ok(result)
+}

@@ -1,0 +1,98 @@
+//! What the roles read of a plan: who runs which task, and the arguments of the public modules that no variable has.
+
+use std::collections::BTreeMap;
+
+use ansible_module::Failure;
+use health::validate::upper_checks;
+use membership::preflight::Purpose;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{Part, Phase, Plan, Preparation};
+use crate::fields::{Fields, fields};
+
+#[derive(Serialize)]
+struct Tasks<'a> {
+    phase: Phase,
+    first: Option<&'a str>,
+    primary: Option<&'a str>,
+    waves: &'a [Vec<String>],
+    has_failed_join: bool,
+    needs_password: Vec<&'a str>,
+    tries_password: Vec<&'a str>,
+    acts: BTreeMap<&'static str, Vec<&'a str>>,
+    /// For `pve_preflight`: by host, and `nodes`. A mapping may be its JSON, which Ansible does not look into.
+    checks: BTreeMap<&'a str, Value>,
+    peers: Vec<String>,
+    /// For `pve_cluster_create`.
+    creation: Option<Fields>,
+    /// For `pve_cluster_validate`: what is the same for all, and by host.
+    members: &'a [String],
+    absent: &'a [String],
+    not_validated: Vec<&'static str>,
+    patience: BTreeMap<&'a str, super::Patience>,
+    /// The whole plan, as text for the same reason.
+    document: String,
+}
+
+impl Plan {
+    /// The result of a step that makes or changes the plan, in the run that has this claim.
+    pub fn into_fields(self, claim: Option<&str>) -> Result<Fields, Failure> {
+        let hosts = |acts: &dyn Fn(&Part) -> bool| -> Vec<&str> {
+            self.parts.iter().filter(|part| acts(part)).map(|part| part.host.as_str()).collect()
+        };
+        let is_checked =
+            |part: &Part| part.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none());
+        let changes_sources =
+            |part: &Part| part.preparation.as_ref().is_some_and(Preparation::changes_sources);
+        let mut checks = BTreeMap::new();
+        for part in self.parts.iter().filter(|part| is_checked(part)) {
+            let (variables, skip) = (part.variables()?, part.check.as_ref().map(|check| &check.skip));
+            let purpose = if self.purpose_of(part) == Purpose::Create { "create" } else { "join" };
+            let (method, ignore) = (variables.checked_method(), variables.ignored_checks());
+            let args = json!({ "node": part.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
+            checks.insert(part.host.as_str(), args);
+        }
+        let creation = |part: &Part| {
+            fields(
+                json!({ "links": part.node.links(), "nodeid": part.node.nodeid, "votes": part.node.votes, "claim": claim }),
+            )
+        };
+        Ok(fields(Tasks {
+            phase: self.phase,
+            first: self.first().map(|part| part.host.as_str()),
+            primary: self.primary().map(|part| part.host.as_str()),
+            waves: &self.waves,
+            has_failed_join: self.parts.iter().any(|part| part.failure().is_some()),
+            needs_password: hosts(&Part::needs_password),
+            tries_password: hosts(&|part| part.login().is_some()),
+            acts: BTreeMap::from([
+                ("disarm", hosts(&|part| part.disarms)),
+                ("settle", hosts(&|part| part.unsettled.is_some())),
+                ("try", hosts(&|part| changes_sources(part) || is_checked(part) && part.login().is_some())),
+                ("prepare", hosts(&|part| part.preparation.is_some())),
+                ("script", hosts(&|part| part.runs_script)),
+                ("return", hosts(&|part| part.is_behind)),
+                ("create", hosts(&|part| self.purpose_of(part) == Purpose::Create)),
+            ]),
+            peers: self
+                .peers
+                .iter()
+                .filter(|_| !checks.is_empty())
+                .map(|peer| json!(peer).to_string())
+                .collect(),
+            checks,
+            creation: self.primary().filter(|_| self.is_creating).map(creation),
+            members: &self.expected,
+            absent: &self.absent,
+            // Ceph or high availability that recovers, as after a boot, says nothing against the cluster: `check` reports them.
+            not_validated: upper_checks().collect(),
+            patience: self
+                .parts
+                .iter()
+                .filter_map(|part| Some((part.host.as_str(), part.patience?)))
+                .collect(),
+            document: json!(self).to_string(),
+        }))
+    }
+}

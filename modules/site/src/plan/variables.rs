@@ -1,0 +1,158 @@
+//! The variables of a host, by role. Their defaults and meanings are in each role's `meta/argument_specs.yml`, by which the controller
+//! has checked and converted them.
+
+use std::collections::BTreeMap;
+
+use formats::inventory;
+use membership::credential::Kind;
+use preparation::modules::pve_node_prepare::spec::TimeService;
+use preparation::prepare::Repository;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use shell::audit::Audit;
+use shell::commas;
+
+use crate::fields::Fields;
+
+/// Of the roles that are at work.
+#[derive(Deserialize)]
+pub(crate) struct Variables {
+    pub inventory: Inventory,
+    pub cluster: Option<Cluster>,
+    pub node_prepare: Option<Prepare>,
+    /// Names that are nearly those of variables that the host lacks, each with that variable.
+    #[serde(default)]
+    pub misspelt: BTreeMap<String, String>,
+}
+
+impl Variables {
+    /// Or all mistakes in them.
+    pub fn read(sent: &Fields) -> Result<Self, Vec<String>> {
+        if let Some(invalid) = sent.get("invalid").and_then(Value::as_array) {
+            let explained = |text: &str| match inventory::comment_in(text) {
+                Some(cause) => format!("{text}: {cause}"),
+                None => text.to_owned(),
+            };
+            return Err(invalid.iter().filter_map(Value::as_str).map(explained).collect());
+        }
+        // The controller knows no ranges.
+        serde_path_to_error::deserialize(sent).map_err(|error| {
+            let path = error.path().to_string();
+            vec![format!("{}: {}", path.split_once('.').map_or(&*path, |(_, name)| name), error.inner())]
+        })
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Inventory {
+    pub cluster_name: String,
+    pub pve_links: Option<Fields>,
+}
+
+#[derive(Clone, Copy, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Method {
+    #[default]
+    Brokered,
+    Ticket,
+    Token,
+    Ssh,
+    Auto,
+    Api,
+    Expect,
+}
+
+impl Method {
+    pub fn is_over_api(self) -> bool {
+        matches!(self, Self::Api | Self::Expect | Self::Ticket | Self::Auto)
+    }
+
+    pub fn needs_password(self) -> bool {
+        matches!(self, Self::Api | Self::Expect)
+    }
+
+    pub fn word(self) -> String {
+        json!(self).as_str().unwrap_or_default().to_owned()
+    }
+}
+
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct Cluster {
+    pub pve_primary: Option<String>,
+    pub pve_join_method: Method,
+    /// Whether it is given: a secret is not part of the plan.
+    pub pve_join_password: bool,
+    pub pve_join_fingerprint: Option<String>,
+    pub pve_join_ssh_user: String,
+    pub pve_join_ssh_key: String,
+    pub pve_join_host_keys: Option<Vec<String>>,
+    pub pve_join_wave: Option<usize>,
+    pub pve_join_token_ttl: u64,
+    pub pve_token_coefficient: Option<u32>,
+    pub pve_ha_disarm: bool,
+    pub pve_bridges: Vec<String>,
+    pub pve_ports: Vec<u16>,
+    pve_preflight_ignore: Vec<String>,
+    pve_preflight_skip: Vec<String>,
+    pub pve_audit: Audit,
+    pub pve_probe: bool,
+    pub pve_probe_count: u32,
+    pub pve_probe_latency_limit: u32,
+    pub pve_probe_loss_limit: u32,
+    pub pve_probe_ignore: Vec<String>,
+    pub pve_probe_lifetime: u64,
+    pub pve_create_timeout: u64,
+    pub pve_join_timeout: u64,
+    pub pve_trust: bool,
+    pub pve_trust_renew_days: u32,
+    pub pve_trust_timeout: u64,
+    pub pve_validate_timeout: u64,
+    pub pve_validate_stable_for: u64,
+}
+
+impl Cluster {
+    pub fn ignored_checks(&self) -> Vec<String> {
+        commas::split(&self.pve_preflight_ignore)
+    }
+
+    pub fn skipped_checks(&self) -> Vec<String> {
+        commas::split(&self.pve_preflight_skip)
+    }
+
+    /// The method whose needs `pve_preflight` checks: the dedicated user needs no login of root.
+    pub fn checked_method(&self) -> Method {
+        if self.is_by_own_user() { Method::Brokered } else { self.pve_join_method }
+    }
+
+    /// What the member issues for a join.
+    pub fn credential(&self) -> Option<Kind> {
+        match self.pve_join_method {
+            Method::Ticket => Some(Kind::Ticket),
+            Method::Token => Some(Kind::Token),
+            Method::Auto => Some(Kind::TemporaryPassword),
+            Method::Ssh if !self.is_by_own_user() => Some(Kind::SshKey),
+            Method::Ssh | Method::Brokered | Method::Api | Method::Expect => None,
+        }
+    }
+
+    /// The dedicated user has its own key.
+    fn is_by_own_user(&self) -> bool {
+        self.pve_join_method == Method::Ssh && self.pve_join_ssh_user != "root"
+    }
+}
+
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct Prepare {
+    pub pve_repository: Repository,
+    pub pve_packages: Vec<String>,
+    pub pve_hosts_manage: bool,
+    pub pve_time_service: TimeService,
+    pub pve_time_wait: u64,
+    pub pve_firewall_manage: bool,
+    pub pve_firewall_tcp_ports: Vec<String>,
+    pub pve_firewall_udp_ports: Vec<String>,
+    pub pve_firewall_corosync_ports: Vec<String>,
+    pub pve_host_keys_manage: bool,
+    pub pve_audit_rotate: bool,
+    pub pve_audit_keep: u32,
+}

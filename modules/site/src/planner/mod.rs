@@ -1,0 +1,175 @@
+//! From the looks at all nodes to the plan, or to the reasons against it. Touches no node. Who creates the cluster and who joins it is
+//! decided in `membership::plan`.
+
+mod hosts;
+mod parts;
+mod preview;
+mod spelling;
+
+use ansible_module::{Diff, Failure, Options, Outcome};
+use formats::inventory::{Described, WantedNode};
+use membership::effects;
+use membership::modules::pve_cluster_plan_info;
+use membership::plan::{Plan as Decided, Request};
+
+use super::fields::Fields;
+use super::plan::{Method, Part, Phase, Plan, Preparation, Unsettled};
+use super::step::Step;
+use super::{check, probe};
+use hosts::Host;
+use parts::Situation;
+
+/// Makes the plan. After another one of this run it goes on from there; under the claim it judges what the nodes found there.
+pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let earlier = step.args.plan.as_ref();
+    let (hosts, nodes) = hosts::read(step)?;
+    let first =
+        hosts.first().ok_or_else(|| Failure::new("no host has answered: run the step \"look\" first"))?;
+    let cluster_name = &first.variables.inventory.cluster_name;
+    let (request, decided) = decide(step, &hosts, &nodes)?;
+    spelling::refuse_lasting(&hosts, &decided)?;
+    let mut shown = Vec::new();
+    if earlier.is_none() && first.variables.cluster.is_some() {
+        shown = preview::lines(cluster_name, &hosts, &decided);
+    }
+    match earlier.filter(|earlier| earlier.phase == Phase::Form && decided.has_joins()) {
+        Some(claimed) => shown = [membership::plan::lines(&decided), judge(step, claimed, &hosts)?].concat(),
+        None if !decided.has_joins() && earlier.is_none() => shown.extend_from_slice(&decided.notes),
+        None => {}
+    }
+
+    let passed: Vec<Phase> =
+        earlier.iter().flat_map(|earlier| earlier.passed.iter().copied().chain([earlier.phase])).collect();
+    let was_behind =
+        |earlier: &Plan| earlier.has_returned || earlier.phase == Phase::Ready && !earlier.facts.is_empty();
+    let situation = Situation {
+        hosts: &hosts,
+        decided: &decided,
+        passed: &passed,
+        is_check: step.is_check,
+        has_returned: earlier.is_some_and(was_behind),
+        is_whole: hosts.len() == nodes.len(),
+        is_unsettled: first.variables.cluster.is_some()
+            && hosts.iter().any(|host| Unsettled::of(&host.look.facts).is_some()),
+    };
+    let mut parts: Vec<Part> = hosts.iter().map(|host| situation.part(host)).collect();
+    refuse_without_password(&parts)?;
+    if earlier.is_some_and(|earlier| earlier.phase == Phase::Form) {
+        parts.iter_mut().for_each(|part| part.check = None);
+    }
+    // Without a member that they could ask, these joins say nothing themselves.
+    if earlier.is_none() && parts.iter().filter_map(|part| part.join.as_ref()).any(|join| !join.is_tried) {
+        step.outcome.diff.push(Diff::text(
+            "what changes on each node that joins",
+            "",
+            effects::OF_JOIN.concat(),
+        ));
+    }
+    let mut expected = Vec::new();
+    for name in
+        decided.members.iter().chain(decided.decisions.iter().map(|(name, _)| name)).chain(&decided.absent)
+    {
+        expected.extend((!expected.contains(name)).then(|| name.clone()));
+    }
+    let is_probed = |part: &Part| part.variables.as_ref().is_some_and(|variables| variables.pve_probe);
+    let plan = Plan {
+        cluster_name: cluster_name.clone(),
+        phase: phase(&situation, &parts),
+        has_returned: situation.has_returned,
+        is_creating: decided.is_creating(),
+        is_probed: decided.has_joins() && !step.is_check && parts.len() > 1 && parts.iter().all(is_probed),
+        is_outgrown: !decided.outgrown.is_empty(),
+        absent: decided
+            .absent
+            .iter()
+            .filter(|name| hosts.iter().all(|host| host.name != **name))
+            .cloned()
+            .collect(),
+        nodes: nodes.iter().map(Described::of).collect(),
+        peers: if parts.iter().any(|part| part.check.is_some()) {
+            membership::plan::peers(&request, &decided)
+        } else {
+            Vec::new()
+        },
+        facts: nodes.iter().filter(|_| !decided.behind.is_empty()).map(Described::of).collect(),
+        tolerated_failures: decided.forecast.last().map(|last| last.after.tolerated_failures),
+        passed,
+        parts,
+        expected,
+        primary: decided.primary,
+        waves: decided.waves,
+    };
+    let mut result = plan.into_fields(step.args.run_id.as_deref())?;
+    result.extend((!shown.is_empty()).then(|| ("shown".to_owned(), shown.join("\n").into())));
+    Ok(result)
+}
+
+/// What becomes of the cluster; nothing where only `node_prepare` is at work.
+fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[WantedNode]) -> Result<(Request, Decided), Failure> {
+    let first = hosts.first().map(|host| &host.variables);
+    let Some((inventory, cluster)) = first.and_then(|of| Some((&of.inventory, of.cluster.as_ref()?))) else {
+        return Ok(Default::default());
+    };
+    let mut all = hosts.iter().filter_map(|host| host.variables.cluster.as_ref());
+    let is_brokered = all.all(|cluster| cluster.pve_join_method == Method::Brokered);
+    let args = pve_cluster_plan_info::spec::Args {
+        cluster_name: inventory.cluster_name.clone(),
+        nodes: nodes.to_vec(),
+        primary: cluster.pve_primary.clone(),
+        token_coefficient: cluster.pve_token_coefficient,
+        link_networks: inventory.pve_links.clone(),
+        wave_limit: if is_brokered { cluster.pve_join_wave } else { Some(1) },
+        disarm_ha: cluster.pve_ha_disarm,
+        fail_on_refuse: false,
+    };
+    args.check_ranges()?;
+    let request = Request::try_from(args)?;
+    let decided = membership::plan::plan(&request);
+    let outcome = pve_cluster_plan_info::outcome(&request, &decided, step.is_check);
+    // Check mode shows what would change once.
+    step.adopt(if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
+    match hosts::by_reason(decided.refusals()).as_slice() {
+        [] => Ok((request, decided)),
+        reasons => Err(check::refusal(&inventory.cluster_name, reasons)),
+    }
+}
+
+/// Refuses what the nodes found under the claim; else returns the table of their links.
+fn judge(step: &mut Step<'_>, claimed: &Plan, hosts: &[Host]) -> Result<Vec<String>, Failure> {
+    let checked = |host: &Host| {
+        Some((claimed.parts.iter().find(|part| part.host == host.host)?, host.look.unmet.clone()))
+    };
+    check::verdict(claimed, &hosts.iter().filter_map(checked).collect::<Vec<_>>(), false)?;
+    probe::verdict(
+        step,
+        claimed,
+        &hosts.iter().filter_map(|host| host.look.measured.as_ref()).collect::<Vec<_>>(),
+    )
+}
+
+/// No phase that ends in another plan comes twice.
+fn phase(situation: &Situation<'_>, parts: &[Part]) -> Phase {
+    let is_new = |phase| !situation.passed.contains(&phase);
+    if situation.is_unsettled && !situation.is_check && is_new(Phase::Resume) {
+        Phase::Resume
+    } else if parts.iter().any(|part| part.runs_script || part.is_behind) && is_new(Phase::Ready) {
+        Phase::Ready
+    } else if situation.decided.has_joins() {
+        Phase::Form
+    } else if parts.iter().filter_map(|part| part.preparation.as_ref()).any(Preparation::changes_sources) {
+        Phase::Sources
+    } else {
+        Phase::Keep
+    }
+}
+
+fn refuse_without_password(parts: &[Part]) -> Result<(), Failure> {
+    let is_given = |part: &Part| part.variables.as_ref().is_some_and(|variables| variables.pve_join_password);
+    match parts.iter().find(|part| part.needs_password() && !is_given(part)) {
+        None => Ok(()),
+        Some(Part { host, .. }) => Err(Failure::new(format!(
+            "the join method of {host} needs pve_join_password, root's password on the members: keep it in a vault, or use \
+             pve_join_method=brokered, which needs none"
+        ))),
+    }
+}

@@ -1,0 +1,279 @@
+//! Runs of the roles over fake nodes. The plan and the steps are the real ones; the modules answer as a test says.
+
+mod joins;
+mod plans;
+mod screen;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ansible_module::{Failure, Outcome};
+use fake::calling::{fields, invocation};
+use fake::{Fake, golden};
+use formats::facts::NodeFacts;
+use formats::finding::Finding;
+use health::validate::View;
+use membership::modules::pve_cluster_member::spec::Asked;
+use observe::gather::gather;
+use serde_json::{Value, json};
+
+use super::fields::Fields;
+use super::*;
+
+/// A call of a module: on which host, its name without `pve_`, and its arguments.
+type Called = (String, &'static str, Value);
+type Answer = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failure>>>;
+
+/// A controller with its hosts.
+struct Run {
+    /// The facts and the variables of each host; no facts where it does not answer.
+    hosts: BTreeMap<String, (Value, Value)>,
+    is_check: bool,
+    script_mark: Option<&'static str>,
+    answer: Answer,
+    /// What the member's API answers to a login; nothing where it can't be reached.
+    api_status: Option<u16>,
+    calls: Vec<Called>,
+    /// What each host has registered last.
+    results: Fields,
+    plan: Value,
+    /// What the member has registered of the last admission.
+    admitted: Value,
+}
+
+fn address(name: &str) -> String {
+    format!("10.88.0.{}", 10 + name.trim_start_matches("pve").parse::<u8>().unwrap())
+}
+
+/// The defaults of the roles.
+fn variables() -> Value {
+    let mut variables = json!({ "inventory": { "cluster_name": "oracle", "pve_links": null } });
+    variables["node_prepare"] = json!({
+        "pve_repository": "keep", "pve_packages": ["chrony"], "pve_hosts_manage": true, "pve_time_service": "auto",
+        "pve_time_wait": 30, "pve_firewall_manage": true, "pve_firewall_tcp_ports": ["22"], "pve_firewall_udp_ports": ["111"],
+        "pve_firewall_corosync_ports": ["5404:5412"], "pve_host_keys_manage": true, "pve_audit_rotate": true, "pve_audit_keep": 24,
+    });
+    variables["cluster"] = json!({
+        "pve_primary": null, "pve_join_method": "brokered", "pve_join_password": false, "pve_join_fingerprint": null,
+        "pve_join_ssh_user": "root", "pve_join_ssh_key": "/etc/sddc-pve/admin/key", "pve_join_host_keys": null,
+        "pve_join_wave": null, "pve_join_token_ttl": 3600, "pve_token_coefficient": null, "pve_ha_disarm": false,
+        "pve_bridges": ["vmbr0"], "pve_ports": [22, 8006], "pve_preflight_ignore": [], "pve_preflight_skip": [],
+        "pve_audit": "required", "pve_probe": true, "pve_probe_count": 20, "pve_probe_latency_limit": 10,
+        "pve_probe_loss_limit": 10, "pve_probe_ignore": [], "pve_probe_lifetime": 300, "pve_create_timeout": 120,
+        "pve_join_timeout": 180, "pve_trust": true, "pve_trust_renew_days": 30, "pve_trust_timeout": 120,
+        "pve_validate_timeout": 60, "pve_validate_stable_for": 6,
+    });
+    variables
+}
+
+fn facts(fake: &Fake) -> Value {
+    json!(gather(&fake.node(), Duration::from_secs(1)))
+}
+
+/// What a module answers where all is well.
+fn well(host: &str, module: &str, args: &Value) -> Outcome {
+    let outcome = Outcome::unchanged(format!("{module} is done"));
+    match (module, args["state"].as_str()) {
+        ("preflight", _) => outcome.with("checks", json!([])),
+        ("link_probe", Some("listening" | "absent")) => outcome.with("listener", json!({ "node": host })),
+        ("link_probe", Some("probed")) => outcome.with("row", json!({ "node": host })),
+        ("link_probe", _) => outcome.with("report", ["the table of links"]),
+        ("cluster_join", Some("requested")) => {
+            outcome.with("join_request", json!({ "public_key": format!("key of {host}") }))
+        }
+        ("cluster_join", Some("settled")) => outcome.with("stopped", true),
+        ("cluster_member", Some("present")) => {
+            let names = args["nodes"].as_array().unwrap().iter().map(|node| node["name"].as_str().unwrap());
+            outcome.with("join_material", names.map(|name| (name, format!("for {name}"))).collect::<Value>())
+        }
+        ("join_credential", None) => outcome.with("credential", "sealed").with("id", "id1"),
+        ("cluster_validate", _) => outcome.with("view", View { node: host.to_owned(), ..View::default() }),
+        _ => outcome,
+    }
+}
+
+/// The module of a call, and the arguments that tests look at. The state `present` is none.
+fn seen(call: Call) -> (&'static str, Value) {
+    let word = |state: &dyn std::fmt::Debug| {
+        Some(format!("{state:?}").to_lowercase()).filter(|word| word != "present")
+    };
+    match call {
+        Call::Prepare(args) => ("node_prepare", json!({ "hosts": args.hosts, "host_keys": args.host_keys })),
+        Call::Preflight(args) => ("preflight", json!({ "only": args.only, "ignore": args.ignore })),
+        Call::Responder(args) => ("link_probe", json!({ "state": word(&args.state) })),
+        Call::Measure(args) => ("link_probe", json!({ "state": "probed", "listeners": args.listeners })),
+        Call::JudgeLinks(args) => ("link_probe", json!({ "state": "compared", "rows": args.rows })),
+        Call::Create(args) => ("cluster_create", json!({ "state": word(&args.state) })),
+        Call::Member(args) => {
+            let node = |node: &Asked| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
+            let state = word(&args.state).unwrap_or("present".to_owned());
+            (
+                "cluster_member",
+                json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) }),
+            )
+        }
+        Call::Credential(args) => {
+            ("join_credential", json!({ "state": word(&args.state), "type": args.r#type, "id": args.id }))
+        }
+        Call::Join(args) => ("cluster_join", json!({ "state": word(&args.state) })),
+        Call::Disarm(args) => ("ha_disarm", json!({ "state": word(&args.state) })),
+        Call::Recover(_) => ("cluster_recover", json!({})),
+        Call::Trust(_) => ("cluster_trust", json!({})),
+        Call::Validate(args) => ("cluster_validate", json!({ "views": args.views, "timeout": args.timeout })),
+    }
+}
+
+/// One host of a run.
+struct On<'a>(&'a mut Run, &'a str);
+
+impl Caller for On<'_> {
+    fn facts(&mut self) -> NodeFacts {
+        serde_json::from_value(self.0.hosts[self.1].0.clone()).unwrap()
+    }
+
+    fn call(&mut self, call: Call, _: bool) -> Result<Outcome, Failure> {
+        let (module, args) = seen(call);
+        self.0.call(self.1, module, args)
+    }
+}
+
+impl Run {
+    /// Over so many nodes that are in no cluster.
+    fn fresh(count: usize) -> Self {
+        let mut one = facts(&Fake::standalone("pve1", "10.88.0.11"));
+        one["host_keys"] = json!([]);
+        let host = |number| {
+            let name = format!("pve{number}");
+            let text = one
+                .to_string()
+                .replace("10.88.0.11", &address(&name))
+                .replace("\"pve1", &format!("\"{name}"));
+            (name, (serde_json::from_str(&text).unwrap(), variables()))
+        };
+        Self {
+            hosts: (1..=count).map(host).collect(),
+            is_check: false,
+            script_mark: None,
+            answer: Box::new(|_, _, _| None),
+            api_status: None,
+            calls: Vec::new(),
+            results: Fields::new(),
+            plan: Value::Null,
+            admitted: Value::Null,
+        }
+    }
+
+    /// The same where pve1 is a cluster of one.
+    fn grown(count: usize) -> Self {
+        let mut run = Self::fresh(count);
+        let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
+        run.host("pve1").0 = facts(&Fake::member("pve1", "10.88.0.11", &conf));
+        run
+    }
+
+    fn host(&mut self, name: &str) -> &mut (Value, Value) {
+        self.hosts.get_mut(name).unwrap()
+    }
+
+    /// Gives every host a variable of the role `cluster`.
+    fn with(mut self, name: &str, value: Value) -> Self {
+        self.hosts.values_mut().for_each(|(_, variables)| variables["cluster"][name] = value.clone());
+        self
+    }
+
+    fn call(&mut self, host: &str, module: &'static str, args: Value) -> Result<Outcome, Failure> {
+        self.calls.push((host.to_owned(), module, args.clone()));
+        (self.answer)(host, module, &args).unwrap_or_else(|| Ok(well(host, module, &args)))
+    }
+
+    /// One step on one host.
+    fn on(&mut self, host: &str, step: &str, more: Value) -> Value {
+        let results: Value = self.results.iter().map(|(host, result)| (host, result.to_string())).collect();
+        let mut args = json!({
+            "step": step, "host": host, "plan": self.plan["document"], "results": results, "variables": self.hosts[host].1,
+            "script_mark": self.script_mark, "run_id": "this-run", "key": "k".repeat(43),
+        });
+        args.as_object_mut().unwrap().extend(fields::fields(more));
+        let mut call = invocation(&MODULE, fields::fields(args).into());
+        call.check_mode = self.is_check;
+        let fake = Fake::standalone(host, "10.88.0.1");
+        screen::answer_logins(&fake, self.api_status);
+        fields(run(&fake.node(), &call, &mut On(self, host))).into()
+    }
+
+    /// A task on all hosts that answer, which register its result.
+    fn task(&mut self, mut on: impl FnMut(&mut Self, &str) -> Value) -> Value {
+        let answering = self.hosts.iter().filter(|(_, (facts, _))| !facts.is_null());
+        let hosts: Vec<String> = answering.map(|(host, _)| host.clone()).collect();
+        self.results = hosts.into_iter().map(|host| (host.clone(), on(self, &host))).collect();
+        self.results.clone().into()
+    }
+
+    fn everywhere(&mut self, step: &str, more: Value) -> Value {
+        self.task(|run, host| run.on(host, step, more.clone()))
+    }
+
+    /// A task of a public module, on the hosts for which there are arguments.
+    fn public(&mut self, module: &'static str, args: &Value) -> Value {
+        self.task(|run, host| match args.get(host) {
+            Some(args) => fields(run.call(host, module, args.clone())).into(),
+            None => json!({ "skipped": true }),
+        })
+    }
+
+    fn check(&mut self) {
+        self.public("preflight", &self.plan["checks"].clone());
+    }
+
+    fn validate(&mut self) {
+        self.public("cluster_validate", &self.plan["patience"].clone());
+    }
+
+    /// A step on the first host that returns the plan.
+    fn once(&mut self, step: &str, more: Value) -> Value {
+        let result = self.on("pve1", step, more);
+        if result["document"].is_string() {
+            self.plan = result.clone();
+        }
+        result
+    }
+
+    fn plan_after(&mut self, look: &str) -> Value {
+        self.everywhere(look, json!({}));
+        let info = |host: &String| self.results.get(host).map(|result| &result["info"]);
+        let host = |host: &String| json!({ "host": host, "reached_at": address(host), "info": info(host) });
+        let hosts: Vec<Value> = self.hosts.keys().map(host).collect();
+        self.once("plan", json!({ "hosts": hosts }))
+    }
+
+    fn judged(&mut self) -> Value {
+        self.plan_after("look");
+        self.check();
+        self.once("judge", json!({}))
+    }
+
+    /// All steps up to the plan under the claim.
+    fn confirmed(&mut self) -> Value {
+        self.judged();
+        self.everywhere("claim", json!({}));
+        self.everywhere("measure", json!({}));
+        self.plan_after("recheck")
+    }
+
+    /// The arguments of the calls of a module in this state, each with its host.
+    fn called(&self, module: &str, state: Option<&str>) -> Vec<(&str, &Value)> {
+        let calls =
+            self.calls.iter().filter(|(_, name, args)| *name == module && args["state"].as_str() == state);
+        calls.map(|(host, _, args)| (host.as_str(), args)).collect()
+    }
+}
+
+/// A preflight in which this check fails.
+fn failing(id: &str) -> Option<Result<Outcome, Failure>> {
+    let check = Finding { hint: "correct it".to_owned(), ..Finding::error(id, "it is wrong") };
+    Some(Ok(Outcome::unchanged("not ready").with("checks", [check])))
+}
+
+fn hosts_of(by_host: &Value) -> Vec<&str> {
+    by_host.as_object().unwrap().keys().map(String::as_str).collect()
+}

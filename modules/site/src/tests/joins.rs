@@ -1,0 +1,205 @@
+//! Waves of joins, by each method, and what becomes of those that fail.
+
+use super::*;
+
+/// The tasks of a wave; returns the result of the last.
+fn wave(run: &mut Run, names: &[&str]) -> Value {
+    // No step comes before the first wave.
+    if run.admitted.is_null() {
+        run.results.clear();
+    }
+    run.admitted = run.on("pve1", "admit", json!({ "wave": names }));
+    let (admitted, more) =
+        (run.admitted.clone(), json!({ "wave": names, "admissions": run.admitted["share"] }));
+    let joined = run.public("cluster_join", &admitted["joins"]);
+    run.task(|run, host| {
+        match joined[host]["failed"] == true
+            || admitted["unadmitted"].as_array().unwrap().contains(&json!(host))
+        {
+            true => run.on(host, "stop", more.clone()),
+            false => json!({ "skipped": true }),
+        }
+    });
+    run.once("close", more)
+}
+
+fn is_join(module: &str, args: &Value) -> bool {
+    module == "cluster_join" && args["state"].is_null()
+}
+
+#[test]
+fn a_wave_is_admitted_at_once_and_each_node_gets_its_own_material() {
+    let mut run = Run::fresh(3);
+    run.confirmed();
+    assert_eq!(wave(&mut run, &["pve2", "pve3"])["has_failed_join"], false);
+    let [("pve1", admitted)] = run.called("cluster_member", Some("present"))[..] else {
+        panic!("{:?}", run.calls)
+    };
+    assert_eq!(admitted["nodes"][1]["public_key"], "key of pve3");
+    let joins = run.called("cluster_join", None);
+    let joins: Vec<_> =
+        joins.iter().map(|(host, args)| (*host, args["material"].as_str().unwrap())).collect();
+    assert_eq!(joins, [("pve2", "for pve2"), ("pve3", "for pve3")]);
+    assert_eq!(run.called("cluster_member", Some("absent")), []);
+}
+
+#[test]
+fn each_method_gets_its_credential_which_is_revoked_if_it_can_be() {
+    let cases = [
+        ("ticket", "ticket", Some("ticket"), 0),
+        ("token", "token", Some("token"), 1),
+        ("ssh", "ssh", Some("ssh_key"), 1),
+        ("auto", "expect", Some("temporary_password"), 1),
+        ("api", "api", None, 0),
+        ("expect", "expect", None, 0),
+    ];
+    for (method, by, issued, revoked) in cases {
+        let mut run =
+            Run::fresh(3).with("pve_join_method", json!(method)).with("pve_join_password", json!(true));
+        run.host("pve1").0["fingerprint"] = json!("AA:BB");
+        assert_eq!(run.confirmed()["waves"], json!([["pve2"], ["pve3"]]), "{method}");
+        assert_eq!(run.plan["needs_password"].as_array().unwrap().is_empty(), issued.is_some(), "{method}");
+        wave(&mut run, &["pve2"]);
+        let [("pve2", join)] = run.called("cluster_join", None)[..] else {
+            panic!("{method}: {:?}", run.calls)
+        };
+        assert_eq!((join["method"].as_str(), join["credential"].is_string()), (Some(by), issued.is_some()));
+        assert_eq!(join["fingerprint"] == "AA:BB", !["token", "ssh"].contains(&method), "{method}");
+        assert_eq!(
+            run.called("join_credential", None).first().and_then(|(_, args)| args["type"].as_str()),
+            issued
+        );
+        assert_eq!(run.called("join_credential", Some("absent")).len(), revoked, "{method}");
+    }
+}
+
+#[test]
+fn the_users_fingerprint_goes_before_the_members_own_word() {
+    let mut run =
+        Run::fresh(2).with("pve_join_method", json!("ticket")).with("pve_join_fingerprint", json!("CC:DD"));
+    run.host("pve1").0["fingerprint"] = json!("AA:BB");
+    run.confirmed();
+    wave(&mut run, &["pve2"]);
+    assert_eq!(run.called("cluster_join", None)[0].1["fingerprint"], "CC:DD");
+}
+
+#[test]
+fn a_failed_join_is_undone_and_the_others_are_validated_without_its_node() {
+    let mut run = Run::fresh(3);
+    run.confirmed();
+    run.answer = Box::new(|host, module, args| {
+        (host == "pve3" && is_join(module, args)).then(|| Err(Failure::new("no corosync")))
+    });
+    let plan = wave(&mut run, &["pve2", "pve3"]);
+    assert_eq!(
+        (&plan["has_failed_join"], hosts_of(&plan["patience"]), &plan["members"]),
+        (&json!(true), vec!["pve1", "pve2"], &json!(["pve1", "pve2"]))
+    );
+    assert_eq!(
+        run.called("cluster_member", Some("absent"))[0].1["nodes"],
+        json!([{ "name": "pve3", "public_key": null, "proven_stopped": true }])
+    );
+    let released = run.everywhere("release", json!({}));
+    assert_eq!(
+        released["pve3"]["msg"],
+        "pve3 did not join oracle: no corosync (undoing the join: cluster_member is done)"
+    );
+    assert_eq!(
+        (&released["pve2"]["failed"], run.called("cluster_create", Some("released")).len()),
+        (&Value::Null, 3)
+    );
+}
+
+#[test]
+fn the_reason_of_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
+    for is_revoked in [true, false] {
+        let mut run = Run::fresh(2).with("pve_join_method", json!("auto"));
+        run.confirmed();
+        run.answer = Box::new(move |_, module, args| match is_join(module, args) {
+            true => Some(Err(Failure::new("no corosync"))),
+            false => (args["id"] == "id1" && !is_revoked).then(|| Err(Failure::new("not revoked"))),
+        });
+        let results = [wave(&mut run, &["pve2"]), run.on("pve2", "release", json!({}))];
+        let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));
+        assert_eq!(has_reason, [!is_revoked, is_revoked]);
+    }
+}
+
+#[test]
+fn a_join_that_settling_finishes_has_not_failed() {
+    let mut run = Run::fresh(2);
+    run.confirmed();
+    run.answer = Box::new(|_, module, args| match args["state"].as_str() {
+        Some("settled") => Some(Ok(Outcome::changed("finished").with("operation", "1"))),
+        _ => is_join(module, args).then(|| Err(Failure::new("its process was killed"))),
+    });
+    assert_eq!(wave(&mut run, &["pve2"])["has_failed_join"], false);
+}
+
+#[test]
+fn a_node_that_the_member_refused_is_not_taken_off_its_list() {
+    let mut run = Run::fresh(2);
+    run.confirmed();
+    run.answer = Box::new(|_, module, args| {
+        (module == "cluster_member" || is_join(module, args)).then(|| Err(Failure::new(module)))
+    });
+    wave(&mut run, &["pve2"]);
+    assert_eq!(run.called("cluster_member", Some("absent")), []);
+    assert_eq!(
+        run.on("pve2", "release", json!({}))["msg"],
+        "pve2 did not join oracle: cluster_member (undoing the join: not tried)"
+    );
+}
+
+#[test]
+fn a_node_that_was_not_admitted_does_not_join_and_shows_that_it_is_stopped() {
+    let mut run = Run::fresh(2);
+    run.confirmed();
+    let failure = || Err(Failure::new("no lock").with("operation", "1"));
+    run.answer = Box::new(move |_, _, args| (args["state"] == "present").then(failure));
+    wave(&mut run, &["pve2"]);
+    assert_eq!((run.called("cluster_join", None), &run.admitted["unadmitted"]), (vec![], &json!(["pve2"])));
+    assert_eq!(run.called("cluster_member", Some("absent"))[0].1["nodes"][0]["proven_stopped"], true);
+    assert!(run.on("pve2", "release", json!({}))["msg"].to_string().contains("did not join oracle: no lock"));
+}
+
+#[test]
+fn a_node_that_is_lost_ends_the_run_stays_listed_and_loses_its_credential() {
+    let mut run = Run::fresh(2).with("pve_join_method", json!("token"));
+    run.confirmed();
+    run.host("pve2").0 = Value::Null;
+    let result = wave(&mut run, &["pve2"]);
+    assert!(
+        result["msg"]
+            .as_str()
+            .unwrap()
+            .starts_with("pve2 could not be reached any more while joining oracle"),
+        "{result}"
+    );
+    assert_eq!(run.called("cluster_member", Some("absent")), []);
+    assert_eq!(run.called("join_credential", Some("absent"))[0].1["id"], "id1");
+}
+
+#[test]
+fn only_a_password_that_is_not_put_back_fails_the_run() {
+    for (method, is_failure) in [("auto", true), ("token", false)] {
+        let mut run = Run::fresh(2).with("pve_join_method", json!(method));
+        run.confirmed();
+        run.answer = Box::new(|_, _, args| (args["id"] == "id1").then(|| Err(Failure::new("not revoked"))));
+        assert_eq!(wave(&mut run, &["pve2"])["failed"] == true, is_failure, "{method}");
+    }
+}
+
+#[test]
+fn nodes_of_later_waves_stay_claimed_and_are_admitted_by_their_latest_key() {
+    let mut run = Run::fresh(5);
+    run.confirmed();
+    run.calls.clear();
+    let renewed = || Ok(Outcome::unchanged("").with("join_request", json!({ "public_key": "a newer key" })));
+    run.answer = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
+    wave(&mut run, &["pve2", "pve3"]);
+    run.everywhere("renew", json!({}));
+    assert_eq!(run.called("cluster_create", Some("claimed")).len(), 5);
+    wave(&mut run, &["pve4", "pve5"]);
+    assert_eq!(run.called("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");
+}

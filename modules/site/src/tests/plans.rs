@@ -1,0 +1,284 @@
+//! What is planned, and what stops a run before the cluster changes.
+
+use super::*;
+
+#[test]
+fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
+    let plan = Run::fresh(3).plan_after("look");
+    let all = json!(["pve1", "pve2", "pve3"]);
+    assert_eq!(
+        (&plan["phase"], &plan["primary"], &plan["waves"]),
+        (&json!("form"), &json!("pve1"), &json!([["pve2", "pve3"]]))
+    );
+    let acts = json!({ "disarm": [], "settle": [], "try": [], "prepare": all, "script": [], "return": [], "create": ["pve1"] });
+    assert_eq!(plan["acts"], acts);
+    assert_eq!((json!(hosts_of(&plan["checks"])), json!(hosts_of(&plan["patience"]))), (all.clone(), all));
+    assert_eq!(
+        (&plan["checks"]["pve1"]["purpose"], &plan["checks"]["pve2"]["purpose"]),
+        (&json!("create"), &json!("join"))
+    );
+    assert_eq!(
+        plan["creation"],
+        json!({ "links": [{ "number": 0, "address": "10.88.0.11" }], "claim": "this-run" })
+    );
+}
+
+#[test]
+fn a_formed_cluster_is_validated_soon_and_claimed_by_nobody() {
+    let mut run = Run::grown(1);
+    assert_eq!(run.plan_after("look")["phase"], "keep");
+    run.validate();
+    run.everywhere("compare", json!({}));
+    let [(_, validated), (_, compared)] = run.called("cluster_validate", None)[..] else {
+        panic!("{:?}", run.calls)
+    };
+    assert_eq!((&validated["timeout"], &validated["stable_for"]), (&json!(20), &json!(0)));
+    assert!(run.plan["not_validated"].as_array().unwrap().contains(&json!("ceph-health")));
+    assert_eq!((&compared["views"][0]["node"], run.calls.len()), (&json!("pve1"), 2));
+}
+
+#[test]
+fn a_member_that_lacks_nothing_is_proven_at_once_and_any_other_by_the_long_way() {
+    let kept = |troubled: &'static str, answer: fn() -> Result<Outcome, Failure>| {
+        let mut run = Run::grown(1);
+        run.plan_after("look");
+        run.answer = Box::new(move |_, module, _| (module == troubled).then(answer));
+        let kept = run.everywhere("keep", json!({}))["pve1"].take();
+        let is_proven = run.everywhere("compare", json!({}))["pve1"]["is_proven"].take();
+        let modules: Vec<&str> = run.calls.iter().map(|(_, module, _)| *module).collect();
+        (kept["changed"].as_bool(), is_proven.as_bool(), modules.join(" "))
+    };
+    let (changed, failed) = (|| Ok(Outcome::changed("to do")), || Err(Failure::new("wrong")));
+    let all = "node_prepare cluster_trust cluster_validate";
+    assert_eq!(kept("", changed), (Some(false), Some(true), format!("{all} cluster_validate")));
+    assert_eq!(kept("node_prepare", changed), (Some(true), Some(false), "node_prepare".to_owned()));
+    assert_eq!(kept("node_prepare", failed).0, None);
+    for answer in [changed, failed] {
+        assert_eq!(
+            kept("cluster_trust", answer),
+            (Some(false), Some(false), "node_prepare cluster_trust".to_owned())
+        );
+    }
+    assert_eq!(kept("cluster_validate", failed), (Some(false), Some(false), all.to_owned()));
+}
+
+#[test]
+fn other_package_sources_are_checked_before_any_member_gets_them() {
+    let mut run = Run::grown(1);
+    run.host("pve1").1["node_prepare"]["pve_repository"] = json!("enterprise");
+    let plan = run.plan_after("look");
+    assert_eq!((&plan["phase"], &plan["acts"]["try"]), (&json!("sources"), &json!(["pve1"])));
+}
+
+#[test]
+fn each_host_is_checked_by_its_own_variables() {
+    let mut run = Run::fresh(2);
+    run.host("pve2").1["cluster"]["pve_preflight_ignore"] = json!(["bridge-up, disk-space"]);
+    run.judged();
+    let ignored: Vec<&Value> =
+        run.called("preflight", None).iter().map(|(_, args)| &args["ignore"]).collect();
+    assert_eq!(ignored, [&json!([]), &json!(["bridge-up", "disk-space"])]);
+}
+
+#[test]
+fn a_wrong_variable_of_any_host_stops_all() {
+    let mut run = Run::fresh(3);
+    for host in ["pve2", "pve3"] {
+        run.host(host).1 = json!({ "invalid": ["pve_probe is not a boolean"] });
+    }
+    let result = run.plan_after("look");
+    assert_eq!(
+        result["msg"],
+        "nothing was changed: correct these variables\npve2, pve3: pve_probe is not a boolean"
+    );
+}
+
+#[test]
+fn a_number_that_no_module_would_take_is_named_by_its_variable() {
+    let result = Run::fresh(1).with("pve_ports", json!([22, 70000])).plan_after("look");
+    assert!(
+        result["msg"].as_str().unwrap().contains("\npve1: pve_ports[1]: invalid value: integer `70000`"),
+        "{result}"
+    );
+    let mut run = Run::fresh(2).with("pve_probe_lifetime", json!(5));
+    run.judged();
+    assert_eq!(
+        run.on("pve1", "claim", json!({}))["msg"],
+        "pve_link_probe: option \"lifetime\" is 5: it must be from 10 to 3600"
+    );
+}
+
+#[test]
+fn nodes_that_are_refused_for_one_reason_share_a_line() {
+    let mut run = Run::fresh(3);
+    run.host("pve3").0 = Value::Null;
+    let result = run.plan_after("look");
+    assert_eq!(result["failed"], true);
+    let shown = result["shown"].as_str().unwrap();
+    assert!(
+        shown.starts_with("pve1, pve2, pve3: no cluster is known, but pve3 could not be checked"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn a_password_is_asked_for_only_where_a_node_joins_by_it() {
+    let result = Run::fresh(2).with("pve_join_method", json!("api")).plan_after("look");
+    assert!(
+        result["msg"].as_str().unwrap().starts_with("the join method of pve2 needs pve_join_password"),
+        "{result}"
+    );
+    assert_eq!(Run::grown(1).with("pve_join_method", json!("api")).plan_after("look")["phase"], "keep");
+}
+
+#[test]
+fn a_failed_check_stops_the_run_before_anything_is_claimed() {
+    let mut run = Run::fresh(3);
+    run.answer =
+        Box::new(|host, module, _| failing("bridge-up").filter(|_| module == "preflight" && host != "pve1"));
+    let table = "NODE             CHECK                  FINDING\n\
+                 pve2, pve3       bridge-up              it is wrong\n\
+                 \x20                                       to do: correct it";
+    assert_eq!(run.judged()["shown"], table);
+    assert_eq!(run.called("cluster_create", Some("claimed")), []);
+}
+
+#[test]
+fn what_preparing_supplies_may_fail_before_it_and_not_after() {
+    let mut run = Run::fresh(2);
+    run.answer = Box::new(|host, module, _| match (host, module) {
+        ("pve1", "preflight") => failing("packet-filter-open"),
+        ("pve2", "preflight") => failing("peer-ports-reachable"),
+        _ => None,
+    });
+    let result = run.confirmed();
+    let again: Vec<&Value> =
+        run.called("preflight", None).iter().skip(2).map(|(_, args)| &args["only"]).collect();
+    assert_eq!(
+        again,
+        [&json!(["packet-filter-open", "names-resolve"]), &json!(["peer-ports-reachable", "names-resolve"])]
+    );
+    assert_eq!(result["shown"].as_str().unwrap().lines().count(), 5, "{result}");
+    assert_eq!(result["failed"], true);
+}
+
+#[test]
+fn nothing_is_postponed_where_nothing_supplies_it() {
+    let mut run = Run::fresh(1);
+    run.host("pve1").1["node_prepare"]["pve_firewall_manage"] = json!(false);
+    run.answer = Box::new(|_, module, _| failing("packet-filter-open").filter(|_| module == "preflight"));
+    assert_eq!(run.judged()["failed"], true);
+}
+
+#[test]
+fn a_script_runs_first_and_all_is_checked_after_it() {
+    let mut run = Run::fresh(2);
+    run.script_mark = Some("/var/lib/sddc-pve/post-install/0123");
+    run.answer = Box::new(|_, module, _| failing("bridge-up").filter(|_| module == "preflight"));
+    let plan = run.judged();
+    assert_eq!((&plan["phase"], &plan["acts"]["script"]), (&json!("ready"), &json!(["pve1", "pve2"])));
+    assert_eq!(run.judged()["failed"], true);
+    assert_eq!((&run.plan["phase"], &run.plan["acts"]["prepare"]), (&json!("form"), &json!([])));
+}
+
+#[test]
+fn an_interrupted_join_is_settled_once_and_before_any_check() {
+    let mut run = Run::grown(2);
+    run.host("pve2").0["operation"] = json!({ "id": "1", "kind": "join", "target": "pve2" });
+    let plan = run.plan_after("look");
+    assert_eq!(
+        (&plan["phase"], &plan["acts"]["settle"], &plan["checks"]),
+        (&json!("resume"), &json!(["pve2"]), &json!({}))
+    );
+    assert_eq!(run.plan_after("look")["phase"], "form");
+}
+
+#[test]
+fn the_links_are_measured_under_the_claim_and_shown_with_the_plan() {
+    let mut run = Run::fresh(2);
+    let plan = run.confirmed();
+    let claimed: Vec<&str> =
+        run.called("cluster_create", Some("claimed")).iter().map(|(host, _)| *host).collect();
+    assert_eq!(claimed, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
+    let both = json!([{ "node": "pve1" }, { "node": "pve2" }]);
+    assert_eq!(run.called("link_probe", Some("probed"))[1].1["listeners"], both);
+    assert_eq!(run.called("link_probe", Some("compared"))[0].1["rows"], both);
+    let shown = plan["shown"].as_str().unwrap();
+    assert!(shown.starts_with("pve1  create") && shown.ends_with("the table of links"), "{shown}");
+}
+
+#[test]
+fn after_another_controller_all_is_checked_again_and_no_second_cluster_is_made() {
+    let mut run = Run::fresh(2);
+    run.judged();
+    run.host("pve1").0 = Run::grown(1).host("pve1").0.take();
+    run.everywhere("claim", json!({}));
+    run.everywhere("measure", json!({}));
+    let plan = run.plan_after("recheck");
+    assert_eq!((&plan["acts"]["create"], &plan["waves"]), (&json!([]), &json!([["pve2"]])));
+    assert_eq!(run.called("link_probe", Some("probed")), []);
+    assert_eq!(run.called("preflight", None)[3].1["only"], Value::Null);
+}
+
+#[test]
+fn check_mode_foretells_once_and_neither_claims_nor_measures() {
+    let mut run = Run::fresh(3);
+    run.is_check = true;
+    assert_eq!(run.plan_after("look")["changed"], true);
+    run.plan = Value::Null;
+    let plan = run.confirmed();
+    assert_eq!((&plan["changed"], &plan["patience"]), (&json!(false), &json!({})));
+    assert!(
+        run.calls.iter().all(|(_, module, _)| ["preflight", "cluster_join"].contains(module)),
+        "{:?}",
+        run.calls
+    );
+}
+
+#[test]
+fn new_firewall_rules_ask_for_two_new_connections_at_most() {
+    let mut run = Run::fresh(1);
+    run.plan_after("look");
+    run.answer = Box::new(|_, _, _| {
+        Some(Ok(Outcome::changed("supplied").with("on_trial", "TCP port 22 from 10.88.0.1")))
+    });
+    for connection in [0, 1] {
+        let result = run.on("pve1", "prepare", json!({ "connection": connection }));
+        assert!(
+            result["unless_reconnected"].as_str().unwrap().contains("drop TCP port 22 from 10.88.0.1"),
+            "{result}"
+        );
+    }
+    assert_eq!(run.on("pve1", "prepare", json!({ "connection": 2 }))["failed"], true);
+    assert_eq!((&run.calls[0].2["hosts"], &run.calls[1].2["hosts"]), (&json!(true), &json!(false)));
+}
+
+#[test]
+fn host_keys_are_written_and_views_compared_only_with_all_hosts() {
+    let mut run = Run::fresh(2);
+    run.hosts.values_mut().for_each(|(_, variables)| variables["cluster"] = Value::Null);
+    run.host("pve2").0 = Value::Null;
+    run.plan_after("look");
+    run.everywhere("prepare", json!({}));
+    assert_eq!(run.called("node_prepare", None)[0].1["host_keys"], false);
+
+    let mut run = Run::fresh(2);
+    run.confirmed();
+    run.host("pve2").0 = Value::Null;
+    run.validate();
+    assert_eq!(
+        run.everywhere("compare", json!({}))["pve1"]["msg"],
+        "not compared: some members have shared no view"
+    );
+}
+
+#[test]
+fn the_plan_grows_with_the_nodes_and_its_waves_with_their_logarithm() {
+    let plan = |count| Run::fresh(count).plan_after("look");
+    let bytes = |plan: &Value| plan["document"].as_str().unwrap().len();
+    let (few, many) = (plan(5), plan(50));
+    assert!(bytes(&many) < 11 * bytes(&few), "{} and {}", bytes(&few), bytes(&many));
+    let waves: Vec<usize> =
+        many["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
+    assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
+}

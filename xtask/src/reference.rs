@@ -1,0 +1,294 @@
+//! `cargo xtask docs`: the pages of modules, variables and checks, made of what ansible-doc says of the staged collection.
+//! Knows no module, role or check by its name.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use anyhow::{Context, Result, bail, ensure};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::project::Project;
+use crate::{stage, venv};
+
+/// What helps against each check. The programs only know the remedy for the case that they find.
+const REMEDIES: &str = "xtask/remedies.txt";
+const MADE: &str = "<!-- Made by `cargo xtask docs`: do not edit. -->\n";
+const PREFIX: &str = "sddc.pve.";
+/// How the summary of a module begins that only our playbooks call.
+const INTERNAL: &str = "Internal: ";
+
+const MODULES: &str = "# Module reference\n\n\
+    These modules are for [plays of your own](modules.md), as `sddc.pve.NAME`. This page has the first paragraph on each option.\n\
+    `ansible-doc sddc.pve.NAME` has the rest, with results and examples.\n\n| module | purpose |\n|---|---|\n";
+const INTERNAL_MODULES: &str = "\n## Internal modules\n\n\
+    These are steps of the [playbooks](playbooks.md). Run the playbook instead of calling them.\n\n| module | purpose |\n|---|---|\n";
+const VARIABLES: &str = "# Variables\n\n\
+    These are the variables of all roles. `site` uses the roles `inventory`, `node_prepare` and `cluster`; most other playbooks\n\
+    use `inventory` and the role of their own name. [Playbooks](playbooks.md#variables) says how to set a variable, and has the\n\
+    few that belong to no role.\n\n";
+const CHECKS: &str = "# Checks\n\n\
+    A finding names its check by an id, such as `[node-off]`. Its message has the remedy for your case; this page has the usual one.\n\n\
+    An error stops the run, and a warning does not. A check that could not be made counts as failed. You can\n\
+    [accept a finding](trouble.md#accept-a-finding), unless its check guards data. The checks are listed by the module that runs them.\n";
+
+/// A module, or an entry point of a role.
+#[derive(Deserialize)]
+struct Doc {
+    short_description: String,
+    #[serde(default)]
+    options: BTreeMap<String, Opt>,
+    #[serde(default)]
+    notes: Vec<String>,
+}
+
+/// An option or a variable.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default)]
+struct Opt {
+    /// A text, or a list of paragraphs.
+    description: Value,
+    r#type: String,
+    required: bool,
+    default: Value,
+    /// A list, or a mapping of each choice to its meaning.
+    choices: Value,
+}
+
+#[derive(Deserialize)]
+struct Module {
+    doc: Doc,
+}
+
+#[derive(Deserialize)]
+struct Role {
+    entry_points: BTreeMap<String, Doc>,
+}
+
+/// The command: writes the pages.
+pub fn run(project: &Project, args: &[String]) -> Result<()> {
+    ensure!(args.is_empty(), "usage: cargo xtask docs");
+    pages(project)?.into_iter().try_for_each(|(name, text)| fs::write(project.path(name), text).context(name))
+}
+
+/// The layer: the pages are what the command would write.
+pub fn is_fresh(project: &Project, _: bool) -> Result<()> {
+    for (name, text) in pages(project)? {
+        let written = fs::read_to_string(project.path(name)).context(name)?;
+        ensure!(written == text, "{name} is out of date: run `cargo xtask docs`");
+    }
+    Ok(())
+}
+
+fn pages(project: &Project) -> Result<[(&'static str, String); 3]> {
+    stage::for_tests(project)?;
+    venv::ensure(project)?;
+    let modules = documented(project, "module")?;
+    let remedies = fs::read_to_string(project.path(REMEDIES)).context(REMEDIES)?;
+    Ok([
+        ("docs/module-reference.md", of_modules(&modules)),
+        ("docs/variables.md", of_variables(&documented(project, "role")?)),
+        ("docs/checks.md", of_checks(&modules, &remedies)?),
+    ])
+}
+
+/// All modules or all roles, by their short names.
+fn documented<T: DeserializeOwned>(project: &Project, kind: &str) -> Result<BTreeMap<String, T>> {
+    let doc = || {
+        venv::program(project, "ansible-doc")
+            .args(["--json", "--type", kind])
+            .env("ANSIBLE_COLLECTIONS_PATH", project.collections())
+    };
+    let listed: BTreeMap<String, Value> = serde_json::from_str(&doc().args(["--list", "sddc.pve"]).read()?)?;
+    let all: BTreeMap<String, T> = serde_json::from_str(&doc().args(listed.keys()).read()?)?;
+    Ok(all.into_iter().map(|(name, one)| (name.replace(PREFIX, ""), one)).collect())
+}
+
+fn of_modules(modules: &BTreeMap<String, Module>) -> String {
+    let [mut public, mut internal, mut options] = [MODULES, INTERNAL_MODULES, ""].map(str::to_owned);
+    for (name, Module { doc }) in modules {
+        let summary = markdown(&doc.short_description);
+        if let Some(summary) = summary.strip_prefix(INTERNAL) {
+            internal += &format!("| `{name}` | {summary} |\n");
+            continue;
+        }
+        public += &format!("| [`{name}`](#{name}) | {summary} |\n");
+        options += &format!("\n## {name}\n\n");
+        options += &table("option", doc.options.iter().map(|(name, option)| option.row(name, 1)).collect());
+    }
+    [MADE, &public, &internal, &options].concat()
+}
+
+/// A variable that several roles declare alike is described under the first.
+fn of_variables(roles: &BTreeMap<String, Role>) -> String {
+    let index: Vec<String> = roles.keys().map(|role| format!("[{role}](#{role})")).collect();
+    let mut page = format!("{MADE}{VARIABLES}{}\n", index.join(" · "));
+    let mut described = BTreeMap::new();
+    for (role, Role { entry_points }) in roles {
+        let variables: BTreeMap<_, _> = entry_points.values().rev().flat_map(|doc| &doc.options).collect();
+        let (mut rows, mut shared) = (String::new(), Vec::new());
+        for (name, variable) in variables {
+            match *described.entry(name).or_insert((role, variable)) {
+                (first, same) if first != role && same == variable => {
+                    shared.push(format!("[`{name}`](#{first})"))
+                }
+                _ => rows += &variable.row(name, usize::MAX),
+            }
+        }
+        let summary = entry_points.get("main").map_or(role, |doc| &doc.short_description);
+        page += &format!("\n## {role}\n\n[{summary}](../collection/roles/{role}/README.md).\n\n");
+        page += &table("variable", rows);
+        if !shared.is_empty() {
+            page += &format!("\nIt also takes {}.\n", shared.join(", "));
+        }
+    }
+    page
+}
+
+fn of_checks(modules: &BTreeMap<String, Module>, remedies: &str) -> Result<String> {
+    let lines = remedies.lines().filter(|line| !line.starts_with('#'));
+    let remedies: BTreeMap<&str, &str> = lines.filter_map(|line| line.split_once(' ')).collect();
+    let (mut unused, mut missing) = (remedies.clone(), Vec::new());
+    let mut page = format!("{MADE}{CHECKS}");
+    for (name, Module { doc }) in modules {
+        let mut rows = String::new();
+        for (id, severity, text) in doc.notes.iter().filter_map(|note| check(note)) {
+            unused.remove(id);
+            match remedies.get(id) {
+                Some(remedy) => {
+                    rows += &format!("| `{id}` | {severity} | {} | {} |\n", markdown(text), remedy.trim())
+                }
+                None => missing.push(id),
+            }
+        }
+        if !rows.is_empty() {
+            page += &format!(
+                "\n## {name}\n\n{}.\n\n",
+                markdown(doc.short_description.trim_start_matches(INTERNAL))
+            );
+            page +=
+                &format!("| check | severity | makes sure that | if it fails |\n|---|---|---|---|\n{rows}");
+        }
+    }
+    ensure!(missing.is_empty(), "{REMEDIES} needs a line for each of {missing:?}");
+    if let Some(id) = unused.keys().next() {
+        bail!("{REMEDIES} has a line for {id:?}, which is no check");
+    }
+    Ok(page)
+}
+
+/// Id, severity and text of a note that describes a check.
+fn check(note: &str) -> Option<(&str, &str, &str)> {
+    let (id, rest) = note.strip_prefix("Check V(")?.split_once(") (")?;
+    let (severity, text) = rest.split_once("). ")?;
+    Some((id, severity, text))
+}
+
+fn table(what: &str, rows: String) -> String {
+    if rows.is_empty() {
+        return format!("It has no {what}s of its own.\n");
+    }
+    format!("| {what} | type | default | meaning |\n|---|---|---|---|\n{rows}")
+}
+
+impl Opt {
+    fn row(&self, name: &str, paragraphs: usize) -> String {
+        let default = match &self.default {
+            Value::Null if self.required => "required".to_owned(),
+            Value::Null => String::new(),
+            Value::String(text) if !text.is_empty() => format!("`{text}`"),
+            other => format!("`{other}`"),
+        };
+        let mut meaning =
+            markdown(&Vec::from_iter(texts(&self.description).into_iter().take(paragraphs)).join(" "));
+        let choices: Vec<String> = texts(&self.choices).iter().map(|choice| format!("`{choice}`")).collect();
+        if choices.iter().any(|choice| !meaning.contains(choice)) {
+            meaning += &format!(" Choices: {}.", choices.join(", "));
+        }
+        format!("| `{name}` | {} | {} | {meaning} |\n", self.r#type, default.replace('|', "\\|"))
+    }
+}
+
+fn texts(value: &Value) -> Vec<String> {
+    match value {
+        Value::Null => Vec::new(),
+        Value::String(text) => vec![text.trim().to_owned()],
+        Value::Array(all) => all.iter().flat_map(texts).collect(),
+        Value::Object(all) => all.keys().cloned().collect(),
+        other => vec![other.to_string()],
+    }
+}
+
+/// Ansible's markup as the Markdown of a table's cell.
+fn markdown(text: &str) -> String {
+    let mut cell = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('(') {
+        let plain = before.trim_end_matches(char::is_alphanumeric);
+        let mark = match &before[plain.len()..] {
+            "C" | "E" | "M" | "O" | "P" | "RV" | "U" | "V" => Some("`"),
+            "B" => Some("**"),
+            "I" => Some("*"),
+            _ => None,
+        };
+        if let Some((mark, (inner, behind))) = mark.zip(after.split_once(')')) {
+            cell.extend([plain, mark, &inner.replace("#role", "").replace("#module:", ": "), mark]);
+            rest = behind;
+        } else {
+            cell.extend([before, "("]);
+            rest = after;
+        }
+    }
+    (cell + rest).replace('|', "\\|").replace('\n', " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn modules() -> BTreeMap<String, Module> {
+        let options = json!({"how": {"type": "str", "required": true, "choices": ["x"], "description": ["How.", "More."]}});
+        from_value(json!({
+            "a": {"doc": {"short_description": "Join", "options": options, "notes": ["Check V(up) (error). It is C(up)."]}},
+            "b": {"doc": {"short_description": "Internal: plan"}},
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn only_public_modules_have_their_options_listed() {
+        let page = of_modules(&modules());
+        assert!(page.contains("| [`a`](#a) | Join |\n\n## Internal modules"));
+        assert!(page.contains("| `b` | plan |\n"));
+        assert!(page.ends_with("| `how` | str | required | How. Choices: `x`. |\n"));
+    }
+
+    #[test]
+    fn each_check_has_a_remedy_and_each_remedy_a_check() {
+        let page = of_checks(&modules(), "# All\nup   Start it.\n").unwrap();
+        assert!(page.ends_with("| `up` | error | It is `up`. | Start it. |\n"));
+        assert!(of_checks(&modules(), "").is_err());
+        assert!(of_checks(&modules(), "up Start it.\ngone Wait.\n").is_err());
+    }
+
+    #[test]
+    fn a_shared_variable_is_described_again_only_where_it_differs() {
+        let role = |default: u8| json!({"entry_points": {"main": {"short_description": "", "options": {"v": {"default": default}}}}});
+        let page = of_variables(&from_value(json!({"a": role(1), "b": role(1), "c": role(2)})).unwrap());
+        assert_eq!(
+            ["`1`", "It also takes [`v`](#a).", "`2`"].map(|text| page.matches(text).count()),
+            [1, 1, 1]
+        );
+    }
+
+    #[test]
+    fn markup_stays_within_its_cell() {
+        assert_eq!(
+            markdown("pvecm(1) (see V(a|b)),\nB(now) P(x#role) API(s)"),
+            "pvecm(1) (see `a\\|b`), **now** `x` API(s)"
+        );
+    }
+}
