@@ -77,7 +77,11 @@ pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
         views.extend(view.map(Some));
     }
     let is_proven = views.len() == plan.parts.iter().filter(|part| part.patience.is_some()).count();
-    let result = |proof| fields(json!({ "is_proven": is_proven, "share": Shared { proof, view: None } }));
+    let result = |proof| {
+        let mut result = fields(json!({ "is_proven": is_proven }));
+        result.extend(sharing(Shared { proof, view: None }));
+        result
+    };
     // With --limit there are views of some members only, and each of those was validated.
     if views.len() < plan.expected.iter().filter(|name| !plan.absent.contains(name)).count() {
         step.say("not compared: some members have shared no view");

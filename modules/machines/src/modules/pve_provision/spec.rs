@@ -176,7 +176,7 @@ const TABLE: Spec = Spec {
         .sample("[]"),
         Ret::new("prepare", Kind::Str, &["The command that prepares the installer's medium. Run it on this host, with your ISO."])
             .returned("unless check mode finds no service, whose certificate it contains"),
-        Ret::new("url", Kind::Str, &["Where C(/api/status) and C(/boot/MAC) are."]).sample("http://10.10.1.10:8080"),
+        Ret::new("url", Kind::Str, &["Where C(/api/status) and C(/boot/MAC) are."]).sample(r#""http://10.10.1.10:8080""#),
         STEPS,
         ELAPSED,
     ],

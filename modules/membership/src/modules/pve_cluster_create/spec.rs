@@ -83,7 +83,7 @@ const TABLE: Spec = Spec {
             &["The address of the node's own name, for O(sddc.pve.pve_cluster_join#module:peer)."],
         )
         .returned("with O(state=present)")
-        .sample("10.10.1.21"),
+        .sample(r#""10.10.1.21""#),
         CLAIMED_BY_ANOTHER,
         ATTACHED,
         OPERATION,

@@ -85,10 +85,10 @@ const TABLE: Spec = Spec {
         MSG,
         Ret::new("id", Kind::Str, &["Name of the credential in records. It is not a secret."])
             .returned("when one was issued")
-            .sample("k3x9mqp2ab"),
+            .sample(r#""k3x9mqp2ab""#),
         Ret::new("expires", Kind::Str, &["When it expires, in UTC."])
             .returned("when one was issued")
-            .sample("2026-11-23T15:00:00Z"),
+            .sample(r#""2026-11-23T15:00:00Z""#),
         Ret::new(
             "credential",
             Kind::Str,

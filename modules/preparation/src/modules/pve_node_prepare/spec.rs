@@ -152,7 +152,7 @@ const TABLE: Spec = Spec {
             Kind::Str,
             &["What has to get in by a new connection, or the former rules of the firewall come back; empty if nothing is on trial."],
         )
-        .sample("TCP port 22 from 10.10.1.5"),
+        .sample(r#""TCP port 22 from 10.10.1.5""#),
         STEPS,
         ELAPSED,
     ],
