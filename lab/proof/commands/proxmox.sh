@@ -18,4 +18,5 @@ typed 'qm disk move ID DISK TO' ID=900 DISK=scsi0 TO=typed; grep -q '^scsi0: typ
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
 typed 'pvesr list'; says 901-0
 typed 'pvesr delete JOB' JOB=901-0; grep -q remove_job /etc/pve/replication.cfg
+typed 'pvesr delete JOB --force' JOB=901-0; [ "$(grep -c 901-0 /etc/pve/replication.cfg)" = 0 ]
 : >/etc/pve/replication.cfg

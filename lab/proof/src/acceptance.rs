@@ -24,6 +24,7 @@ mod documented;
 mod examples;
 mod firewall;
 mod form;
+mod guests;
 mod ha;
 mod ha_disarm;
 mod health;
@@ -282,6 +283,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "maintenance",
         what: "a guest that can't move keeps a node in service, one that may is shut down, and comes back with the node",
         run: update::maintenance,
+    },
+    Scenario {
+        name: "guests",
+        what: "snippets, replicas and storages are asked of each node, a backup is waited for, and a copied disk comes back",
+        run: guests::all,
     },
     Scenario {
         name: "recover",

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
 use formats::ha_config::{self, Section};
+use formats::storages;
 use host::Node;
 use serde::Deserialize;
 use tools::pvesh::{self, Change};
@@ -15,7 +16,7 @@ use super::Setting;
 pub const JOBS: &str = "/etc/pve/jobs.cfg";
 /// Without an id of its own, each run would add another job.
 const ID: &str = "sddc-nightly";
-/// What a new job keeps where nothing is named.
+/// What a new job keeps where nothing is named, and the storage does not decide.
 const KEPT: &str = "keep-daily=7,keep-weekly=4";
 const PERIODS: [&str; 7] = ["all", "last", "hourly", "daily", "weekly", "monthly", "yearly"];
 
@@ -71,11 +72,23 @@ pub(super) fn stored(node: &Node, on: &str, storage: &str) -> anyhow::Result<Vec
 
 /// Our job as the cluster has it.
 #[derive(Clone, Debug)]
-pub(super) struct Config(Option<Section>);
+pub(super) struct Config {
+    job: Option<Section>,
+    /// `storage.cfg`.
+    storages: String,
+}
 
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
-        Ok(Self(jobs(node)?.into_iter().find(|job| job.id == ID)))
+        Ok(Self {
+            job: jobs(node)?.into_iter().find(|job| job.id == ID),
+            storages: observe::storage_list(node)?,
+        })
+    }
+
+    /// Whether the job would have a retention of its own.
+    pub(super) fn has_retention(&self, job: &Job) -> bool {
+        self.wanted(job).contains_key("prune-backups")
     }
 
     /// Whether the job writes to this storage already.
@@ -86,14 +99,14 @@ impl Config {
     pub(super) fn plan(&self, wanted: &Setting<Job>) -> Option<Change> {
         let path = format!("/cluster/backup/{ID}");
         let job = match wanted {
-            Setting::Absent if self.0.is_some() => {
+            Setting::Absent if self.job.is_some() => {
                 return Some(Change::new(format!("remove the backup job {ID}"), "delete", path));
             }
             Setting::Is(job) if self.settings() != self.wanted(job) => job,
             _ => return None,
         };
         let line = format!("back up all guests to {} at {}", job.storage, job.schedule);
-        let change = match self.0 {
+        let change = match self.job {
             Some(_) => Change::new(line, "set", path),
             None => Change::new(line, "create", "/cluster/backup")
                 .with("id", ID)
@@ -119,7 +132,7 @@ impl Config {
     }
 
     fn value(&self, key: &str) -> Option<&str> {
-        self.0.as_ref()?.value(key)
+        self.job.as_ref()?.value(key)
     }
 
     /// Those that a [`Job`] decides.
@@ -129,7 +142,8 @@ impl Config {
     }
 
     fn wanted(&self, job: &Job) -> BTreeMap<&'static str, String> {
-        let kept = if self.0.is_some() { self.value("prune-backups") } else { Some(KEPT) };
+        let usual = (!storages::decides_retention(&self.storages, &job.storage)).then_some(KEPT);
+        let kept = if self.job.is_some() { self.value("prune-backups") } else { usual };
         let kept = job.keep.as_deref().or(kept).map(|kept| ("prune-backups", kept));
         let all = [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
         all.into_iter().chain(kept).map(|(key, value)| (key, value.to_owned())).collect()

@@ -10,12 +10,11 @@ use formats::finding::Finding;
 use formats::network::Network;
 use formats::storages;
 use host::Node;
+use observe::storage_list;
 use tools::{calendar, names, network};
 
 use super::{Config, Wanted, backup};
 
-/// The cluster's storages.
-pub const STORAGES: &str = "/etc/pve/storage.cfg";
 /// For each small program and connection. Proxmox VE gives a mail server as long.
 const LIMIT: Duration = Duration::from_secs(5);
 const NOT_WANTED: &str = "not asked for";
@@ -177,21 +176,19 @@ fn backup_kept(
     }
     // Proxmox VE prunes by guest, whichever job made the backup, and a job's own retention goes before the storage's.
     let other = backup::jobs(node)?.into_iter().find(|other| other.value("storage").unwrap_or("local") == id);
+    let has_own = there.backup.has_retention(job);
     let reason = match (other, storages::retention(&storage_list(node)?, id)) {
+        (Some(other), kept) if has_own || kept.is_some() => {
+            format!("gets the backups of the job {}", other.id)
+        }
+        _ if !has_own => return Finding::passed("the storage decides what is kept"),
         _ if has_backups => "has backups already".to_owned(),
-        (Some(other), _) => format!("gets the backups of the job {}", other.id),
-        (None, Some(kept)) => format!("is set to {kept}"),
-        (None, None) => return Finding::passed(""),
+        (_, Some(kept)) => format!("is set to {kept}"),
+        _ => return Finding::passed(""),
     };
     let text = format!("the storage {id} {reason}, and the job would delete the older ones");
     Finding::failed(
         text,
         "name what is kept, as in pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1",
     )
-}
-
-/// Proxmox VE has the storage `local` also where the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
-pub(super) fn storage_list(node: &Node) -> anyhow::Result<String> {
-    let list = node.read(STORAGES)?.unwrap_or_default();
-    Ok(if storages::has(&list, "local") { list } else { format!("dir: local\n\tpath /var/lib/vz\n\n{list}") })
 }

@@ -11,14 +11,12 @@ use formats::ha_config::Section;
 use formats::user_config::UserConfig;
 use formats::{dates, storages};
 use host::Node;
-use tools::calendar;
+use observe::storage_list;
+use tools::{calendar, tasks};
 
 use super::backup::{self, Backup};
-use super::checks::storage_list;
 use crate::access;
 
-/// The node's tasks: one that runs has its id and one more word (PVE/INotify.pm, `write_active_workers`).
-const TASKS: &str = "/var/log/pve/tasks/active";
 /// Seconds until a job that is due runs: the scheduler looks once a minute.
 const START: u64 = 120;
 
@@ -126,10 +124,7 @@ fn overdue(
     };
     let mut late: BTreeMap<u32, Option<u64>> = guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
-    let tasks = node.read_bytes(TASKS)?.unwrap_or_default();
-    let is_running = String::from_utf8_lossy(&tasks)
-        .lines()
-        .any(|line| line.contains(":vzdump:") && line.split(' ').count() == 2);
+    let is_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
     let made: Vec<u64> = late.values().flatten().copied().collect();
     let due: BTreeMap<_, _> =
         made.iter().zip(calendar::after(node, schedule, 1 + u8::from(is_running), &made)?).collect();

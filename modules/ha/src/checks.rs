@@ -7,16 +7,17 @@ use formats::check::Check;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
-use formats::guest_config::{self, GuestConfig};
-use formats::ha_config::{Section, binding};
+use formats::guest_config::GuestConfig;
+use formats::ha_config::{Section, may_run};
 use formats::network::Network;
+use formats::room::Room;
 use formats::{ceph, timeouts, votequorum};
 use host::Node;
-use tools::guests::Kind;
+use tools::guests::{self, Kind};
 use tools::mail::{self, Mail};
 use tools::services;
 
-use super::places::{self, Supplies};
+use super::places::{Resident, Supplies};
 use super::rules::{self, Cluster};
 use super::{Config, RULES};
 
@@ -59,7 +60,8 @@ pub const CHECKS: &[Check<Look>] = &[
     ),
     Check::error(
         "ha-guests",
-        "Each node on which a resource may be started has its disks, images and devices.",
+        "Each node on which a resource may be started has its disks or a fresh replica of them, its images, devices, bridges, \
+         snippets and hook script, and a processor of its type.",
         guests,
     ),
     Check::warning("ha-memory", "The other nodes have room for the resources of any one that fails.", memory),
@@ -89,8 +91,8 @@ pub struct Subject<'a> {
     pub cluster: &'a ClusterConfig,
     /// High availability as it is, or as it is to be.
     pub config: &'a Config,
-    /// MiB of memory that guests could still take on each node; empty where that is not known.
-    pub memory: BTreeMap<String, u64>,
+    /// What each node has for guests, as far as that is known.
+    pub rooms: BTreeMap<String, Room>,
     /// Time for each small program.
     pub timeout: Duration,
 }
@@ -204,6 +206,8 @@ fn cluster_of(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
 /// A resource that is taken to another node when its own fails.
 struct Placed<'a> {
     resource: &'a Section,
+    vmid: u32,
+    kind: Kind,
     home: String,
     config: GuestConfig,
     /// Other nodes that may run it.
@@ -218,49 +222,57 @@ fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
         // One that does not exist is reported by the check of rules.
         let Some(home) = known.guests.get(&sid) else { continue };
         let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
-        let path = format!("/etc/pve/nodes/{home}/{}/{}.conf", kind.directory(), resource.id);
-        let config = guest_config::parse(&subject.node.read(&path)?.unwrap_or_default());
-        let binding = binding(&rules, &sid);
-        let is_place = |node: &&String| {
-            *node != home && binding.iter().all(|rule| rule.nodes().contains_key(node.as_str()))
-        };
-        let places = known.nodes.iter().filter(is_place).cloned().collect();
-        placed.push(Placed { resource, home: home.clone(), config, places });
+        let vmid = resource.id.parse()?;
+        let config = guests::config(subject.node, home, kind, vmid)?;
+        let places = known.nodes.iter().filter(|node| *node != home && may_run(&rules, &sid, node));
+        placed.push(Placed {
+            resource,
+            vmid,
+            kind,
+            home: home.clone(),
+            config,
+            places: places.cloned().collect(),
+        });
     }
     Ok(placed)
 }
 
 fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let read = |path: &str| anyhow::Ok(subject.node.read(path)?.unwrap_or_default());
-    let mappings = observe::mappings(subject.node)?;
-    let nodes: Vec<String> = subject.cluster.nodes.iter().map(|node| node.name.clone()).collect();
-    let (storages, jobs) = (read("/etc/pve/storage.cfg")?, read("/etc/pve/replication.cfg")?);
-    let supplies = Supplies::of(&nodes, &storages, &jobs, mappings);
-    let mut faults = Vec::new();
+    let supplies = Supplies::read(subject.node, subject.rooms.clone())?;
+    let (mut faults, mut doubts) = (Vec::new(), Vec::new());
     let all = placed(subject)?;
     for one in &all {
+        let guest = Resident { vmid: one.vmid, kind: one.kind, config: &one.config, home: &one.home };
         let mut lacking: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
         for node in &one.places {
-            let missing = places::missing(&supplies, &one.resource.id, &one.config, &one.home, node);
-            lacking.entry(missing).or_default().push(node);
+            lacking.entry(supplies.lacks_to_start(guest, node)).or_default().push(node);
+        }
+        if !one.config.unknown.is_empty() && !one.places.is_empty() {
+            doubts.push(format!("{} has {}", one.resource.sid(), one.config.unknown.join(", ")));
         }
         for (missing, nodes) in lacking.iter().filter(|(missing, _)| !missing.is_empty()) {
             let (sid, nodes) = (one.resource.sid(), nodes.join(", "));
             faults.push(format!("{sid} can't start on {nodes} without {}", missing.join(", ")));
         }
     }
-    if faults.is_empty() {
+    if faults.is_empty() && doubts.is_empty() {
         return Finding::passed(format!("{} resources", all.len()));
     }
+    if faults.is_empty() {
+        let text = format!("{}, which this version of the collection does not know", doubts.join("; "));
+        return Finding::warned(text, "make sure that such a guest starts on the other nodes");
+    }
     let hint = format!(
-        "move disks and images to a storage that these nodes share, eject images, map devices for each node, or keep the guest from \
-         these nodes by a strict rule ({RULES})"
+        "move disks and images to a storage that these nodes share, eject images, give each node the devices, bridges and \
+         snippets, repair replication, or keep the guest from these nodes by a strict rule ({RULES})"
     );
     Finding::failed(faults.join("; "), hint)
 }
 
 fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    if subject.memory.is_empty() {
+    let memory: BTreeMap<String, u64> =
+        subject.rooms.iter().filter_map(|(name, room)| Some((name.clone(), room.memory?))).collect();
+    if memory.is_empty() {
         return Finding::skipped("it is not known how much memory the nodes have left");
     }
     let mut all = placed(subject)?;
@@ -270,7 +282,7 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let homes: BTreeSet<&String> = all.iter().map(|one| &one.home).collect();
     let mut faults = Vec::new();
     for home in homes {
-        let mut left = subject.memory.clone();
+        let mut left = memory.clone();
         let mut homeless = Vec::new();
         for one in all.iter().filter(|one| one.home == *home && !one.places.is_empty()) {
             let places = one.places.iter().filter_map(|node| Some((*left.get(node)?, node)));
@@ -352,10 +364,11 @@ mod tests {
         let facts = gather(&node, LIMIT);
         let config =
             Config { resources: parse(b"vm: 100\n\n"), rules: parse(rules.as_bytes()), ..Config::default() };
-        let memory = [("pve1".to_owned(), 9999), ("pve2".to_owned(), 3000), ("pve3".to_owned(), 1000)].into();
+        let room =
+            |(name, memory): (&str, u64)| (name.to_owned(), Room { memory: Some(memory), ..Room::default() });
+        let rooms = [("pve1", 9999), ("pve2", 3000), ("pve3", 1000)].map(room).into();
         let cluster = facts.cluster.as_ref().unwrap();
-        let subject =
-            Subject { node: &node, facts: &facts, cluster, config: &config, memory, timeout: LIMIT };
+        let subject = Subject { node: &node, facts: &facts, cluster, config: &config, rooms, timeout: LIMIT };
         Selection::default().run(CHECKS, &subject)
     }
 
@@ -435,6 +448,9 @@ mod tests {
         let fake = member();
         fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: local:100/a.qcow2\n");
         assert_eq!(unmet(&fake, "node-affinity: home\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"), []);
+        let avoids =
+            "node-affinity: away\n\taffinity negative\n\tnodes pve2,pve3\n\tresources vm:100\n\tstrict 1\n";
+        assert_eq!(unmet(&fake, avoids), []);
         assert_eq!(unmet(&fake, "node-affinity: home\n\tnodes pve1\n\tresources vm:100\n").len(), 1);
     }
 }

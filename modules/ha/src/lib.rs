@@ -5,7 +5,7 @@ mod apply;
 pub mod checks;
 pub mod disarm;
 pub mod modules;
-mod places;
+pub mod places;
 mod plan;
 mod rules;
 

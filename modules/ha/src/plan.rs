@@ -194,6 +194,10 @@ fn plan_rule(plan: &mut Plan, wanted: &WantedRule) {
 fn describe(rule: &Section) -> String {
     let resources = rule.list("resources").join(", ");
     match rule.value("affinity") {
+        Some("negative") if !rule.nodes().is_empty() => {
+            let how = if rule.is_strict() { "never" } else { "preferably not" };
+            format!("{resources} {how} on {}", rule.list("nodes").join(", "))
+        }
         Some("positive") => format!("{resources} on one node"),
         Some(_) => format!("{resources} on a node each"),
         None if rule.is_strict() => {
@@ -211,7 +215,8 @@ fn is_same_rule(there: &Section, wanted: &Section) -> bool {
         && resources(there) == resources(wanted)
         && there.nodes() == wanted.nodes()
         && there.is_strict() == wanted.is_strict()
-        && ["affinity", "comment"].iter().all(|key| there.value(key) == wanted.value(key))
+        && there.is_negative() == wanted.is_negative()
+        && there.value("comment") == wanted.value("comment")
 }
 
 /// PVE takes the resource out of its rules, and with it a rule that has no other (PVE/HA/Config.pm, `delete_service_from_config`).

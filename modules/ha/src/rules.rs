@@ -42,16 +42,21 @@ pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
         if rule.kind == "resource-affinity" && resources.len() < 2 {
             faults.push(format!("rule {name} needs two resources"));
         }
-        if rule.value("affinity") == Some("negative") && resources.len() > cluster.nodes.len() {
+        if let Some(unknown) = rule.unknown() {
+            faults.push(format!(
+                "rule {name} has {unknown}, which this version of the collection does not know"
+            ));
+        }
+        if rule.kind == "resource-affinity" && rule.is_negative() && resources.len() > cluster.nodes.len() {
             let (count, nodes) = (resources.len(), cluster.nodes.len());
             faults.push(format!("rule {name} keeps {count} resources apart on {nodes} nodes"));
         }
     }
-    faults.extend(contradictions(config, &rules));
+    faults.extend(contradictions(config, &rules, cluster));
     faults
 }
 
-fn contradictions(config: &Config, rules: &[&Section]) -> Vec<String> {
+fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<String> {
     let mut faults = Vec::new();
     let about_nodes: Vec<&&Section> = rules.iter().filter(|rule| rule.kind == "node-affinity").collect();
     let of = |resources: &BTreeSet<String>| -> Vec<&&Section> {
@@ -83,7 +88,7 @@ fn contradictions(config: &Config, rules: &[&Section]) -> Vec<String> {
                 graded.id, rule.id
             ));
         }
-        if rule.value("affinity") != Some("negative") {
+        if !rule.is_negative() {
             continue;
         }
         let is_together = |sid: &&String| {
@@ -101,7 +106,8 @@ fn contradictions(config: &Config, rules: &[&Section]) -> Vec<String> {
             .flat_map(|other| other.list("resources"))
             .filter(|sid| resources.contains(*sid))
             .collect();
-        let nodes: BTreeSet<&str> = found.iter().flat_map(|other| other.nodes().into_keys()).collect();
+        let is_wanted = |node: &&String| found.iter().any(|other| other.priority(node).is_some());
+        let nodes: Vec<&String> = cluster.nodes.iter().filter(is_wanted).collect();
         if bound.len() > nodes.len() {
             faults.push(format!(
                 "rule {} keeps {} resources apart, and {} lets them run on {} nodes",
@@ -131,6 +137,17 @@ mod tests {
         let orphan = if rules.is_empty() { "vm: 104\n\n" } else { "" };
         let resources = parse(format!("{resources}{orphan}").as_bytes());
         faults(&Config { resources, rules: parse(rules.as_bytes()), ..Config::default() }, &cluster)
+    }
+
+    #[test]
+    fn nodes_to_avoid_keep_no_resources_apart_and_an_unknown_rule_is_named() {
+        let avoids = "node-affinity: away\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101,vm:102,vm:103\n";
+        assert_eq!(describe(avoids), [""; 0]);
+        let apart = "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n";
+        assert_eq!(describe(&format!("{avoids}\n{apart}")), [""; 0]);
+        assert!(
+            describe("rack-affinity: racks\n\tresources vm:100\n")[0].contains("has the type rack-affinity")
+        );
     }
 
     #[test]

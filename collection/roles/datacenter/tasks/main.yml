@@ -75,12 +75,22 @@
         __pve_waits: true
       register: __pve_address
 
+    - name: Leave the address to one node where several have it
+      ansible.builtin.systemd_service:
+        name: sddc-pve-api-address
+        state: stopped
+        enabled: false
+      when:
+        - __pve_address_holders | length > 1
+        - __pve_name != __pve_address_holders | first
+
     - name: Check that only one node has the address
       ansible.builtin.assert:
         that: __pve_address_holders | length == 1
         fail_msg: >-
-          {{ __pve_address_holders | join(' and ') }} have {{ pve_api_address }} at the same time, since they do not hear each other:
-          let VRRP (IP protocol 112) pass between the nodes, or set pve_api_address=absent
+          {{ __pve_address_holders | join(' and ') }} had {{ pve_api_address }} at the same time, since they do not hear each other.
+          keepalived was stopped on all nodes but the first of them. Let VRRP (IP protocol 112) pass between the nodes and run this
+          again, or set pve_api_address=absent
         quiet: true
       run_once: true
 

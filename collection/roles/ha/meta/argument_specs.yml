@@ -21,7 +21,8 @@ argument_specs:
         default: []
         description: >-
           Rules where resources run, each with C(name), C(resources) and either C(nodes) (V(node1:2) has priority 2) and C(strict), or
-          C(affinity) (V(positive), V(negative)). Any may have a C(comment), or C(state=absent).
+          C(affinity) (V(positive), V(negative)). With C(nodes), C(affinity=negative) makes them the nodes to avoid.
+          Any may have a C(comment), or C(state=absent).
       pve_ha_shutdown_policy:
         type: str
         choices: [freeze, failover, conditional, migrate]

@@ -12,13 +12,18 @@
     timeout: 20
   any_errors_fatal: true
 
+- name: Ask the nodes what they have for guests
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: room
+
 - name: Check on every node whether high availability would work
   sddc.pve.pve_ha: &wanted
     cluster_name: "{{ cluster_name }}"
     resources: "{{ pve_ha_resources }}"
     rules: "{{ pve_ha_rules }}"
     shutdown_policy: "{{ pve_ha_shutdown_policy | default(omit) }}"
-    nodes: "{{ __pve_ha_nodes }}"
+    nodes: "{{ __pve_nodes_with_room }}"
     ignore: "{{ pve_ha_ignore }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_ha_timeout }}"

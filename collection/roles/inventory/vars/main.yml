@@ -50,10 +50,11 @@ __pve_nodes_with_keys: >-
   {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
   only=['node', 'hostname', 'addresses', 'name_addresses', 'host_keys'])).values() | list }}
 
-# The same with no more of the facts than the choice of a node for a guest needs.
+# After room.yml: the same with no more of the facts than the choice of a node for a guest needs.
 __pve_nodes_with_room: >-
-  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
-  only=['node', 'version', 'memory_available', 'interfaces', 'hook_scripts', 'processor', 'cpus', 'id_ranges'])).values() | list }}
+  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_room.info', into=__pve_node_of,
+  only=['node', 'version', 'memory_available', 'huge_pages', 'storages', 'stale_replicas', 'interfaces', 'hook_scripts', 'processor',
+  'cpus', 'id_ranges'])).values() | list }}
 
 # Lines are shown as they stand in a text where the output is YAML, and in a list where it is JSON.
 __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') == 'yaml' }}"

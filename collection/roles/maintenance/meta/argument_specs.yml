@@ -35,18 +35,25 @@ argument_specs:
       pve_maintenance_ignore:
         type: list
         elements: str
-        choices: [quorum-forecast, maintenance-forecast, ceph-forecast, memory-forecast, release-forecast]
+        choices:
+          [quorum-forecast, maintenance-forecast, ceph-forecast, memory-forecast, release-forecast, space-forecast, processor-forecast,
+           unknown-settings, tasks-running, guest-off]
         default: []
         description: >-
           Refusals to ignore. V(quorum-forecast) refuses where the others would have no quorum without the node,
           V(maintenance-forecast) where they would have none without it and those that are out of service already,
           V(ceph-forecast) where Ceph would have data that can't be read or written,
-          V(memory-forecast) where the other nodes lack memory for the guests.
+          V(memory-forecast) where the other nodes lack memory for the guests,
+          V(space-forecast) where their disks would fill a storage,
+          V(processor-forecast) where a VM with the processor type C(host) would come back to a lesser processor,
+          V(unknown-settings) where a guest has a setting or rule that the collection does not know,
           V(release-forecast) where guests would move between two major releases, in the middle of an upgrade.
+          With V(tasks-running) backups are not waited for, and with V(guest-off) a guest that does not start again is left off.
       pve_maintenance_timeout:
         type: int
         default: 3600
-        description: Seconds for all guests of a node together.
+        description: >-
+          Seconds to wait for a node's backups and other tasks, and for a migration that makes no progress.
       pve_audit:
         type: str
         choices: [required, best_effort]

@@ -1,4 +1,9 @@
 ---
+- name: Ask the nodes what they have for guests
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: room
+
 - name: Move the guests off the node
   sddc.pve.pve_maintenance:
     cluster_name: "{{ cluster_name }}"
@@ -7,6 +12,7 @@
     shutdown: "{{ pve_maintenance_shutdown }}"
     stays_on: "{{ __pve_stays_on | default(false) }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
+    bring_home: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_maintenance_timeout }}"

@@ -1,5 +1,10 @@
 ---
 # For who takes one node after the other: __pve_due_nodes.
+- name: Ask the nodes what they have for guests
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: room
+
 - name: Check whether the guests can leave
   sddc.pve.pve_maintenance:
     cluster_name: "{{ cluster_name }}"
@@ -7,6 +12,7 @@
     nodes: "{{ __pve_nodes_with_room }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
+    bring_home: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
   check_mode: true
   changed_when: false

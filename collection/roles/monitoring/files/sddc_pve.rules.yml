@@ -162,7 +162,7 @@ groups:
             See "systemctl status pve-cluster" on it. "ansible-playbook -i hosts.ini sddc.pve.recover" says what to do.
 
       # Left out: what another alert tells, as of a certificate that ends; one that Proxmox VE will renew; and what high
-      # availability does while a node is away.
+      # availability and replication do while a node is away.
       - record: sddc_pve:check_failing
         expr: >-
           max by (cluster, node, check) (
@@ -174,7 +174,7 @@ groups:
           and on (cluster, node) sddc_pve_certificate_end_timestamp_seconds{file="pve-ssl.pem"} - time() < 31 * 86400)))
           unless on (cluster, node) sddc_pve_votes_present < sddc_pve_votes_needed
           unless on (cluster, node) sddc_pve:node_away)
-          unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current"} and on (cluster) sddc_pve:node_away)
+          unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current|replication-fresh"} and on (cluster) sddc_pve:node_away)
 
       # When the first node found it.
       - record: sddc_pve:check_failing_since

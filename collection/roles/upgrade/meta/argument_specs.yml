@@ -61,7 +61,9 @@ argument_specs:
       pve_maintenance_ignore:
         type: list
         elements: str
-        choices: [quorum-forecast, maintenance-forecast, ceph-forecast, memory-forecast, release-forecast]
+        choices:
+          [quorum-forecast, maintenance-forecast, ceph-forecast, memory-forecast, release-forecast, space-forecast, processor-forecast,
+           unknown-settings, tasks-running, guest-off]
         default: []
         description: Refusals of the role maintenance to ignore.
       pve_maintenance_timeout:

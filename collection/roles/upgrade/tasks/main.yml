@@ -46,6 +46,11 @@
   vars:
     __pve_asked: "{{ __pve_upgrade_asked }}"
 
+- name: Ask the nodes what they have for guests
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: room
+
 - name: Check each node for the new release
   sddc.pve.pve_upgrade_info:
     cluster_name: "{{ cluster_name }}"
@@ -54,6 +59,7 @@
     nodes: "{{ __pve_nodes_with_room }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
+    bring_home: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_upgrade_forecasts }}"
   register: __pve_readiness
   changed_when: ansible_check_mode and __pve_readiness.is_due | default(false)

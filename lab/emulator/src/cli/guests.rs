@@ -20,7 +20,7 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
     let is_container = program == "pct";
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let done = match words.as_slice() {
-        ["list", ..] => return list(host, is_container),
+        ["list", options @ ..] => return list(host, is_container, options == ["--full"]),
         [verb, id, rest @ ..] => {
             guests::find(host, is_container, id).and_then(|guest| act(host, &guest, verb, rest))
         }
@@ -113,7 +113,8 @@ fn indented(object: &Value, tabs: &str) -> String {
     sorted.into_iter().map(line).collect()
 }
 
-fn list(host: &Host, is_container: bool) -> Status {
+/// QEMU is asked for its own state only for a full list.
+fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
     let all = guests::of_node(host, is_container);
     if all.is_empty() {
         return 0;
@@ -140,6 +141,7 @@ fn list(host: &Host, is_container: bool) -> Status {
         } else {
             let name = guest.value("name").map_or_else(|| format!("VM {id}"), str::to_owned);
             let pid = resources::state(&guest, status == "running")["pid"].as_u64().unwrap_or(0);
+            let status = if is_full { guests::qemu_state(host, id) } else { status };
             println!(
                 "{id:>10} {name:<20} {status:<10} {:<10} {:>12.2} {pid:<10}",
                 guest.value("memory").unwrap_or_default(),

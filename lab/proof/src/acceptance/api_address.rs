@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context, Result};
 
 use super::Scenario;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, failed, refused, same};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 use xtask::command::Cmd;
@@ -36,6 +36,14 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
     refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
     scene.still(&before)?;
 
+    let vrrp = |verb: &str| {
+        let line = format!("iptables {verb} INPUT -p 112 -j DROP");
+        nodes.iter().try_for_each(|node| scene.sh(*node, &line).map(drop))
+    };
+    vrrp("-I")?;
+    failed(&play("unheard", &address).run()?, &["do not hear each other"])?;
+    same("nodes with the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
+    vrrp("-D")?;
     play("set-up", &address).succeed()?;
     same("changes of the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
     same("changes of site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;

@@ -128,6 +128,9 @@ fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let run = undisturbed(scene, nodes, || scene.play("update.yml", "rolling").succeed())?;
     println!("  three nodes in {:.0} s", run.elapsed.as_secs_f64());
+    // Before the first turn; and in each before guests leave, before the reboot, and before they return.
+    let asked = run.output.matches("inventory : Ask the nodes what they have for guests").count();
+    same("how often the nodes were asked for their room", &10, &asked)?;
     all_have(scene, nodes, "3")?;
     for (node, before) in nodes.iter().zip(&started) {
         ensure!(scene.sh(*node, STARTED)? != *before, "{node} was not rebooted");

@@ -18,6 +18,8 @@ pub struct Guests {
     pub stuck: Vec<u32>,
     /// Guests that start on no other node.
     pub homebound: Vec<u32>,
+    /// Virtual machines that are paused, wherever they are.
+    pub paused: Vec<u32>,
     /// Resources of high availability, with their nodes.
     pub managed: BTreeMap<String, String>,
     /// Nodes in maintenance mode.
@@ -26,6 +28,7 @@ pub struct Guests {
     pub looks: u32,
 }
 
+const TASKS: &str = "/var/log/pve/tasks/active";
 const VMLIST: &str = "/etc/pve/.vmlist";
 
 impl Machine {
@@ -37,6 +40,24 @@ impl Machine {
         if node == self.hostname {
             self.guests.running.push(vmid);
         }
+    }
+
+    /// Has a task of Proxmox VE run, and returns the path of its log.
+    pub fn begin_task(&mut self, pid: u32, kind: &str, id: &str) -> String {
+        let upid = format!("UPID:{}:{pid:08X}:0000002A:6944A3C5:{kind}:{id}:root@pam:", self.hostname);
+        self.write(TASKS, format!("{upid} 0\n{}", self.read(TASKS)));
+        self.begin_process(pid);
+        format!("/var/log/pve/tasks/5/{upid}")
+    }
+
+    /// Has a process run that began 42 ticks after the boot.
+    pub fn begin_process(&mut self, pid: u32) {
+        self.write(&format!("/proc/{pid}/stat"), format!("{pid} (task (a) b) S {}42 0\n", "0 ".repeat(18)));
+    }
+
+    /// Ends the process of a task.
+    pub fn end_task(&mut self, pid: u32) {
+        self.write(&format!("/proc/{pid}/stat"), "");
     }
 
     fn place(&mut self, vmid: u32, kind: &str, node: &str) {
@@ -60,7 +81,13 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Output> {
         ("qm" | "pct", [verb, rest @ ..]) => Some(guest(machine, cmd.program == "pct", verb, rest)),
         ("ssh", [.., "qm" | "pct", "status", vmid]) => {
             let is_off = machine.guests.homebound.iter().any(|one| one.to_string() == *vmid);
-            Some(printed(format!("status: {}\n", if is_off { "stopped" } else { "running" })))
+            let is_paused = machine.guests.paused.contains(&vmid.parse().ok()?);
+            let state = if is_paused { "paused" } else { "running" };
+            Some(printed(format!("status: {}\n", if is_off { "stopped" } else { state })))
+        }
+        ("ssh", [.., "qm", "resume", vmid]) => {
+            machine.guests.paused.retain(|one| one.to_string() != *vmid);
+            Some(printed(String::new()))
         }
         ("ssh", [.., program @ ("qm" | "pct"), "migrate", vmid, to]) => {
             machine.place(vmid.parse().ok()?, if *program == "pct" { "lxc" } else { "qemu" }, to);
@@ -109,6 +136,11 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
         "list" => {
             let row = |vmid: &u32| match is_container {
                 true => format!("{vmid}        running                 ct{vmid}\n"),
+                false if words == ["--full"] && machine.guests.paused.contains(vmid) => {
+                    format!(
+                        "       {vmid} vm                   paused     512                0.00 77        \n"
+                    )
+                }
                 false => format!(
                     "       {vmid} vm                   running    512                0.00 77        \n"
                 ),
@@ -129,6 +161,7 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
                 false => printed(String::new()),
             }
         }
+        "shutdown" if machine.guests.paused.contains(&vmid) => refused("VM is paused - cannot shutdown\n"),
         "shutdown" => {
             machine.guests.running.retain(|running| *running != vmid);
             printed(String::new())

@@ -30,6 +30,9 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         }
         ("env", [.., "--configure", "-a"]) => Ok(printed(String::new())),
         ("apt-get", ["update", "--print-uris"]) => Ok(printed(String::new())),
+        ("perl", ["-MPVE::CalendarEvent", .., "*/15", "2", time]) => {
+            Ok(printed(format!("{}\n", (time.parse::<u64>().unwrap_or(0) / 900 + 2) * 900)))
+        }
         ("df", ["--portability", ..]) => Ok(printed(DF.to_owned())),
         ("find", [paths @ .., "-maxdepth", "1", "-mindepth", "1", "-not", "-type", "d", "-print"]) => {
             Ok(printed(files(machine, paths)))
@@ -48,7 +51,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         }
         ("qm" | "pct" | "ha-manager", _) => super::guests::run(machine, cmd)
             .map_or_else(|| Err(RunError::NotFound { program: cmd.program.clone() }), Ok),
-        ("ssh", [.., "status", _] | [.., "migrate", _, _]) => super::guests::run(machine, cmd)
+        ("ssh", [.., "status" | "resume", _] | [.., "migrate", _, _]) => super::guests::run(machine, cmd)
             .map_or_else(|| Err(RunError::NotFound { program: cmd.program.clone() }), Ok),
         _ => super::pve::run(machine, cmd)
             .unwrap_or_else(|| Err(RunError::NotFound { program: cmd.program.clone() })),

@@ -32,6 +32,13 @@ pub fn end_of_der(der: &[u8]) -> Option<String> {
     u64::try_from(certificate.validity().not_after.timestamp()).ok().map(utc)
 }
 
+/// Whether a certificate does not say what its key is for. Strict clients refuse such an authority.
+pub fn lacks_key_usage(pem: &str) -> anyhow::Result<bool> {
+    let der = first_of_pem(pem)?;
+    let (_, certificate) = X509Certificate::from_der(&der)?;
+    Ok(certificate.key_usage()?.is_none())
+}
+
 /// SHA-256 of any bytes, in hexadecimal.
 pub fn digest(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()

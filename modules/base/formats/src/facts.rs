@@ -9,6 +9,7 @@ use crate::corosync_conf::ConfNode;
 use crate::host_key;
 pub use crate::host_key::HostKey;
 use crate::network::is_same;
+use crate::room::Space;
 
 /// Everything known of one node.
 ///
@@ -58,9 +59,15 @@ pub struct NodeFacts {
     pub guests: Vec<Guest>,
     /// MiB of memory that guests could still take; `None` where the node does not report.
     pub memory_available: Option<u64>,
+    /// MiB of huge pages that are free, which that leaves out.
+    pub huge_pages: u64,
+    /// Storages that are active; `None` unless they were asked for.
+    pub storages: Option<BTreeMap<String, Space>>,
+    /// Replication jobs of its guests whose replicas can't be relied on, each with the reason; `None` unless they were asked for.
+    pub stale_replicas: Option<BTreeMap<String, String>>,
     /// Network interfaces that guests can be plugged into; `None` where the node does not report.
     pub interfaces: Option<Vec<String>>,
-    /// Hook scripts on storages of its own, as in `local:snippets/start.sh`; `None` where the node does not report.
+    /// Hook scripts and other snippets on storages of its own, as in `local:snippets/start.sh`; `None` where the node does not report.
     pub hook_scripts: Option<Vec<String>>,
     /// The processor's maker and the sets of instructions that programs use; `None` where the node does not report.
     pub processor: Option<Vec<String>>,

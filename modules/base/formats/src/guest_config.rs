@@ -1,5 +1,6 @@
 //! The configuration of a guest (qm.conf(5), pct.conf(5)), as far as it says whether and where the guest can move. Pure.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// What a guest needs of its node.
@@ -31,14 +32,54 @@ pub struct GuestConfig {
     pub others: Vec<Volume>,
     /// Disks and drives of the node itself that a virtual machine had in a snapshot, or gets with its next start: key and value.
     pub other_paths: Vec<(Part, String)>,
-    /// Whether it sees the processor of its node as it is (`cpu: host`).
-    pub has_host_processor: bool,
+    /// Files that cloud-init's drive is made of at each start, as volumes of storages.
+    pub snippets: Vec<String>,
+    /// The type of a virtual machine's processor, as in `host`; empty where it is the usual one or emulated.
+    pub processor: String,
+    /// Whether its memory is of huge pages.
+    pub has_huge_pages: bool,
+    /// Whether a network card of it is behind Proxmox VE's firewall.
+    pub has_firewall: bool,
+    /// When it starts and stops among the others.
+    pub startup: Startup,
+    /// Keys that this program does not know.
+    pub unknown: Vec<String>,
     /// CPUs of a virtual machine: sockets times cores.
     pub cpus: u32,
     /// Ids of users and groups of its node that a container uses, where they are not the usual ones.
     pub id_maps: Vec<IdMap>,
     /// MAC and IP addresses of its network cards, as far as the configuration has them, in lower case.
     pub addresses: Vec<String>,
+}
+
+impl GuestConfig {
+    /// Every storage that it has anything on.
+    pub fn used_storages(&self) -> BTreeSet<&str> {
+        self.volumes.iter().chain(&self.others).map(|volume| volume.storage.as_str()).collect()
+    }
+}
+
+/// The setting `startup` (PVE/JSONSchema.pm, `pve_parse_startup_order`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Startup {
+    order: Option<u64>,
+    /// Seconds after its start until the next guest starts.
+    pub up: u64,
+    /// Seconds that it may take to shut down.
+    pub down: Option<u64>,
+}
+
+impl Startup {
+    fn read(value: &str) -> Self {
+        let number = |name| option(value, name)?.parse().ok();
+        let order = number("order").or_else(|| value.split(',').find_map(|part| part.parse().ok()));
+        Self { order, up: number("up").unwrap_or(0), down: number("down") }
+    }
+
+    /// Guests start by rising rank, and stop by falling rank (PVE/API2/Nodes.pm, `startall` and `stopall`).
+    pub fn rank(self, vmid: u32) -> (u64, u32) {
+        (self.order.unwrap_or(u64::MAX), vmid)
+    }
 }
 
 /// A line `lxc.idmap` (lxc.container.conf(5)).
@@ -59,6 +100,8 @@ pub struct Volume {
     pub key: String,
     /// Id of the storage.
     pub storage: String,
+    /// MiB; 0 where the configuration does not say, as of one that is unused.
+    pub size: u64,
     /// Where it stands.
     pub part: Part,
     /// Whether it is made again where it is missing, as the drive of cloud-init is at each start.
@@ -89,6 +132,12 @@ pub enum Part {
 
 /// Keys of disks, each followed by a number.
 const DISKS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
+/// Keys that ask nothing of a node, without their numbers (`$confdesc` of PVE/QemuServer.pm and PVE/LXC/Config.pm).
+const HARMLESS: &str = "acpi affinity agent allow-ksm arch audio autostart balloon bios boot bootdisk cipassword citype ciupgrade ciuser \
+    cmode console cpulimit cpuunits debug description entrypoint env features freeze hotplug ipconfig keephugepages keyboard localtime \
+    machine meta migrate_downtime migrate_speed nameserver numa onboot ostype parent protection reboot rng running-nets-host-mtu \
+    runningcpu runningmachine scsihw searchdomain serial shares smbios smp snaptime spice_enhancements sshkeys startdate swap tablet \
+    tags tdf template timezone tty unprivileged usb vcpus vmgenid vmstate vmstatestorage watchdog";
 /// What a virtual machine or a container gets when nothing is said.
 const MEMORY: u64 = 512;
 
@@ -116,7 +165,7 @@ const DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "ivshmem"];
 /// Reads the configuration.
 pub fn parse(text: &str) -> GuestConfig {
     let mut config = GuestConfig { memory: MEMORY, cpus: 1, ..GuestConfig::default() };
-    let mut part = Some(Part::Present);
+    let (mut part, mut is_emulated) = (Some(Part::Present), false);
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         if line.starts_with('[') {
             part = match line.trim() {
@@ -162,10 +211,18 @@ pub fn parse(text: &str) -> GuestConfig {
             "net" => {
                 config.bridges.extend(option(value, "bridge").map(str::to_owned));
                 config.addresses.extend(addresses(value));
+                config.has_firewall |= option(value, "firewall") == Some("1");
             }
             "cpu" => {
-                let model = first.strip_prefix("cputype=").unwrap_or(first);
-                config.has_host_processor = ["host", "max"].contains(&model);
+                let model = option(value, "cputype").or(value.split(',').find(|part| !part.contains('=')));
+                model.unwrap_or_default().clone_into(&mut config.processor);
+            }
+            "kvm" => is_emulated = value == "0",
+            "hugepages" => config.has_huge_pages = true,
+            "startup" => config.startup = Startup::read(value),
+            "cicustom" => {
+                let files = value.split(',').filter_map(|part| Some(part.split_once('=')?.1.to_owned()));
+                config.snippets.extend(files);
             }
             "sockets" | "cores" => config.cpus = config.cpus.saturating_mul(value.parse().unwrap_or(1)),
             "args" => config.devices.extend(of_args(value).map(|what| format!("args: {what}"))),
@@ -179,8 +236,12 @@ pub fn parse(text: &str) -> GuestConfig {
                 config.devices.push(format!("{key}: {value}"))
             }
             "serial" if first.starts_with('/') => config.devices.push(format!("{key}: {value}")),
-            _ => {}
+            _ if HARMLESS.split(' ').any(|known| known == kind) => {}
+            _ => config.unknown.push(key.to_owned()),
         }
+    }
+    if is_emulated {
+        config.processor.clear();
     }
     config
 }
@@ -268,10 +329,11 @@ fn path(value: &str) -> &str {
 fn volume(key: &str, value: &str) -> Option<Volume> {
     let path = path(value);
     let (storage, _) = path.split_once(':').filter(|_| !path.starts_with('/'))?;
-    let (is_cd, is_renewed) = (option(value, "media") == Some("cdrom"), path.contains("cloudinit"));
+    let (is_cd, is_renewed) = (option(value, "media") == Some("cdrom"), is_cloud_init(path));
     Some(Volume {
         key: key.to_owned(),
         storage: storage.to_owned(),
+        size: option(value, "size").and_then(mebibytes).unwrap_or(0),
         part: Part::Present,
         is_renewed,
         is_image: is_cd && !is_renewed,
@@ -279,6 +341,22 @@ fn volume(key: &str, value: &str) -> Option<Volume> {
         owner: owner(path),
         is_replicated: !is_cd && option(value, "replicate") != Some("0"),
     })
+}
+
+/// `local:100/vm-100-cloudinit.qcow2` (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
+fn is_cloud_init(path: &str) -> bool {
+    let name = path.rsplit([':', '/']).next().unwrap_or_default();
+    let name =
+        [".raw", ".qcow2", ".vmdk"].iter().find_map(|format| name.strip_suffix(format)).unwrap_or(name);
+    let number = name.strip_prefix("vm-").and_then(|rest| rest.strip_suffix("-cloudinit"));
+    name == "cloudinit" || number.is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+/// `32G`, `1.5T`, or bytes (PVE/JSONSchema.pm, `parse_size`).
+fn mebibytes(size: &str) -> Option<u64> {
+    let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(letter, _)| size.ends_with(*letter));
+    let (number, power) = unit.map_or((size, 0), |(letter, power)| (size.trim_end_matches(letter), power));
+    Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
 }
 
 /// `tank:base-100-disk-0/vm-101-disk-0`, or `local:100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2` (PVE/Storage/Plugin.pm,
@@ -472,15 +550,36 @@ mod tests {
         let vm = parse(
             "cpu: host,flags=+aes\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nusb0: host=spice,usb3=1\n",
         );
-        assert!(vm.has_host_processor && vm.devices.is_empty());
+        assert!(vm.processor == "host" && vm.devices.is_empty());
         assert_eq!((vm.cpus, parse("cores: 8\nsockets: 2\n").cpus), (1, 16));
         assert_eq!(vm.addresses, ["bc:24:11:00:00:01"]);
-        assert!(!parse("cpu: x86-64-v2-AES\n").has_host_processor);
+        assert_eq!(parse("cpu: flags=+aes,cputype=EPYC\n").processor, "EPYC");
+        assert_eq!(parse("cpu: x86-64-v4\nkvm: 0\n").processor, "");
         let container = parse(
             "net0: name=eth0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24,ip6=auto\nlxc.idmap: u 1000 1000 1\n",
         );
         assert_eq!(container.addresses, ["bc:24:11:00:00:02", "10.0.0.5"]);
         assert_eq!(container.id_maps, [IdMap { kind: 'u', first: 1000, count: 1 }]);
+    }
+
+    #[test]
+    fn only_proxmox_ves_own_drive_of_cloud_init_is_made_anew() {
+        let config = parse(
+            "ide0: local:iso/cloudinit-seed.iso,media=cdrom\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n",
+        );
+        assert_eq!(Vec::from_iter(config.volumes.iter().map(|one| one.is_renewed)), [false, true]);
+    }
+
+    #[test]
+    fn sizes_snippets_the_order_and_keys_of_later_releases() {
+        let config = parse(
+            "cicustom: user=local:snippets/a.yml,network=nas:snippets/b.yml\nefidisk0: a:b,size=528K\nipconfig0: ip=dhcp\nscsi0: \
+             a:c,size=1.5G\nserial0: socket\nsmbios1: uuid=1\nstartup: 2,down=600\nwarp0: 9\n",
+        );
+        assert_eq!(config.snippets, ["local:snippets/a.yml", "nas:snippets/b.yml"]);
+        assert_eq!(Vec::from_iter(config.volumes.iter().map(|one| one.size)), [1, 1536]);
+        assert_eq!((config.startup.rank(7), config.startup.down), ((2, 7), Some(600)));
+        assert_eq!(config.unknown, ["warp0"]);
     }
 
     #[test]

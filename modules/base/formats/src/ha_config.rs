@@ -50,6 +50,33 @@ impl Section {
         self.value("strict") == Some("1")
     }
 
+    /// Whether a rule is about nodes that its resources avoid, or about resources that avoid each other.
+    pub fn is_negative(&self) -> bool {
+        self.value("affinity") == Some("negative")
+    }
+
+    /// The priority that a rule about nodes gives a node; `None` for one that it does not want.
+    pub fn priority(&self, node: &str) -> Option<u32> {
+        let named = self.nodes().get(node).copied();
+        if self.is_negative() { named.is_none().then_some(0) } else { named }
+    }
+
+    /// What a rule in force has that this program does not know, as of a later release.
+    pub fn unknown(&self) -> Option<String> {
+        let keys: &[&str] = match self.kind.as_str() {
+            _ if !self.is_enabled() => return None,
+            "node-affinity" => &["nodes", "strict"],
+            "resource-affinity" => &[],
+            kind => return Some(format!("the type {kind}")),
+        };
+        let is_known = |key: &str, value: &str| match key {
+            "affinity" => ["positive", "negative"].contains(&value),
+            _ => keys.contains(&key) || ["comment", "disable", "resources"].contains(&key),
+        };
+        let (key, value) = self.values.iter().find(|(key, value)| !is_known(key, value))?;
+        Some(format!("the setting {key} {value}"))
+    }
+
     /// The words of a list, such as `resources` of a rule.
     pub fn list(&self, key: &str) -> Vec<&str> {
         let words = self.value(key).unwrap_or_default().split([',', ';', ' ']);
@@ -156,7 +183,7 @@ pub fn render(sections: &[Section]) -> String {
 }
 
 /// Strict rules about nodes that hold for a resource: for one that they name, and for those that stay with that one.
-pub fn binding<'r>(rules: &'r [Section], sid: &str) -> Vec<&'r Section> {
+fn binding<'r>(rules: &'r [Section], sid: &str) -> Vec<&'r Section> {
     let strict =
         rules.iter().filter(|rule| rule.kind == "node-affinity" && rule.is_enabled() && rule.is_strict());
     let with_it = together(rules, sid);
@@ -165,7 +192,7 @@ pub fn binding<'r>(rules: &'r [Section], sid: &str) -> Vec<&'r Section> {
 
 /// Whether no strict rule keeps a resource from a node.
 pub fn may_run(rules: &[Section], sid: &str, node: &str) -> bool {
-    binding(rules, sid).iter().all(|rule| rule.nodes().contains_key(node))
+    binding(rules, sid).iter().all(|rule| rule.priority(node).is_some())
 }
 
 /// The nodes among which the manager chooses for a resource (PVE/HA/Rules/NodeAffinity.pm, `get_node_affinity`): those of the highest
@@ -178,8 +205,7 @@ pub fn choice<'n>(rules: &[Section], sid: &str, up: &[&'n str]) -> Vec<&'n str> 
             && rule.is_enabled()
             && resources.iter().any(|one| with_it.contains(*one))
     });
-    let nodes = rule.map(Section::nodes).unwrap_or_default();
-    let priority = |name: &str| nodes.get(name).map(|priority| i64::from(*priority));
+    let priority = |name: &str| rule?.priority(name);
     let allowed: Vec<&str> = up.iter().copied().filter(|name| may_run(rules, sid, name)).collect();
     let highest = allowed.iter().map(|name| priority(name)).max().flatten();
     allowed.into_iter().filter(|name| priority(name) == highest).collect()
@@ -205,10 +231,13 @@ pub fn rules_of_groups(groups: &[Section], resources: &[Section]) -> Vec<Section
     groups.iter().map(rule).collect()
 }
 
+fn about_resources(rules: &[Section]) -> impl Iterator<Item = &Section> {
+    rules.iter().filter(|rule| rule.kind == "resource-affinity" && rule.is_enabled())
+}
+
 /// Resources that must not be on one node with a resource.
 pub fn apart<'r>(rules: &'r [Section], sid: &str) -> BTreeSet<&'r str> {
-    let negative =
-        rules.iter().filter(|rule| rule.is_enabled() && rule.value("affinity") == Some("negative"));
+    let negative = about_resources(rules).filter(|rule| rule.is_negative());
     let named = negative.map(|rule| rule.list("resources")).filter(|list| list.contains(&sid));
     named.flatten().filter(|other| *other != sid).collect()
 }
@@ -216,9 +245,8 @@ pub fn apart<'r>(rules: &'r [Section], sid: &str) -> BTreeSet<&'r str> {
 /// A resource and all that rules keep on its node.
 pub fn together(rules: &[Section], sid: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::from([sid.to_owned()]);
-    let positive: Vec<Vec<&str>> = rules
-        .iter()
-        .filter(|rule| rule.is_enabled() && rule.value("affinity") == Some("positive"))
+    let positive: Vec<Vec<&str>> = about_resources(rules)
+        .filter(|rule| rule.value("affinity") == Some("positive"))
         .map(|rule| rule.list("resources"))
         .collect();
     loop {
@@ -306,7 +334,7 @@ pub struct WantedRule {
     pub nodes: Vec<String>,
     /// Whether they may run nowhere else.
     pub strict: bool,
-    /// `positive`: on one node; `negative`: each on its own.
+    /// `positive`: on one node; `negative`: each on its own. With nodes, `negative` makes them those to avoid.
     pub affinity: Option<String>,
     /// A text of the user's.
     pub comment: Option<String>,
@@ -318,6 +346,11 @@ impl WantedRule {
     /// Whether it is not to be.
     pub fn is_absent(&self) -> bool {
         self.state == "absent"
+    }
+
+    /// Whether it names nodes to avoid.
+    pub fn is_avoiding(&self) -> bool {
+        !self.nodes.is_empty() && self.affinity.as_deref() == Some("negative")
     }
 
     /// What is wrong with it as it is written.
@@ -339,11 +372,15 @@ impl WantedRule {
             WantedResource::read(&Value::from(resource.as_str())).with_context(|| format!("rule {name}"))?;
         }
         ensure!(
-            self.nodes.is_empty() != self.affinity.is_none(),
+            !self.nodes.is_empty() || self.affinity.is_some(),
             "rule {name} needs either nodes, on which its resources should run, or affinity, which keeps them together or apart"
         );
         ensure!(!self.strict || !self.nodes.is_empty(), "rule {name}: only a rule about nodes can be strict");
         for node in &self.nodes {
+            ensure!(
+                !(self.is_avoiding() && node.contains(':')),
+                "rule {name}: nodes to avoid have no priorities, but it has {node:?}"
+            );
             ensure!(
                 parse_node(node).is_some(),
                 "rule {name}: {node:?} is not a node with a priority: write it as node1:2"
@@ -358,11 +395,14 @@ impl WantedRule {
         let resources = resources.into_iter().collect::<Vec<_>>().join(",");
         let mut values = BTreeMap::from([("resources".to_owned(), resources)]);
         let kind = match &self.affinity {
-            Some(affinity) => {
+            Some(affinity) if self.nodes.is_empty() => {
                 values.insert("affinity".to_owned(), affinity.clone());
                 "resource-affinity"
             }
-            None => {
+            _ => {
+                if self.is_avoiding() {
+                    values.insert("affinity".to_owned(), "negative".to_owned());
+                }
                 let nodes: BTreeMap<&str, u32> =
                     self.nodes.iter().filter_map(|node| parse_node(node)).collect();
                 let nodes = nodes.into_iter().map(|(name, priority)| match priority {
@@ -395,6 +435,26 @@ mod tests {
         assert_eq!(choice(&loose, "vm:100", &["pve4", "pve5"]), ["pve4", "pve5"]);
         assert!(choice(&strict, "vm:100", &["pve4"]).is_empty());
         assert_eq!(choice(&strict, "vm:7", &["pve1", "pve4"]), ["pve1", "pve4"]);
+    }
+
+    #[test]
+    fn a_negative_rule_about_nodes_names_those_to_avoid() {
+        let rule = "node-affinity: one\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101\n";
+        let (loose, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
+        assert_eq!(choice(&loose, "vm:100", &["pve1", "pve2", "pve3"]), ["pve2", "pve3"]);
+        assert_eq!(choice(&loose, "vm:100", &["pve1"]), ["pve1"]);
+        assert!(!may_run(&strict, "vm:100", "pve1") && may_run(&strict, "vm:100", "pve2"));
+        assert!(apart(&loose, "vm:100").is_empty());
+        assert_eq!(together(&parse(rule.replace("negative", "positive").as_bytes()), "vm:100").len(), 1);
+    }
+
+    #[test]
+    fn a_rule_of_a_later_release_is_not_guessed_at() {
+        let unknown = |text: &str| parse(text.as_bytes())[0].unknown();
+        assert_eq!(unknown("node-affinity: a\n\taffinity negative\n\tnodes pve1\n\tstrict 1\n"), None);
+        assert_eq!(unknown("rack-affinity: a\n").unwrap(), "the type rack-affinity");
+        assert_eq!(unknown("resource-affinity: a\n\tstrict 0\n").unwrap(), "the setting strict 0");
+        assert_eq!(unknown("rack-affinity: a\n\tdisable\n"), None);
     }
 
     #[test]
@@ -476,11 +536,18 @@ mod tests {
         );
         let apart = json!({"name": "apart", "resources": ["vm:100", "vm:101"], "affinity": "negative"});
         assert_eq!(rule(apart.clone()).section().kind, "resource-affinity");
+        let away =
+            rule(json!({"name": "away", "resources": ["vm:100"], "nodes": ["pve1"], "affinity": "negative"}));
+        away.check().unwrap();
+        assert_eq!(
+            render(&[away.section()]),
+            "node-affinity: away\n\taffinity negative\n\tnodes pve1\n\tresources vm:100\n\n"
+        );
         for (key, wrong) in [
             ("name", json!("1st")),
             ("resources", json!([])),
             ("resources", json!(["100"])),
-            ("nodes", json!(["pve1"])),
+            ("nodes", json!(["pve1:2"])),
             ("affinity", json!(null)),
             ("strict", json!(true)),
         ] {

@@ -76,6 +76,12 @@ pub fn retention<'t>(text: &'t str, id: &str) -> Option<&'t str> {
     sections(text).find(|section| section.id == id)?.value("prune-backups")
 }
 
+/// Whether it is for the storage to say which backups are kept: it does say, or it is a Backup Server, whose login often may not delete
+/// any. A job that tries fails each time (PVE/Storage/PBSPlugin.pm, `prune_backups`).
+pub fn decides_retention(text: &str, id: &str) -> bool {
+    retention(text, id).is_some() || sections(text).any(|section| section.id == id && section.kind == "pbs")
+}
+
 /// Whether a storage takes something of a kind, as `rootdir`.
 pub fn takes(text: &str, id: &str, content: &str) -> bool {
     let section = sections(text).find(|section| section.id == id);

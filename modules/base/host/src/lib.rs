@@ -97,6 +97,8 @@ pub struct Cmd {
     pub stdin: Option<SecretString>,
     /// After this the whole process group is killed.
     pub timeout: Duration,
+    /// Its time begins anew whenever it prints to standard output.
+    pub is_timed_by_silence: bool,
     /// How long it may take to end by itself, once it is told to at the time-out.
     pub grace: Duration,
     /// Once this is raised, its time is up.
@@ -111,6 +113,7 @@ impl Cmd {
             args: args.into_iter().map(Into::into).collect(),
             stdin: None,
             timeout,
+            is_timed_by_silence: false,
             grace: Duration::ZERO,
             cancel: None,
         }
@@ -120,6 +123,13 @@ impl Cmd {
     #[must_use]
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
+        self
+    }
+
+    /// Lets it run for as long as it reports progress: the time-out is that of its silence.
+    #[must_use]
+    pub fn while_it_prints(mut self) -> Self {
+        self.is_timed_by_silence = true;
         self
     }
 

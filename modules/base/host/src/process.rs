@@ -26,7 +26,7 @@ const CANCEL_LOOK: Duration = Duration::from_millis(200);
 pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
     let failed = |source: io::Error| RunError::Io { line: cmd.line(), source };
     let mut command = command(cmd)?;
-    let deadline = Instant::now() + cmd.timeout;
+    let mut deadline = Instant::now() + cmd.timeout;
     // Own process group, so that a time-out reaches the children too.
     let mut child = command
         .stdin(if cmd.stdin.is_some() { Stdio::piped() } else { Stdio::null() })
@@ -40,8 +40,8 @@ pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
     let stderr = drain(child.stderr.take());
 
     // Both streams end when the program does; a daemon it left behind may hold them open, hence the limit.
-    let (out, out_over) = receive(&stdout, cmd, deadline);
-    let (err, err_over) = receive(&stderr, cmd, deadline);
+    let (out, out_over) = receive(&stdout, cmd, &mut deadline);
+    let (err, err_over) = receive(&stderr, cmd, &mut deadline);
     // One that closes its streams may run on.
     let status = match out_over || err_over {
         true => None,
@@ -146,12 +146,17 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
 }
 
 /// Everything received until the stream ended or the program's time was up; returns which.
-fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: Instant) -> (String, bool) {
+fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: &mut Instant) -> (String, bool) {
     let mut bytes = Vec::new();
     loop {
         match stream.recv_timeout(deadline.saturating_duration_since(Instant::now()).min(CANCEL_LOOK)) {
-            Ok(chunk) => bytes.extend(chunk),
-            Err(mpsc::RecvTimeoutError::Timeout) if Instant::now() < deadline && !cmd.is_cancelled() => {}
+            Ok(chunk) => {
+                bytes.extend(chunk);
+                if cmd.is_timed_by_silence {
+                    *deadline = Instant::now() + cmd.timeout;
+                }
+            }
+            Err(mpsc::RecvTimeoutError::Timeout) if Instant::now() < *deadline && !cmd.is_cancelled() => {}
             Err(error) => {
                 let over = error == mpsc::RecvTimeoutError::Timeout;
                 return (String::from_utf8_lossy(&bytes).into_owned(), over);
@@ -244,6 +249,15 @@ mod tests {
             matches!(&error, RunError::TimedOut { tail, .. } if tail == "begun")
         });
         assert!(started.elapsed() < Duration::from_secs(120));
+    }
+
+    #[test]
+    fn one_that_reports_progress_outlasts_its_time_out() {
+        with_some_time_out(|limit| {
+            let line = format!("for step in $(seq {}); do echo $step; sleep 0.05; done", limit / 25);
+            let cmd = Cmd::new("sh", ["-c", &line], Duration::from_millis(limit)).while_it_prints();
+            RealHost::default().run(&cmd).is_ok_and(|output| output.is_success())
+        });
     }
 
     #[test]

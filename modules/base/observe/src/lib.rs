@@ -4,6 +4,7 @@
 pub mod clocks;
 pub mod gather;
 pub mod node_certificate;
+pub mod replicas;
 pub mod standing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +47,13 @@ pub fn shared_conf(node: &Node) -> anyhow::Result<Option<CorosyncConf>> {
     let text = node.read(SHARED_CONF)?;
     text.map(|text| CorosyncConf::parse(&text).with_context(|| format!("cannot read {SHARED_CONF:?}")))
         .transpose()
+}
+
+/// `storage.cfg`. Proxmox VE has the storage `local` also where the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
+pub fn storage_list(node: &Node) -> anyhow::Result<String> {
+    let list = node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let has_local = formats::storages::has(&list, "local");
+    Ok(if has_local { list } else { format!("dir: local\n\tpath /var/lib/vz\n\n{list}") })
 }
 
 /// Waits until corosync and pmxcfs of this node are in the cluster, quorate, with all `others` online.

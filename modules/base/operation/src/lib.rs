@@ -18,6 +18,7 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use serde::Serialize;
 use serde_json::Value;
@@ -182,6 +183,11 @@ pub fn settle_earlier(
 
 /// Runs an operation to its end, apart from this process where the host can.
 pub fn perform<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::Result<Report> {
+    wait_for_end(node, &begin(node, work, timeout)?, timeout + UNDO_TIME)
+}
+
+/// Begins an operation, and returns its id.
+pub fn begin<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::Result<String> {
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
     if let Some(other) = unended(node)? {
@@ -205,7 +211,24 @@ pub fn perform<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow:
     journal.save(node)?;
     unit::start(node, &journal, work, &Origin::of(node), timeout)?;
     drop(lock);
-    wait_for_end(node, &journal.id, timeout + UNDO_TIME)
+    Ok(journal.id)
+}
+
+/// Waits for the end of an operation for a while; else returns the step that it is at.
+pub fn follow(node: &Node, id: &str, patience: Duration) -> anyhow::Result<Progress<Report>> {
+    let (mut journal, deadline) = (Journal::of_begun(node, id)?, Deadline::after(node, patience));
+    while journal.state == State::Running {
+        let own =
+            Duration::from_secs(journal.deadline.saturating_sub(journal::unix_seconds(node))) + UNDO_TIME;
+        let is_late = journal::unix_seconds(node) > journal.deadline + UNDO_TIME.as_secs();
+        journal = match wait_for_news(node, &journal, own.min(deadline.left(node))) {
+            Err(error) if deadline.is_over(node) && !is_late => {
+                return error.downcast::<Expired>().map(|expired| Progress::Pending(expired.last));
+            }
+            news => news?,
+        };
+    }
+    wait_for_end(node, id, Duration::ZERO).map(Progress::Done)
 }
 
 /// The operation whose journal says that it has not ended; or the last one, where it failed and was undone half.

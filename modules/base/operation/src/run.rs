@@ -15,6 +15,8 @@ use crate::cluster_lock;
 const TERMINATING: &str = "it was stopped (SIGTERM)";
 /// How long an operation may wait for others in all.
 pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(3600);
+/// Against hangs of work that takes as long as it makes progress.
+pub(super) const LONGEST_WORK: Duration = Duration::from_secs(48 * 3600);
 const TURN_LOOK: Duration = Duration::from_secs(1);
 
 /// An operation that runs now.
@@ -104,6 +106,19 @@ impl<'a> Run<'a> {
             self.prolong(own)?;
         }
         Ok(waited)
+    }
+
+    /// Does work whose time does not count, since it has a measure of its own; it is told what the operation has left. Only for a kind that
+    /// has [`super::Operation::GOES_ON_AFTER_A_CRASH`].
+    pub fn unhurried<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self, Duration) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let left = self.deadline.left(self.node);
+        self.prolong(LONGEST_WORK)?;
+        let done = work(self, left);
+        let restored = self.prolong(left);
+        done.and_then(|value| restored.map(|()| value))
     }
 
     /// Whoever waits for the operation follows the journal.

@@ -72,6 +72,8 @@ fn assign(
     let text = Zeroizing::new(serde_json::to_vec(&assignment).context("an operation can't be saved")?);
     node.create_private_dir(RUNTIME_DIR)?;
     node.write(&assignment_path(&journal.id), &text, FileMode::Private)?;
+    let is_long = Kind::named(&journal.kind).goes_on_after_a_crash;
+    let waiting = if is_long { super::run::LONGEST_WORK } else { waiting };
     let limit = (waiting + timeout + UNDO_TIME + Duration::from_secs(30)).as_secs();
     let args = [
         format!("--unit={NAME}"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Outcome};
 use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
-use host::{Deadline, Node};
+use host::{Deadline, Node, Progress};
 use observe::gather::gather;
 use operation::{Failed, Report, Standing, State};
 use serde_json::{Value, json};
@@ -50,20 +50,9 @@ impl<'a> Session<'a> {
         kind: &str,
         target: impl FnOnce(&str) -> String,
     ) -> Result<Self, Failure> {
-        let timeout = Duration::from_secs(timeout);
-        let mut session = Self {
-            node,
-            facts: NodeFacts::default(),
-            warnings: Vec::new(),
-            attached: None,
-            audit: Audit::Required,
-            unsettled: None,
-            attempt: (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() }),
-            steps: Steps::start(node),
-            done: Vec::new(),
-            timeout,
-            deadline: Deadline::after(node, timeout),
-        };
+        let mut session = Self::watching(node, timeout);
+        let timeout = session.timeout;
+        session.attempt = (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
         let settled = names::is_root(node)
             .and_then(|()| names::own_name(node))
             .and_then(|name| operation::settle_earlier(node, kind, &target(&name), timeout, is_check));
@@ -79,6 +68,24 @@ impl<'a> Session<'a> {
         }
         session.facts = session.steps.run(node, "gather facts", || gather(node, TOOL_LIMIT));
         Ok(session)
+    }
+
+    /// One that only follows an operation: it settles nothing, and has no facts.
+    pub fn watching(node: &'a Node, timeout: u64) -> Self {
+        let timeout = Duration::from_secs(timeout);
+        Self {
+            node,
+            facts: NodeFacts::default(),
+            warnings: Vec::new(),
+            attached: None,
+            audit: Audit::Required,
+            unsettled: None,
+            attempt: None,
+            steps: Steps::start(node),
+            done: Vec::new(),
+            timeout,
+            deadline: Deadline::after(node, timeout),
+        }
     }
 
     fn attach(&mut self, report: Report) {
@@ -107,18 +114,37 @@ impl<'a> Session<'a> {
 
     /// Runs an operation with the time that is left.
     pub fn perform(&mut self, work: impl operation::Operation) -> Result<Value, Failure> {
-        self.audit.ensure_writable(self.node).map_err(|error| self.failure(error))?;
-        // From here on the operation writes its own line.
-        self.attempt = None;
+        self.hand_over()?;
         let left = self.deadline.left(self.node).max(Duration::from_secs(1));
-        match operation::perform(self.node, work, left) {
-            Ok(report) => {
-                self.done.extend(report.steps.iter().map(|step| json!(step)));
-                self.warnings.extend(report.warnings);
-                Ok(report.result)
-            }
-            Err(error) => Err(self.failure(error)),
-        }
+        let report = operation::perform(self.node, work, left).map_err(|error| self.failure(error))?;
+        Ok(self.adopt(report))
+    }
+
+    /// Begins an operation that has all the time for itself, and returns its id.
+    pub fn start(&mut self, work: impl operation::Operation) -> Result<String, Failure> {
+        self.hand_over()?;
+        operation::begin(self.node, work, self.timeout).map_err(|error| self.failure(error))
+    }
+
+    /// The result of an operation if it ends within this time; else the step that it is at.
+    pub fn follow(&mut self, id: &str, patience: Duration) -> Result<Progress<Value>, Failure> {
+        Ok(match operation::follow(self.node, id, patience).map_err(|error| self.failure(error))? {
+            Progress::Done(report) => Progress::Done(self.adopt(report)),
+            Progress::Pending(step) => Progress::Pending(step),
+        })
+    }
+
+    /// From here on the operation writes its own line of the audit trail.
+    fn hand_over(&mut self) -> Result<(), Failure> {
+        self.audit.ensure_writable(self.node).map_err(|error| self.failure(error))?;
+        self.attempt = None;
+        Ok(())
+    }
+
+    fn adopt(&mut self, report: Report) -> Value {
+        self.done.extend(report.steps.iter().map(|step| json!(step)));
+        self.warnings.extend(report.warnings);
+        report.result
     }
 
     /// When the whole must have ended.

@@ -4,11 +4,19 @@
 
 use std::time::Duration;
 
+use anyhow::Context;
+use formats::guest_config::{self, GuestConfig};
 use host::{Cmd, Deadline, Node, Output, Progress};
 use serde::{Deserialize, Serialize};
 
 /// One container that starts or ends at this moment has `pct list` fail for all (`PVE/LXC/Command.pm`).
 const UNSETTLED: Duration = Duration::from_secs(20);
+/// QEMU's states in which a virtual machine does not hear its power button.
+const PAUSED: [&str; 3] = ["paused", "suspended", "prelaunch"];
+/// What takes the firewall's open connections along (PVE/API2/NodeCapabilities/Qemu/Migration.pm).
+const CONNTRACK: &str = "/usr/libexec/qemu-server/dbus-vmstate";
+/// For a word from another member.
+const ASK: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_secs(1);
 
 /// The two kinds of guests.
@@ -49,6 +57,18 @@ impl Kind {
     }
 }
 
+/// The configuration of a guest of a node.
+pub fn config(node: &Node, of: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
+    let bytes = node.read_bytes(&format!("/etc/pve/nodes/{of}/{}/{vmid}.conf", kind.directory()))?;
+    Ok(guest_config::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())))
+}
+
+/// Virtual machines of this node that have their memory, and whose processors stand still. Only with `--full` is QEMU asked.
+pub fn paused(node: &Node, timeout: Duration) -> anyhow::Result<Vec<u32>> {
+    let list = node.run_ok(&Cmd::new("qm", ["list", "--full"], timeout))?.stdout;
+    Ok(states(Kind::Qemu, &list).filter(|(_, state)| PAUSED.contains(state)).map(|(vmid, _)| vmid).collect())
+}
+
 /// Numbers of the guests of a kind that run on this node, or are frozen there.
 pub fn running(node: &Node, kind: Kind, timeout: Duration) -> anyhow::Result<Vec<u32>> {
     let list = Cmd::new(kind.program(), ["list"], timeout);
@@ -63,14 +83,17 @@ pub fn running(node: &Node, kind: Kind, timeout: Duration) -> anyhow::Result<Vec
 
 /// Reads `qm list`, where a name may have a blank in it and the state is the fourth word from the end, and `pct list`, where it is the
 /// second.
-fn parse(kind: Kind, text: &str) -> Vec<u32> {
-    let row = |line: &str| {
+fn states(kind: Kind, text: &str) -> impl Iterator<Item = (u32, &str)> {
+    text.lines().filter_map(move |line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let vmid = words.first()?.parse().ok()?;
         let at = if kind == Kind::Lxc { 1 } else { words.len().checked_sub(4)? };
-        (*words.get(at)? != "stopped").then_some(vmid)
-    };
-    text.lines().filter_map(row).collect()
+        Some((vmid, *words.get(at)?))
+    })
+}
+
+fn parse(kind: Kind, text: &str) -> Vec<u32> {
+    states(kind, text).filter(|(_, state)| *state != "stopped").map(|(vmid, _)| vmid).collect()
 }
 
 /// QEMU's machine that a virtual machine runs as, which need not be that of its configuration.
@@ -84,29 +107,54 @@ pub fn machine(node: &Node, vmid: u32, timeout: Duration) -> anyhow::Result<Opti
 /// would leave the guest locked, and a container off.
 const TIDYING: Duration = Duration::from_secs(120);
 
-/// Takes a guest that runs to another node: a virtual machine runs on meanwhile, a container is started again there.
+/// How a virtual machine migrates.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct With {
+    /// Disks on local storages are copied.
+    pub local_disks: bool,
+    /// The firewall of the target learns its open connections.
+    pub connections: bool,
+}
+
+/// Whether this node can hand open connections to another member.
+pub fn hands_connections_to(node: &Node, name: &str) -> anyhow::Result<bool> {
+    Ok(node.exists(CONNTRACK)
+        && super::member_ssh::run(node, name, &["test", "-f", CONNTRACK], ASK)?.is_success())
+}
+
+/// Takes a guest that runs to another node: a virtual machine runs on meanwhile, a container is started again there. It is given up only
+/// after a silence of this length.
 pub fn migrate(
     node: &Node,
     kind: Kind,
     vmid: u32,
     target: &str,
-    with_local_disks: bool,
-    timeout: Duration,
+    with: With,
+    silence: Duration,
 ) -> anyhow::Result<Output> {
     let vmid = vmid.to_string();
     let mut args = vec!["migrate", &vmid, target];
-    args.push(if kind == Kind::Lxc { "--restart" } else { "--online" });
-    if with_local_disks && kind == Kind::Qemu {
-        args.push("--with-local-disks");
+    if kind == Kind::Lxc {
+        args.push("--restart");
+    } else {
+        args.push("--online");
+        args.extend(with.local_disks.then_some("--with-local-disks"));
+        args.extend(with.connections.then_some("--with-conntrack-state"));
     }
-    Ok(node.run(&Cmd::new(kind.program(), args, timeout).grace(TIDYING))?)
+    Ok(node.run(&Cmd::new(kind.program(), args, silence).while_it_prints().grace(TIDYING))?)
 }
 
-/// Whether a guest runs on another member.
-pub fn runs_on(node: &Node, name: &str, kind: Kind, vmid: u32) -> anyhow::Result<bool> {
-    let output = there(node, name, kind, &["status", &vmid.to_string()], Duration::from_secs(60))?;
-    anyhow::ensure!(output.is_success(), "{name} does not say whether it runs: {}", output.tail());
-    Ok(output.stdout.contains("status: running"))
+/// The state of a guest on another member: `stopped`, `running`, or another of QEMU's.
+pub fn state_on(node: &Node, name: &str, kind: Kind, vmid: u32) -> anyhow::Result<String> {
+    let output = there(node, name, kind, &["status", &vmid.to_string()], ASK)?;
+    let state = output.stdout.lines().find_map(|line| line.strip_prefix("status: "));
+    let state = state.with_context(|| format!("{name} does not say whether it runs: {}", output.tail()))?;
+    Ok(state.trim().to_owned())
+}
+
+/// Lets a paused virtual machine of another member go on.
+pub fn resume_on(node: &Node, name: &str, vmid: u32) -> anyhow::Result<Output> {
+    there(node, name, Kind::Qemu, &["resume", &vmid.to_string()], ASK)
 }
 
 /// Brings a guest that is off from another member to this one.
@@ -130,7 +178,7 @@ fn there(node: &Node, name: &str, kind: Kind, words: &[&str], timeout: Duration)
 pub fn shut_down(node: &Node, kind: Kind, vmid: u32, patience: Duration) -> anyhow::Result<Output> {
     let (vmid, seconds) = (vmid.to_string(), patience.as_secs().max(1).to_string());
     let args = ["shutdown", &vmid, "--timeout", &seconds];
-    Ok(node.run(&Cmd::new(kind.program(), args, patience + Duration::from_secs(10)))?)
+    Ok(node.run(&Cmd::new(kind.program(), args, patience + ASK))?)
 }
 
 /// Starts a guest.

@@ -44,7 +44,11 @@ impl Purpose {
             // Packer types on the console, and deletes the medium that it has uploaded.
             Self::Templates => &[GUESTS, FOR_GUESTS, "Datastore.Allocate VM.Console"],
             Self::Downloads => &["Datastore.AllocateTemplate Datastore.Audit Sys.AccessNetwork"],
-            Self::Backups => &["Datastore.AllocateSpace Datastore.Audit VM.Audit VM.Backup"],
+            // A restore uses the bridges of the guest's cards, and makes a guest that is gone (PVE/QemuServer.pm,
+            // `check_restore_permissions`).
+            Self::Backups => {
+                &["Datastore.AllocateSpace Datastore.Audit SDN.Use VM.Allocate VM.Audit VM.Backup"]
+            }
         }
     }
 }
@@ -56,6 +60,31 @@ impl Login {
         let needed = purposes.iter().flat_map(|purpose| purpose.privileges());
         let needed = needed.flat_map(|words| words.split_whitespace());
         let needed = needed.filter(|word| version >= 9 || *word != SINCE_9);
-        needed.map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
+        // Packer learns the guest's address from its agent. That privilege also runs commands in guests, so no other purpose has it.
+        let agent = (version < 9 && purposes.contains(&Purpose::Templates)).then_some("VM.Monitor");
+        needed.chain(agent).map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn may(purpose: &str, version: u32) -> BTreeSet<String> {
+        let login: Login =
+            serde_json::from_value(serde_json::json!({"name": "a", "purposes": [purpose], "privileges": []}))
+                .unwrap();
+        login.may(version)
+    }
+
+    #[test]
+    fn a_login_for_backups_restores_a_guest_that_is_gone_and_has_a_card() {
+        assert!(may("backups", 9).contains("SDN.Use") && may("backups", 9).contains("VM.Allocate"));
+    }
+
+    #[test]
+    fn on_version_8_only_packer_gets_the_privilege_for_the_agent() {
+        let has = |purpose, version| may(purpose, version).contains("VM.Monitor");
+        assert!(has("templates", 8) && !has("templates", 9) && !has("guests", 8));
     }
 }

@@ -45,6 +45,7 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
         ..Expected::default()
     };
     let mut look = validate::look(node, &expected, LIMIT);
+    validate::add_replication(node, &expected, &mut look);
     add_latencies(node, &mut look.facts, LIMIT);
     let offset = time_sync::query(node, LIMIT).ok().flatten().and_then(|sync| sync.offset);
     // Without it all nodes count as in service: an alert too many, and none too few.

@@ -6,12 +6,13 @@ use std::time::Duration;
 use formats::check::{Check, describe};
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
+use formats::room::Room;
 use ha::Config;
 use ha::checks::{CHECKS, Subject};
 use host::Node;
 use tools::lrm::Manager;
 
-use super::Expected;
+use super::{Expected, View};
 
 type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -45,9 +46,10 @@ pub(super) fn run(
         Err(error) => return vec![selection.judge(&MANAGER, Err(error))],
     };
     let views = expected.views.iter().flatten();
-    let memory = views.filter_map(|view| Some((view.node.clone(), view.memory_available?)));
-    selection
-        .run(&table, &Subject { node, facts, cluster, config: &config, memory: memory.collect(), timeout })
+    let room =
+        |view: &View| view.room.clone().unwrap_or(Room { memory: view.memory_available, ..Room::default() });
+    let rooms = views.map(|view| (view.node.clone(), room(view))).collect();
+    selection.run(&table, &Subject { node, facts, cluster, config: &config, rooms, timeout })
 }
 
 fn table() -> Vec<Check<Look>> {
@@ -100,7 +102,6 @@ mod tests {
     use observe::gather::gather;
 
     use super::*;
-    use crate::validate::View;
 
     const LIMIT: Duration = Duration::from_secs(9);
     const NOW: u64 = 1_795_359_600;

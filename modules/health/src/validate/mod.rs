@@ -9,6 +9,7 @@ mod former;
 mod ha;
 mod members;
 mod migration;
+mod replication;
 mod system;
 mod table;
 mod view;
@@ -20,7 +21,7 @@ use formats::check::{Check, Selection, describe};
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::{Finding, Severity};
 use host::{Deadline, Node, Progress};
-use observe::gather::gather;
+use observe::gather::{add_storages, gather};
 use tools::corosync_log;
 
 use table::{CHECKS, IN_CLUSTER};
@@ -28,13 +29,19 @@ pub use view::View;
 
 const LOOK: Duration = Duration::from_millis(500);
 
-/// All of them, with those that are made where Ceph, high availability or backup jobs are in use.
+/// All of them, with those that are made where Ceph, high availability, backup jobs or replication are in use.
 pub fn checks() -> Vec<Check> {
-    [describe(CHECKS), vec![migration::CHECK], describe(ceph::CHECKS), ha::checks(), vec![overdue::CHECK]]
-        .concat()
+    [
+        describe(CHECKS),
+        vec![migration::CHECK],
+        describe(ceph::CHECKS),
+        ha::checks(),
+        vec![overdue::CHECK, replication::CHECK],
+    ]
+    .concat()
 }
 
-/// Ids of the checks of Ceph, high availability and backups.
+/// Ids of the checks of Ceph, high availability, backups and replication.
 pub fn upper_checks() -> impl Iterator<Item = &'static str> {
     checks().into_iter().skip(CHECKS.len() + 1).map(|check| check.id)
 }
@@ -162,6 +169,23 @@ pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
     if look.view.is_some() && !selection.skips_all(&[overdue::CHECK]) {
         look.checks
             .extend(overdue::look(node, &look.facts).map(|found| selection.judge(&overdue::CHECK, found)));
+    }
+}
+
+/// Adds how the replication of this node's guests fares. Not part of each look: a job that has failed is repeated minutes later.
+pub fn add_replication(node: &Node, expected: &Expected, look: &mut Look) {
+    let (selection, check) = (expected.selection(), replication::CHECK);
+    if look.view.is_some() && !selection.skips_all(&[check]) {
+        look.checks
+            .extend(replication::look(node, &look.facts.node).map(|found| selection.judge(&check, found)));
+    }
+}
+
+/// Adds this node's storages and replicas to its view, for whoever asks where guests of high availability can start.
+pub fn add_room(node: &Node, look: &mut Look, timeout: Duration) {
+    if let Some(room) = look.view.as_mut().and_then(|view| view.room.as_mut()) {
+        add_storages(node, &mut look.facts, timeout);
+        *room = (&look.facts).into();
     }
 }
 

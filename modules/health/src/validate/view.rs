@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::Context;
 use formats::certificate;
 use formats::facts::NodeFacts;
+use formats::room::Room;
 use host::Node;
 use host::paths::NONCES;
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,8 @@ pub struct View {
     pub nonce: Option<String>,
     /// MiB of memory that its guests could still take. Each node has its own.
     pub memory_available: Option<u64>,
+    /// All that it has for guests, where high availability has any. Each node has its own.
+    pub room: Option<Room>,
 }
 
 impl View {
@@ -89,6 +92,7 @@ impl View {
             pve_digest: pve_digest(node)?,
             nonce: None,
             memory_available: facts.memory_available,
+            room: (!facts.ha.resources.is_empty()).then(|| facts.into()),
         }))
     }
 

@@ -1,16 +1,18 @@
 //! Takes this node out of service: its guests migrate or shut down, and Ceph waits for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use anyhow::ensure;
-use host::{Node, Progress};
+use anyhow::{bail, ensure};
+use host::{Deadline, Node, Progress};
 use operation::Run;
 use serde_json::{Value, json};
 use tools::{ceph, ha_manager, lrm};
 
 use super::look::{has_ha, running, split_by_ha};
-use super::movement::{migrate, shut_all_down};
-use super::{LOOK, Record, Request, TOOL_TIMEOUT};
+use super::movement::{LesserProcessor, migrate};
+use super::power::shut_all_down;
+use super::{LOOK, Moved, Record, Request, TOOL_TIMEOUT, busy};
 
 /// Migrations of a guest of high availability that may fail.
 const ATTEMPTS: usize = 2;
@@ -25,6 +27,9 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
         record.moved.extend(request.moves.iter().cloned());
         record.stopped.retain(|known| !request.stops.contains(known));
         record.stopped.extend(request.stops.iter().cloned());
+        record.local_disks |= request.local_disks;
+        record.ignore.retain(|id| !request.is_ignored(id));
+        record.ignore.extend(request.ignore.iter().cloned());
         record.save(run.node, own)?;
         Ok(((), format!("{} migrate, {} are shut down", request.moves.len(), request.stops.len())))
     })?;
@@ -35,26 +40,12 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
     if has_ha(run.node)? {
         run.step("migrate the guests of high availability", |run| {
             ha_manager::set_maintenance(run.node, own, true, TOOL_TIMEOUT)?;
-            let what = format!("high availability to take its guests from {own}");
-            let mut failures = BTreeMap::new();
-            run.deadline.wait(run.node, &what, LOOK, || {
-                ensure_moving(run.node, own, &mut failures)?;
-                let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
-                let busy = status.busy_on(own);
-                // The mode is shown before the guests have left.
-                Ok(match (status.is_in_maintenance(own), busy.is_empty()) {
-                    (true, true) => Progress::Done(((), "none is left".to_owned())),
-                    (false, _) => Progress::Pending(format!("{own} is not in maintenance mode yet")),
-                    (true, false) => Progress::Pending(busy.join(", ")),
-                })
-            })
+            run.unhurried(|run, left| wait_for_managed(run, own, left))?;
+            Ok(((), "none is left".to_owned()))
         })?;
     }
-    for moved in &request.moves {
-        run.step(&format!("migrate {} {} to {}", moved.kind.word(), moved.vmid, moved.to), |run| {
-            migrate(run, own, moved, &moved.to, request.local_disks)
-        })?;
-    }
+    let moved: Vec<Moved> =
+        request.moves.iter().map(|guest| move_away(run, request, guest.clone())).collect::<Result<_, _>>()?;
     // Last, so that they are off for as short as can be, and not at all where another one does not move.
     shut_all_down(run, own, &unmanaged)?;
     run.step("check whether a guest is left", |run| {
@@ -81,20 +72,64 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
             Ok(((), "its data stays where it is".to_owned()))
         })?;
     }
-    Ok(json!({ "moved": request.moves, "stopped": request.stops }))
+    Ok(json!({ "moved": moved, "stopped": request.stops, "report": request.report }))
 }
 
-/// High availability tries forever, and a container is off meanwhile.
+/// Migrates a guest to its node, or to the next one whose processor has all of its type.
+fn move_away(run: &mut Run<'_>, request: &Request, mut guest: Moved) -> anyhow::Result<Moved> {
+    let mut further = request.alternatives.get(&guest.vmid).into_iter().flatten();
+    loop {
+        let Err(error) = migrate(run, request, &guest, &guest.to) else { return Ok(guest) };
+        let (Some(lesser), Some(next)) = (error.downcast_ref::<LesserProcessor>(), further.next()) else {
+            return Err(error);
+        };
+        run.warn(format!("VM {} goes to {next}: {lesser}", guest.vmid));
+        guest.to.clone_from(next);
+        Record::change(run.node, &request.own, |record| {
+            record.moved.retain(|known| known.vmid != guest.vmid);
+            record.moved.push(guest.clone());
+        })?;
+    }
+}
+
+/// Waits until high availability has taken its guests, or has made no progress for so long.
+fn wait_for_managed(run: &Run<'_>, own: &str, patience: Duration) -> anyhow::Result<()> {
+    let (node, what) = (run.node, format!("high availability to take its guests from {own}"));
+    let (mut failures, mut seen, mut limit) = (BTreeMap::new(), Vec::new(), Deadline::after(node, patience));
+    run.deadline.wait(node, &what, LOOK, || {
+        ensure_moving(node, own, &mut failures)?;
+        let status = ha_manager::status(node, TOOL_TIMEOUT)?;
+        // The mode is shown before the guests have left.
+        let state = match (status.is_in_maintenance(own), status.busy_on(own)) {
+            (true, busy) if busy.is_empty() => return Ok(Progress::Done(())),
+            (true, busy) => busy.join(", "),
+            (false, _) => format!("{own} is not in maintenance mode yet"),
+        };
+        let now = busy::migrations(node)?;
+        if now != seen {
+            (seen, limit) = (now, Deadline::after(node, patience));
+        } else if limit.is_over(node) {
+            bail!("gave up waiting for {what}, since nothing has moved within pve_maintenance_timeout; last state seen: {state}");
+        }
+        Ok(Progress::Pending(state))
+    })
+}
+
+/// High availability tries forever, and a container is off meanwhile. `failures` has each attempt with its resource, unless a backup or
+/// replication was in its way.
 fn ensure_moving(
     node: &Node,
     own: &str,
-    failures: &mut BTreeMap<String, BTreeSet<String>>,
+    failures: &mut BTreeMap<String, Option<String>>,
 ) -> anyhow::Result<()> {
     for (attempt, sid) in lrm::failed_moves(node, own)? {
-        let attempts = failures.entry(sid.clone()).or_default();
-        attempts.insert(attempt);
+        if failures.contains_key(&attempt) {
+            continue;
+        }
+        let vmid = sid.rsplit(':').next().and_then(|number| number.parse().ok()).unwrap_or_default();
+        failures.insert(attempt, (!busy::holds(node, own, vmid)?).then(|| sid.clone()));
         ensure!(
-            attempts.len() < ATTEMPTS,
+            failures.values().flatten().filter(|other| **other == sid).count() < ATTEMPTS,
             "{sid} can't be moved off {own}: {ATTEMPTS} migrations failed. \"journalctl -u pve-ha-lrm\" on {own} says why"
         );
     }

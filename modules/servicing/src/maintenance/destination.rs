@@ -1,174 +1,197 @@
 //! Where one guest goes: to the node with the most memory left that has what it needs, or wherever high availability sends it. Pure.
 
-use std::collections::BTreeMap;
-
 use formats::ha_config::{apart, choice};
 
 use super::Request;
-use super::facts::{Facts, Guest};
+use super::budget::Budget;
+use super::facts::Facts;
 use super::obstacles::Case;
 
 /// Refusal of a node whose guests need more memory than the others have.
 pub(super) const MEMORY_FORECAST: &str = "memory-forecast";
-
+/// Refusal of disks that would fill a storage.
+pub(super) const SPACE_FORECAST: &str = "space-forecast";
+/// Refusal of a machine that would come back to a lesser processor.
+pub(super) const PROCESSOR_FORECAST: &str = "processor-forecast";
+/// Refusal of a guest with settings or rules of a later release.
+const UNKNOWN_SETTINGS: &str = "unknown-settings";
 /// Refusal of a guest that would go to a node of another major release.
 pub const RELEASE_FORECAST: &str = "release-forecast";
 
 /// States of resources that take no place (PVE/HA/Usage.pm, `get_used_service_nodes`).
 const OFF: [&str; 4] = ["stopped", "disabled", "ignored", "request_start"];
 
-/// Where a guest goes.
-pub(super) enum Way<'a> {
-    /// High availability chooses one of these.
-    Managed(Vec<&'a str>),
-    /// It migrates.
-    To(String),
-}
-
-/// The way of a guest, or why it has none. Proxmox supports no migration to an older major release, and a guest that leaves for another
-/// release makes one: now, or on its way back.
+/// The nodes that a guest can go to, the best first, or why it has none. High availability chooses among all of them.
 pub(super) fn way<'a>(
-    facts: &Facts,
+    case: &Case<'_>,
     request: &Request,
-    guest: &Guest,
     others: &[&'a str],
-    memory: &BTreeMap<String, u64>,
-) -> Result<Way<'a>, Vec<String>> {
-    let any = way_among(facts, request, guest, others, memory)?;
-    let own = facts.releases.get(&facts.own).filter(|_| !request.is_ignored(RELEASE_FORECAST));
-    let differs = |name: &str| own.zip(facts.releases.get(name)).is_some_and(|(own, other)| own != other);
-    let refusal = |name: &str| {
-        vec![format!(
-            "it would move between two releases of Proxmox VE, to {name} and back: finish sddc.pve.upgrade first, or \
-             accept that with pve_maintenance_ignore={RELEASE_FORECAST}"
-        )]
+    budget: &Budget,
+) -> Result<Vec<&'a str>, Vec<String>> {
+    let mut why = case.anywhere();
+    why.extend(unknown(case).filter(|_| !request.is_ignored(UNKNOWN_SETTINGS)));
+    let found = match case.facts.is_managed(case.guest) {
+        true => managed(case, request, others, budget),
+        false => chosen(case, request, others, budget),
     };
-    match &any {
-        Way::Managed(nodes) => match nodes.iter().find(|name| differs(name)) {
-            Some(name) => Err(refusal(name)),
-            None => Ok(any),
-        },
-        Way::To(to) if differs(to) => {
-            let alike: Vec<&str> = others.iter().copied().filter(|name| !differs(name)).collect();
-            way_among(facts, request, guest, &alike, memory).map_err(|_| refusal(to))
-        }
-        Way::To(_) => Ok(any),
+    match found {
+        Ok(nodes) if why.is_empty() => Ok(nodes),
+        found => Err([why, found.err().unwrap_or_default()].concat()),
     }
 }
 
-fn way_among<'a>(
-    facts: &Facts,
+fn unknown(case: &Case<'_>) -> Option<String> {
+    let (sid, keys) = (case.guest.sid(), &case.guest.config.unknown);
+    let mut rules = case.facts.rules.iter().filter(|rule| rule.list("resources").contains(&sid.as_str()));
+    let what = match keys.is_empty() {
+        true => rules.find_map(|rule| Some(format!("its rule {} has {}", rule.id, rule.unknown()?)))?,
+        false => format!("it has {}", keys.join(", ")),
+    };
+    Some(format!(
+        "{what}, which this version of the collection does not know: if it can move all the same, set \
+         pve_maintenance_ignore={UNKNOWN_SETTINGS}"
+    ))
+}
+
+/// What rules out a node that has all that the guest needs.
+fn objection(
+    case: &Case<'_>,
     request: &Request,
-    guest: &Guest,
+    budget: &Budget,
+    node: &str,
+    returns: bool,
+) -> Option<String> {
+    let (supplies, own, copies) = (&case.facts.supplies, &case.facts.own, case.copied(node));
+    let unless = |id: &str, text: Option<String>| text.filter(|_| !request.is_ignored(id));
+    let release = |name: &str| supplies.rooms.get(name)?.release;
+    // Proxmox supports no migration to an older major release, and a guest that leaves for another one makes it: now, or on its way back.
+    let between = release(own).zip(release(node)).filter(|(own, other)| own != other).map(|_| {
+        format!(
+            "it would move between two releases of Proxmox VE, to {node} and back: finish sddc.pve.upgrade first, or \
+             accept that with pve_maintenance_ignore={RELEASE_FORECAST}"
+        )
+    });
+    let unasked = (!copies.is_empty() && !request.local_disks).then(|| {
+        let ids = Vec::from_iter(copies.keys().copied()).join(", ");
+        let remedy = match case.facts.is_managed(case.guest) {
+            true => ", and high availability copies them: pve_maintenance_local_disks=true allows that",
+            false => ": pve_maintenance_local_disks=true copies them to the other node",
+        };
+        format!("its disks are on {ids}, which is local{remedy}")
+    });
+    let full = budget.lacks_space(node, &copies).map(|text| {
+        format!("{text}: make room, or accept that with pve_maintenance_ignore={SPACE_FORECAST}")
+    });
+    let lesser = supplies.lacks_of_processor(case.resident(), node, own).filter(|_| returns).map(|lack| {
+        format!(
+            "it may crash when it comes back from {node}, since {own} lacks {lack}: give it another processor type, or accept that \
+             with pve_maintenance_ignore={PROCESSOR_FORECAST}"
+        )
+    });
+    // A migration runs the job first, and fails with it (PVE/QemuMigrate.pm, `handle_replication`).
+    let stale = supplies
+        .fault_of_replica(case.resident(), node)
+        .map(|fault| format!("its {fault}: repair that first"));
+    stale
+        .or(unasked)
+        .or(unless(SPACE_FORECAST, full))
+        .or(unless(PROCESSOR_FORECAST, lesser))
+        .or(unless(RELEASE_FORECAST, between))
+}
+
+fn chosen<'a>(
+    case: &Case<'_>,
+    request: &Request,
     others: &[&'a str],
-    memory: &BTreeMap<String, u64>,
-) -> Result<Way<'a>, Vec<String>> {
-    let case = Case::new(facts, guest);
-    let mut why = case.anywhere();
-    let services = facts.ha.as_ref().map(|ha| &ha.services);
-    let state = services.and_then(|services| services.get(&guest.sid())).map(|(_, state)| state.as_str());
-    if let Some(state) = state.filter(|state| *state != "ignored") {
-        let nodes = choice_of(facts, guest, others);
-        if state == "error" {
-            why.push(format!(
-                "high availability has given up on it: \"ha-manager set {0} --state ignored\" releases it, and \"--state \
-                 started\" later manages it again (\"disabled\" would stop it)",
-                guest.sid()
-            ));
-        }
-        why.extend(unfit_choice(&case, request, &nodes));
-        return if why.is_empty() { Ok(Way::Managed(nodes)) } else { Err(why) };
+    budget: &Budget,
+) -> Result<Vec<&'a str>, Vec<String>> {
+    let config = &case.guest.config;
+    let mut nodes: Vec<&str> = others.iter().copied().filter(|name| case.lacks(name).is_empty()).collect();
+    if nodes.is_empty() {
+        return Err(vec![format!("no other node that is up has what it needs ({})", missing(case, others))]);
     }
-    let lacking: Vec<(&str, Vec<String>)> = others.iter().map(|name| (*name, case.lacks(name))).collect();
-    let mut fitting: Vec<&str> =
-        lacking.iter().filter(|(_, lacks)| lacks.is_empty()).map(|(name, _)| *name).collect();
-    if fitting.is_empty() {
-        why.push(format!("no other node that is up has what it needs ({})", missing(&lacking)));
-        return Err(why);
+    nodes.retain(|name| case.is_let(name));
+    if nodes.is_empty() {
+        let text = "no node that is up gets a replica of it: enable its replication job, or remove it (\"pvesr list\" shows it)";
+        return Err(vec![text.to_owned()]);
     }
-    fitting.retain(|name| case.is_let(name));
-    if fitting.is_empty() {
-        why.push("no node that is up gets a replica of it: enable its replication job, or remove it (\"pvesr list\" shows it)".to_owned());
-        return Err(why);
-    }
-    let copied = case.copied(fitting[0]);
     // Where its disks are already, if they are anywhere.
-    if fitting.iter().any(|name| case.copied(name).is_empty()) {
-        fitting.retain(|name| case.copied(name).is_empty());
-    } else if !request.local_disks {
-        why.push(format!(
-            "its disks are on {}, which is local: pve_maintenance_local_disks=true copies them to the other node",
-            copied.join(", ")
-        ));
+    if nodes.iter().any(|name| case.copied(name).is_empty()) {
+        nodes.retain(|name| case.copied(name).is_empty());
     }
-    if !why.is_empty() {
-        return Err(why);
+    budget.sort(&mut nodes, config);
+    let objection = |name: &str| objection(case, request, budget, name, request.brings_home);
+    let first = objection(nodes[0]);
+    nodes.retain(|name| objection(name).is_none());
+    let Some(best) = nodes.first() else { return Err(Vec::from_iter(first)) };
+    if let Some(text) = budget.lacks_memory(best, config).filter(|_| !request.is_ignored(MEMORY_FORECAST)) {
+        return Err(vec![format!("it {text}")]);
     }
     // Who does not report is only asked where nobody does.
-    let best = fitting.iter().max_by_key(|name| (memory.get(**name), std::cmp::Reverse(**name)));
-    let best = best.map_or("", |name| *name);
-    let too_little = take_room(&mut memory.clone(), &fitting, guest.config.memory);
-    match too_little.filter(|_| !request.is_ignored(MEMORY_FORECAST)) {
-        Some(text) => Err(vec![format!("it {text}")]),
-        None => Ok(Way::To(best.to_owned())),
+    let best = *best;
+    nodes.retain(|name| *name == best || budget.has_memory(name, config));
+    // Where it could be started again, if it can anywhere.
+    nodes.sort_by_key(|name| !case.facts.supplies.lacks_snippets(case.resident(), name).is_empty());
+    Ok(nodes)
+}
+
+/// High availability looks at nothing of this: it sends a guest again and again to a node that can't have it, and a container is off
+/// meanwhile (PVE/HA/Manager.pm, `select_service_node`).
+fn managed<'a>(
+    case: &Case<'_>,
+    request: &Request,
+    others: &[&'a str],
+    budget: &Budget,
+) -> Result<Vec<&'a str>, Vec<String>> {
+    let (facts, sid) = (case.facts, case.guest.sid());
+    let (mut nodes, mut why) = (choice_of(facts, &sid, others), Vec::new());
+    budget.sort(&mut nodes, &case.guest.config);
+    if facts.ha.as_ref().and_then(|ha| ha.services.get(&sid)).is_some_and(|(_, state)| state == "error") {
+        why.push(format!(
+            "high availability has given up on it: \"ha-manager set {sid} --state ignored\" releases it, and \"--state \
+             started\" later manages it again (\"disabled\" would stop it)"
+        ));
     }
+    if nodes.is_empty() {
+        why.push("no node that is up may run it, by the rules of high availability".to_owned());
+    }
+    if nodes.iter().any(|name| !case.lacks(name).is_empty()) {
+        why.push(format!(
+            "high availability may send it to a node that lacks what it needs ({}): a strict rule keeps it from there (pve_ha_rules)",
+            missing(case, &nodes)
+        ));
+    }
+    // It forces the move, which destroys the snapshot that the job goes on from (PVE/QemuMigrate.pm, `phase3_cleanup`).
+    let without = nodes.iter().find(|name| !case.is_let(name) && !case.copied(name).is_empty());
+    let breaks = without.map(|name| {
+        format!(
+            "high availability may send it to {name}, which gets no replica of it, and its replication would never succeed again: add \
+             a job to {name}, or keep it from there by a strict rule (pve_ha_rules)"
+        )
+    });
+    why.extend(breaks.or_else(|| nodes.iter().find_map(|name| objection(case, request, budget, name, true))));
+    if why.is_empty() { Ok(nodes) } else { Err(why) }
 }
 
 /// Nodes among which high availability chooses when this one is out of service.
-fn choice_of<'a>(facts: &Facts, guest: &Guest, others: &[&'a str]) -> Vec<&'a str> {
-    let sid = guest.sid();
-    let apart = apart(&facts.rules, &sid);
+fn choice_of<'a>(facts: &Facts, sid: &str, others: &[&'a str]) -> Vec<&'a str> {
+    let apart = apart(&facts.rules, sid);
     // Where one is that it must not meet, it does not go.
     let is_taken = |name: &str| {
         let services = facts.ha.iter().flat_map(|ha| &ha.services);
         let mut there = services.filter(|(_, (at, state))| at == name && !OFF.contains(&state.as_str()));
         there.any(|(other, _)| apart.contains(other.as_str()))
     };
-    let mut nodes = choice(&facts.rules, &sid, others);
+    let mut nodes = choice(&facts.rules, sid, others);
     nodes.retain(|name| !is_taken(name));
     nodes
 }
 
-/// What rules out any of these nodes. High availability looks at none of it: it sends a guest again and again to one that can't
-/// have it, and a container is off meanwhile (PVE/HA/Manager.pm, `select_service_node`).
-fn unfit_choice(case: &Case<'_>, request: &Request, nodes: &[&str]) -> Vec<String> {
-    if nodes.is_empty() {
-        return vec!["no node that is up may run it, by the rules of high availability".to_owned()];
-    }
-    let mut why = Vec::new();
-    let lacking: Vec<(&str, Vec<String>)> = nodes.iter().map(|name| (*name, case.lacks(name))).collect();
-    if lacking.iter().any(|(_, lacks)| !lacks.is_empty()) {
-        why.push(format!(
-            "high availability may send it to a node that lacks what it needs ({}): a strict rule keeps it from there (pve_ha_rules)",
-            missing(&lacking)
-        ));
-    }
-    let copied = nodes.iter().map(|name| case.copied(name)).find(|copied| !copied.is_empty());
-    if let Some(copied) = copied.filter(|_| !request.local_disks) {
-        why.push(format!(
-            "its disks are on {}, which is local, and high availability copies them: pve_maintenance_local_disks=true allows that",
-            copied.join(", ")
-        ));
-    }
-    why
-}
-
-fn missing(lacking: &[(&str, Vec<String>)]) -> String {
-    let of_node = |(name, lacks): &(&str, Vec<String>)| format!("{name} lacks {}", lacks.join(", "));
-    let lacking: Vec<String> = lacking.iter().filter(|(_, lacks)| !lacks.is_empty()).map(of_node).collect();
+fn missing(case: &Case<'_>, nodes: &[&str]) -> String {
+    let of_node = |name: &&str| {
+        let lacks = case.lacks(name);
+        (!lacks.is_empty()).then(|| format!("{name} lacks {}", lacks.join(", ")))
+    };
+    let lacking: Vec<String> = nodes.iter().filter_map(of_node).collect();
     if lacking.is_empty() { "there is none".to_owned() } else { lacking.join("; ") }
-}
-
-/// Takes the memory of a guest from the node that has the most left; says so where that is not enough. A node that did not report has none
-/// where another one did.
-pub(super) fn take_room(memory: &mut BTreeMap<String, u64>, nodes: &[&str], needed: u64) -> Option<String> {
-    if !nodes.iter().any(|name| memory.contains_key(*name)) {
-        return None;
-    }
-    let best = nodes.iter().max_by_key(|name| (memory.get(**name), std::cmp::Reverse(**name)))?;
-    let left = memory.get_mut(*best)?;
-    let text = format!("has {needed} MiB of memory, and no other node has more than {left} MiB left");
-    let is_short = *left < needed;
-    *left = left.saturating_sub(needed);
-    is_short.then_some(text)
 }

@@ -1,13 +1,12 @@
 //! What the decision about a node's guests rests on. Pure.
 
-use std::collections::BTreeMap;
-
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
-use formats::mappings::Mappings;
+use ha::places::Supplies;
 use observe::standing::Standing;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
+use tools::tasks::Task;
 
 /// A guest that runs on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +19,8 @@ pub struct Guest {
     pub config: GuestConfig,
     /// QEMU's machine that it runs as, as in `pc-i440fx-10.1+pve0`, where that matters.
     pub machine: Option<String>,
+    /// Whether its processors stand still.
+    pub is_paused: bool,
 }
 
 impl Guest {
@@ -50,33 +51,22 @@ pub struct Facts {
     pub ha: Option<Status>,
     /// Rules of high availability.
     pub rules: Vec<Section>,
-    /// `/etc/pve/storage.cfg`.
-    pub storages: String,
-    /// `/etc/pve/replication.cfg`.
-    pub replication: String,
-    /// Devices and folders that guests know by one name on all nodes.
-    pub mappings: Mappings,
+    /// What each node has for guests.
+    pub supplies: Supplies,
+    /// What Proxmox VE is doing here.
+    pub tasks: Vec<Task>,
     /// Why Ceph can't do without this node.
     pub ceph: Vec<String>,
-    /// MiB of memory that are left on other nodes, where they are known.
-    pub memory: BTreeMap<String, u64>,
-    /// Network interfaces of other nodes, where they are known.
-    pub interfaces: BTreeMap<String, Vec<String>>,
-    /// Hook scripts on other nodes' own storages, where they are known.
-    pub hook_scripts: BTreeMap<String, Vec<String>>,
-    /// Maker and instructions of each node's processor, where they are known.
-    pub processors: BTreeMap<String, Vec<String>>,
-    /// CPUs of each node, where they are known.
-    pub cpus: BTreeMap<String, u32>,
-    /// Ids that containers may have on each node, where they are known.
-    pub id_ranges: BTreeMap<String, Vec<String>>,
-    /// The major release of Proxmox VE on each node, where it is known.
-    pub releases: BTreeMap<String, u32>,
     /// IP and MAC address that Ansible comes from.
     pub controller: Vec<String>,
 }
 
 impl Facts {
+    /// Whether high availability starts, stops and moves a guest.
+    pub(super) fn is_managed(&self, guest: &Guest) -> bool {
+        self.ha.as_ref().is_some_and(|ha| ha.manages(&guest.sid()))
+    }
+
     /// Whether Ansible runs in a guest, or comes through it.
     pub(super) fn is_controller(&self, guest: &Guest) -> bool {
         guest.config.addresses.iter().any(|address| self.controller.contains(address))

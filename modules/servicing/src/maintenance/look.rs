@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
-use formats::guest_config;
 use formats::inventory::WantedNode;
+use ha::places::{self, Supplies};
 use host::{Deadline, Node, Progress};
+use observe::replicas;
 use observe::standing::Standing;
 use operation::audit;
 use tools::guests::{self, Kind};
-use tools::{ceph, ha_manager, lrm, names};
+use tools::{ceph, ha_manager, lrm, names, tasks};
 
-use super::{
-    Action, Facts, Guest, LOOK, Moved, Record, Request, Stopped, TOOL_TIMEOUT, in_maintenance, record,
-};
+use super::{Action, Facts, Guest, LOOK, Moved, Record, Request, Stopped, TOOL_TIMEOUT, record};
 
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 
@@ -24,41 +23,34 @@ pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// Looks at this node. `nodes` report how much memory the others have left.
+/// Looks at this node. `nodes` report what the others have for guests.
 pub fn look(node: &Node, nodes: &[WantedNode], action: &Action) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let conf = observe::shared_conf(node)?
         .context("this node is not in a cluster: there is nowhere for its guests to go")?;
-    let mut here = Vec::new();
-    for (vmid, kind) in running(node, &own)? {
-        let path = format!("/etc/pve/nodes/{own}/{}/{vmid}.conf", kind.directory());
-        let config = guest_config::parse(&node.read(&path)?.unwrap_or_default());
+    let (running, mut here) = (running(node, &own)?, Vec::new());
+    let has_machines = running.iter().any(|(_, kind)| *kind == Kind::Qemu);
+    let paused = if has_machines { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
+    for (vmid, kind) in running {
+        let config = guests::config(node, &own, kind, vmid)?;
         let machine = if config.has_clipboard { guests::machine(node, vmid, TOOL_TIMEOUT)? } else { None };
-        here.push(Guest { vmid, kind, config, machine });
+        here.push(Guest { vmid, kind, config, machine, is_paused: paused.contains(&vmid) });
     }
-    let reported = || nodes.iter().filter_map(|node| Some((node.name.clone(), node.facts()?)));
+    let mut rooms = places::rooms(nodes);
+    if matches!(action, Action::Leave) {
+        let stale = replicas::stale(node, &replicas::here(node, &own)?)?;
+        rooms.entry(own.clone()).or_default().stale_replicas = stale;
+    }
     Ok(Facts {
         guests: here,
         standing: Standing::of(node, &conf)?,
         // Also those that somebody has put there by high availability's own mode.
-        in_maintenance: out_of_service(node)?.into_iter().chain(in_maintenance(node)?).collect(),
+        in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha::Config::read(node)?.placement(),
-        storages: node.read("/etc/pve/storage.cfg")?.unwrap_or_default(),
-        replication: node.read("/etc/pve/replication.cfg")?.unwrap_or_default(),
-        mappings: observe::mappings(node)?,
-        memory: reported().filter_map(|(name, facts)| Some((name, facts.memory_available?))).collect(),
-        interfaces: reported().filter_map(|(name, facts)| Some((name, facts.interfaces.clone()?))).collect(),
-        hook_scripts: reported()
-            .filter_map(|(name, facts)| Some((name, facts.hook_scripts.clone()?)))
-            .collect(),
-        processors: reported().filter_map(|(name, facts)| Some((name, facts.processor.clone()?))).collect(),
-        cpus: reported().filter_map(|(name, facts)| Some((name, facts.cpus?))).collect(),
-        id_ranges: reported().filter_map(|(name, facts)| Some((name, facts.id_ranges.clone()?))).collect(),
-        releases: reported()
-            .filter_map(|(name, facts)| Some((name, facts.version.as_ref()?.major)))
-            .collect(),
+        supplies: Supplies::read(node, rooms)?,
+        tasks: tasks::running(node)?,
         controller: controller(node)?,
         // After a reboot, Ceph may be without a manager for a while, and then does not answer this.
         ceph: if matches!(action, Action::Leave) { ceph::needs(node, &own)? } else { Vec::new() },
@@ -102,6 +94,10 @@ pub(super) fn running(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>
     Ok(found)
 }
 
+pub(super) fn is_here(node: &Node, name: &str, vmid: u32) -> anyhow::Result<bool> {
+    Ok(observe::guests(node, name)?.contains(&vmid))
+}
+
 /// The mode of a node outlives the last resource, and the next one would find it so.
 pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
     let has_resources = node.read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
@@ -118,7 +114,7 @@ pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(
 }
 
 /// Guests of another node that went to this one for its maintenance, and are here still.
-pub(super) fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved>> {
+pub fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved>> {
     let here = observe::guests(node, own)?;
     let record = Record::load(node, name)?.unwrap_or_default();
     Ok(record.moved.into_iter().filter(|guest| guest.to == own && here.contains(&guest.vmid)).collect())

@@ -3,22 +3,27 @@
 //!
 //! Every phase may be repeated, and none is undone: a guest that has moved runs well where it is. What was cut off goes on.
 
+mod budget;
+pub mod busy;
 mod comeback;
 mod departure;
 mod destination;
 mod facts;
 mod forecast;
+mod homeward;
 pub mod idle;
 mod look;
 mod movement;
 mod obstacles;
 mod plan;
+mod power;
 pub mod reboots;
 mod record;
 #[cfg(test)]
 mod tests;
 pub mod update;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -27,11 +32,13 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use comeback::stranded;
 use comeback::{come_back, return_to_service, send_back};
 use departure::leave;
 pub use destination::RELEASE_FORECAST;
 pub use facts::{Facts, Guest};
-pub use look::{ensure_empty, is_done, look, out_of_service};
+pub use homeward::plan_return;
+pub use look::{ensure_empty, guests_of, is_done, look, out_of_service};
 pub use plan::{Plan, plan};
 pub use record::{Moved, Record, Stopped, all as in_maintenance};
 
@@ -40,6 +47,7 @@ const MARK: &str = "maintenance";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 /// `ha-manager` takes a second of Perl, and the manager itself looks every ten.
 const LOOK: Duration = Duration::from_secs(2);
+
 /// What is wanted of a node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
@@ -56,6 +64,8 @@ pub struct Request {
     pub stays_on: bool,
     /// Whether disks on local storages may be copied.
     pub local_disks: bool,
+    /// Whether the guests are to come back.
+    pub brings_home: bool,
     /// Refusals that are to be none.
     pub ignore: Vec<String>,
     /// What becomes of each guest, as it was decided.
@@ -64,6 +74,14 @@ pub struct Request {
     pub stops: Vec<Stopped>,
     /// Guests that keep running here.
     pub stays: Vec<u32>,
+    /// Further nodes for a guest, should the processor of the first not do.
+    pub alternatives: BTreeMap<u32, Vec<String>>,
+    /// Guests that are paused, and stay so.
+    pub paused: Vec<u32>,
+    /// The plan in words.
+    pub report: Vec<String>,
+    /// Why guests can't go back.
+    pub obstacles: Vec<String>,
 }
 
 /// The ways of a node and its guests.
@@ -86,7 +104,8 @@ pub enum Action {
 }
 
 impl Request {
-    fn is_ignored(&self, id: &str) -> bool {
+    /// Whether a refusal is to be none.
+    pub fn is_ignored(&self, id: &str) -> bool {
         self.ignore.iter().any(|ignored| ignored == id)
     }
 }
@@ -134,9 +153,10 @@ impl Operation for Request {
         if Record::load(run.node, own)?.is_none_or(|record| record.is_back) {
             return Ok(false);
         }
-        return_to_service(run, own, true, false)?;
-        let away = Record::load(run.node, own)?.unwrap_or_default().moved;
-        let away: Vec<String> = away.iter().map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
+        return_to_service(run, &request, true, false)?;
+        let left = Record::load(run.node, own)?;
+        let away = left.iter().flat_map(|record| &record.moved);
+        let away: Vec<String> = away.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
         let text = match away.is_empty() {
             true => String::new(),
             false => format!(
@@ -146,7 +166,8 @@ impl Operation for Request {
             ),
         };
         run.warn(format!("{own} is in service again{text}"));
-        Ok(true)
+        // With guests elsewhere, or one that may yet power off, it is not as it was.
+        Ok(left.is_none())
     }
 }
 

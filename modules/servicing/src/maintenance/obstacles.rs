@@ -1,12 +1,14 @@
-//! What keeps a guest that runs from another node: all that Proxmox VE looks at before it moves one (PVE/QemuMigrate.pm,
-//! PVE/LXC/Migrate.pm), and what it finds missing when it starts it there. Pure.
+//! What keeps a guest that runs from migrating: all that Proxmox VE looks at before it moves one (PVE/QemuMigrate.pm,
+//! PVE/LXC/Migrate.pm). What a node must have for it is asked of `ha::places`. Pure.
 
 use std::collections::BTreeMap;
 
-use formats::guest_config::{IdMap, Part, Volume};
-use formats::{replication, storages};
+use formats::guest_config::{Part, Volume};
+use formats::storages;
+use ha::places::Resident;
 use tools::guests::Kind;
 
+use super::budget::Copies;
 use super::facts::{Facts, Guest};
 
 /// QEMU's machine whose clipboard moves along.
@@ -14,15 +16,15 @@ const CLIPBOARD: (u32, u32) = (10, 1);
 
 /// A guest, as it is asked about.
 pub(super) struct Case<'a> {
-    facts: &'a Facts,
-    guest: &'a Guest,
+    pub(super) facts: &'a Facts,
+    pub(super) guest: &'a Guest,
     /// Storages of this node, and whether each is shared.
     storages: BTreeMap<String, bool>,
 }
 
 impl<'a> Case<'a> {
     pub(super) fn new(facts: &'a Facts, guest: &'a Guest) -> Self {
-        let storages = storages::of_node(&facts.storages, &facts.own).into_iter().collect();
+        let storages = storages::of_node(&facts.supplies.storages, &facts.own).into_iter().collect();
         Self { facts, guest, storages }
     }
 
@@ -30,15 +32,9 @@ impl<'a> Case<'a> {
         self.storages.get(storage) == Some(&false)
     }
 
-    /// Every storage that it has anything on.
-    fn used(&self) -> Vec<&'a str> {
-        let config = &self.guest.config;
-        let others = config.others.iter().map(|one| &one.storage);
-        let mut used: Vec<&str> =
-            config.storages.iter().chain(&config.images).chain(others).map(String::as_str).collect();
-        used.sort_unstable();
-        used.dedup();
-        used
+    pub(super) fn resident(&self) -> Resident<'a> {
+        let guest = self.guest;
+        Resident { vmid: guest.vmid, kind: guest.kind, config: &guest.config, home: &self.facts.own }
     }
 
     fn is_machine(&self) -> bool {
@@ -47,11 +43,11 @@ impl<'a> Case<'a> {
 
     /// Whether it has a replication job, also one that is disabled, as `check_for_existing_jobs` asks.
     fn is_replicated(&self) -> bool {
-        replication::has_jobs(&self.facts.replication, &self.guest.vmid.to_string())
+        self.facts.supplies.jobs.iter().any(|job| job.vmid == self.guest.vmid)
     }
 
     fn has_replica(&self, node: &str) -> bool {
-        replication::replicates(&self.facts.replication, &self.guest.vmid.to_string(), node)
+        self.facts.supplies.has_replica(self.resident(), node)
     }
 
     /// What keeps it here, whichever node it is to go to.
@@ -66,8 +62,8 @@ impl<'a> Case<'a> {
             );
         }
         // Proxmox VE asks that of the node that has the guest, too (PVE/Storage.pm, `storage_check_enabled`).
-        let closed = self.used().into_iter().filter(|id| !self.storages.contains_key(*id));
-        why.extend(closed.map(|id| match storages::has(&self.facts.storages, id) {
+        let closed = config.used_storages().into_iter().filter(|id| !self.storages.contains_key(*id));
+        why.extend(closed.map(|id| match storages::has(&self.facts.supplies.storages, id) {
             true => format!("storage {id}, which it uses, is disabled or not for this node: enable it (pvesm set {id} --disable 0)"),
             false => format!("storage {id}, which it uses, does not exist: remove that disk or image from its hardware"),
         }));
@@ -78,8 +74,9 @@ impl<'a> Case<'a> {
                 .filter(|id| self.is_local(id))
                 .map(|id| format!("a CD image on {id} is inserted, which is local: eject it")),
         );
+        // That of a task is waited for.
         why.extend(
-            config.lock.iter().map(|lock| {
+            config.lock.iter().filter(|_| !self.facts.tasks.iter().any(|task| task.may_hold(self.guest.vmid))).map(|lock| {
                 format!(
                     "it is locked ({lock}): wait until that has finished. If nothing works on it any more, \"{} unlock {}\" removes the lock",
                     self.guest.kind.program(),
@@ -89,7 +86,7 @@ impl<'a> Case<'a> {
         );
         why.extend(self.clipboard());
         let content = if self.is_machine() { "images" } else { "rootdir" };
-        let is_refused = |id: &&String| !storages::takes(&self.facts.storages, id, content);
+        let is_refused = |id: &&String| !storages::takes(&self.facts.supplies.storages, id, content);
         why.extend(config.storages.iter().filter(is_refused).map(|id| {
             format!("its disks are on {id}, which no longer allows that content type: add {content} to the content of that storage")
         }));
@@ -144,14 +141,10 @@ impl<'a> Case<'a> {
 
     /// Whether a device is one that it can't take along, nor find on any other node.
     fn is_bound(&self, device: &str) -> bool {
-        if let Some(path) = path_of(device) {
-            return !storages::has_path(&self.facts.storages, &self.facts.own, path);
+        match self.facts.supplies.mappings.of(device) {
+            Some(mapped) => !(device.starts_with("hostpci") && mapped.moves_live()),
+            None => !self.facts.supplies.has_device(device, &self.facts.own),
         }
-        !self
-            .facts
-            .mappings
-            .of(device)
-            .is_some_and(|mapped| device.starts_with("hostpci") && mapped.moves_live())
     }
 
     /// Whether a local disk is named after another guest, as where somebody has changed a guest's number by hand.
@@ -185,77 +178,24 @@ impl<'a> Case<'a> {
             true => {
                 !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_renewed
             }
-            false => !storages::moves_snapshots(&self.facts.storages, &disk.storage),
+            false => !storages::moves_snapshots(&self.facts.supplies.storages, &disk.storage),
         }
     }
 
-    /// What a node lacks for it. What nobody reports for any node is not asked.
+    /// What a node lacks for it. One that is silent where others report may lack anything.
     pub(super) fn lacks(&self, node: &str) -> Vec<String> {
-        let config = &self.guest.config;
-        let there: Vec<String> =
-            storages::of_node(&self.facts.storages, node).into_iter().map(|(id, _)| id).collect();
-        let is_missing =
-            |id: &&str| self.storages.contains_key(*id) && !there.iter().any(|other| other == id);
-        let mut lacks: Vec<String> =
-            self.used().into_iter().filter(is_missing).map(|id| format!("storage {id}")).collect();
-        if !self.facts.interfaces.is_empty() {
-            let has = |bridge: &String| {
-                self.facts.interfaces.get(node).is_some_and(|interfaces| interfaces.contains(bridge))
-            };
-            lacks.extend(config.bridges.iter().filter(|bridge| !has(bridge)).cloned());
+        let (supplies, config) = (&self.facts.supplies, &self.guest.config);
+        let mut lacks = supplies.lacks_to_move(self.resident(), node);
+        if !supplies.rooms.contains_key(node) && supplies.rooms.values().any(|room| room.interfaces.is_some())
+        {
+            let needs = config.bridges.iter().chain(&config.hook_script);
+            lacks.extend(needs.map(|need| format!("{need} (Ansible has no facts of it)")));
         }
-        lacks.extend(
-            config.hook_script.iter().filter(|script| !self.has_script(node, &there, script)).cloned(),
-        );
-        let elsewhere = config.devices.iter().filter(|device| match self.facts.mappings.of(device) {
-            Some(mapped) => !mapped.is_on(node),
-            None => path_of(device).is_some_and(|path| {
-                let has_path = |name: &str| storages::has_path(&self.facts.storages, name, path);
-                has_path(&self.facts.own) && !has_path(node)
-            }),
-        });
-        lacks.extend(elsewhere.cloned());
-        lacks.extend(self.lacks_processor(node));
-        // `config_to_command` of PVE/QemuServer.pm refuses more.
-        let cpus = self.facts.cpus.get(node).filter(|cpus| self.is_machine() && **cpus < config.cpus);
-        lacks.extend(cpus.map(|cpus| format!("{} CPUs (it has {cpus})", config.cpus)));
-        lacks.extend(self.lacks_ids(node));
         lacks
     }
 
-    /// A machine that sees its node's processor may crash on another one, which QEMU does not check (PVE/QemuServer/CPUConfig.pm, `enforce`).
-    fn lacks_processor(&self, node: &str) -> Option<String> {
-        let processors = &self.facts.processors;
-        let (own, other) = (processors.get(&self.facts.own)?, processors.get(node)?);
-        let missing: Vec<&str> =
-            own.iter().filter(|word| !other.contains(word)).map(String::as_str).collect();
-        let is_asked = self.guest.config.has_host_processor && !missing.is_empty();
-        is_asked.then(|| match own.first() != other.first() {
-            true => format!("a processor of {} (cpu: host)", missing[0]),
-            false => format!("the processor's {} (cpu: host)", missing.join(" ")),
-        })
-    }
-
-    /// Without them a container does not start (newuidmap(1)), and is off there.
-    fn lacks_ids(&self, node: &str) -> Option<String> {
-        let ranges = &self.facts.id_ranges;
-        let (own, other) = (ranges.get(&self.facts.own)?, ranges.get(node)?);
-        let missing =
-            self.guest.config.id_maps.iter().find(|map| is_within(map, own) && !is_within(map, other))?;
-        let file = if missing.kind == 'g' { "/etc/subgid" } else { "/etc/subuid" };
-        Some(format!("root:{}:{} in {file}", missing.first, missing.count))
-    }
-
-    fn has_script(&self, node: &str, there: &[String], script: &str) -> bool {
-        let storage = script.split(':').next().unwrap_or_default();
-        if !self.is_local(storage) || self.facts.hook_scripts.is_empty() {
-            return there.iter().any(|id| id == storage);
-        }
-        self.facts.hook_scripts.get(node).is_some_and(|scripts| scripts.iter().any(|one| one == script))
-    }
-
     /// Local storages whose disks would be copied as a whole to a node.
-    pub(super) fn copied(&self, node: &str) -> Vec<&'a str> {
+    pub(super) fn copied(&self, node: &str) -> Copies<'a> {
         let config = &self.guest.config;
         let has_replica = self.has_replica(node);
         let others = config.others.iter().filter(|one| one.part != Part::Snapshot);
@@ -266,38 +206,15 @@ impl<'a> Case<'a> {
             let stays = volume.is_image || is_small || (has_replica && volume.is_replicated);
             !stays && self.is_local(&volume.storage)
         };
-        let copied = config.volumes.iter().chain(others).filter(is_copied);
-        let mut ids: Vec<&str> = copied.map(|volume| volume.storage.as_str()).collect();
-        ids.sort_unstable();
-        ids.dedup();
-        ids
+        let mut copies = Copies::new();
+        for volume in config.volumes.iter().chain(others).filter(is_copied) {
+            *copies.entry(&volume.storage).or_default() += volume.size;
+        }
+        copies
     }
 
     /// Whether Proxmox VE takes it there as it runs: a machine with replicas goes nowhere else, unless it is forced to.
     pub(super) fn is_let(&self, node: &str) -> bool {
         !self.is_machine() || !self.is_replicated() || self.has_replica(node)
     }
-}
-
-/// The file of the node that a line names.
-fn path_of(device: &str) -> Option<&str> {
-    let path = device.strip_prefix("lxc.mount.entry: ").or_else(|| device.strip_prefix("args: "))?;
-    path.starts_with('/').then_some(path)
-}
-
-/// Whether ranges such as `u:100000:65536`, one after the other, have all ids.
-fn is_within(map: &IdMap, ranges: &[String]) -> bool {
-    let ranges = || {
-        ranges.iter().filter_map(|range| {
-            let (first, count) = range.strip_prefix(map.kind)?.strip_prefix(':')?.split_once(':')?;
-            let first: u64 = first.parse().ok()?;
-            Some(first..first.saturating_add(count.parse().ok()?))
-        })
-    };
-    let (mut next, end) = (map.first, map.first.saturating_add(map.count));
-    while next < end {
-        let Some(range) = ranges().find(|range| range.contains(&next)) else { return false };
-        next = range.end;
-    }
-    true
 }

@@ -1,10 +1,14 @@
 //! What becomes of each guest of a node that goes out of service, and what prevents it. Pure.
 
+use std::collections::BTreeMap;
+
 use formats::finding::Finding;
 use tools::guests::Kind;
 
-use super::destination::{MEMORY_FORECAST, Way, take_room, way};
+use super::budget::Budget;
+use super::destination::{MEMORY_FORECAST, way};
 use super::facts::{Facts, Guest};
+use super::obstacles::Case;
 use super::record::{Moved, Stopped};
 use super::{Request, forecast};
 
@@ -13,6 +17,8 @@ use super::{Request, forecast};
 pub struct Plan {
     /// Guests that migrate.
     pub moves: Vec<Moved>,
+    /// Further nodes for a guest, should the processor of the first not do.
+    pub alternatives: BTreeMap<u32, Vec<String>>,
     /// Guests that are shut down.
     pub stops: Vec<Stopped>,
     /// Guests that keep running while the node is on.
@@ -21,6 +27,10 @@ pub struct Plan {
     pub managed: Vec<String>,
     /// All of it, a line for each guest.
     pub report: Vec<String>,
+    /// What the user should know of it.
+    pub warnings: Vec<String>,
+    /// Why guests can't go back, a line for each.
+    pub obstacles: Vec<String>,
 }
 
 /// The plan; or everything that prevents it.
@@ -33,78 +43,84 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let is_free = |name: &&str| *name != own && !facts.in_maintenance.iter().any(|other| other == name);
     let others: Vec<&str> =
         facts.standing.up().into_iter().map(|node| node.name.as_str()).filter(is_free).collect();
-    let mut memory = facts.memory.clone();
+    let mut budget = Budget(facts.supplies.rooms.clone());
     let mut plan = Plan::default();
     let mut guests: Vec<&Guest> = facts.guests.iter().collect();
     // The largest first: it fits in the fewest places.
     guests.sort_by_key(|guest| (std::cmp::Reverse(guest.config.memory), guest.vmid));
     for guest in guests {
-        match way(facts, request, guest, &others, &memory) {
-            Ok(Way::Managed(nodes)) => {
-                if let Some(text) = take_room(&mut memory, &nodes, guest.config.memory)
-                    && !request.is_ignored(MEMORY_FORECAST)
-                {
-                    let text = format!(
-                        "{} {text}, and high availability starts it there all the same",
-                        guest.title()
-                    );
-                    faults.push(Finding::error(MEMORY_FORECAST, text));
-                }
-                plan.managed.push(guest.sid());
-                plan.report.push(format!("{} is moved by high availability", guest.title()));
+        let case = Case::new(facts, guest);
+        let fault = match way(&case, request, &others, &budget) {
+            Ok(nodes) => {
+                plan.add_move(&case, &nodes, &mut budget).filter(|_| !request.is_ignored(MEMORY_FORECAST))
             }
-            Ok(Way::To(to)) => {
-                take_room(&mut memory, &[to.as_str()], guest.config.memory);
-                let how = if guest.kind == Kind::Lxc { ", where it is restarted" } else { "" };
-                plan.report.push(format!("{} migrates to {to}{how}", guest.title()));
-                plan.moves.push(Moved { vmid: guest.vmid, kind: guest.kind, to });
-            }
-            Err(why) if request.shut_down.contains(&guest.vmid) && is_forced(facts, guest) => {
-                let text = format!(
-                    "{} can't move ({}), and high availability powers off a guest that does not shut down in time: \
-                     release it first with \"ha-manager set {} --state ignored\"",
-                    guest.title(),
-                    why.join("; "),
-                    guest.sid()
-                );
-                faults.push(Finding::error("guest-stays", text));
-            }
-            Err(_) if request.shut_down.contains(&guest.vmid) && facts.is_controller(guest) => {
-                let text = format!(
-                    "{} can't be shut down: this playbook runs in it, or reaches the nodes through it. Run the playbook from another host",
-                    guest.title()
-                );
-                faults.push(Finding::error("guest-stays", text));
-            }
-            Err(_)
-                if request.shut_down.contains(&guest.vmid)
-                    && request.stays_on
-                    && !is_managed(facts, guest) =>
-            {
-                plan.report.push(format!("{} keeps running while {own} is on", guest.title()));
-                plan.stays.push(guest.vmid);
-            }
-            Err(_) if request.shut_down.contains(&guest.vmid) => {
-                plan.report.push(format!("{} is shut down", guest.title()));
-                plan.stops.push(Stopped { vmid: guest.vmid, kind: guest.kind });
-            }
-            Err(why) => {
-                let (title, why, vmid) = (guest.title(), why.join("; "), guest.vmid);
-                faults.push(Finding::error(
-                    "guest-stays",
-                    format!("{title} can't move: {why}. To shut it down: pve_maintenance_shutdown={vmid}"),
-                ));
-            }
-        }
+            Err(why) => plan.add_stop(facts, request, guest, &why.join("; ")),
+        };
+        faults.extend(fault);
     }
     if faults.is_empty() { Ok(plan) } else { Err(faults) }
 }
 
-/// Whether high availability would shut it down: of a virtual machine it takes the power in the end (PVE/HA/Resources/PVEVM.pm).
-fn is_forced(facts: &Facts, guest: &Guest) -> bool {
-    guest.kind == Kind::Qemu && is_managed(facts, guest)
-}
+impl Plan {
+    /// Returns the lack of memory that high availability would not mind.
+    fn add_move(&mut self, case: &Case<'_>, nodes: &[&str], budget: &mut Budget) -> Option<Finding> {
+        let (guest, title, is_managed) = (case.guest, case.guest.title(), case.facts.is_managed(case.guest));
+        let (to, further) = nodes.split_first()?;
+        let lack = budget.lacks_memory(to, &guest.config).filter(|_| is_managed);
+        budget.take_memory(to, &guest.config);
+        for node in if is_managed { nodes } else { &nodes[..1] } {
+            budget.take_space(node, &case.copied(node));
+            let snippets = case.facts.supplies.lacks_snippets(case.resident(), node).join(", ");
+            if !snippets.is_empty() {
+                self.warnings.push(format!(
+                    "{title} can run on {node}, but can't be restarted there without {snippets}"
+                ));
+            }
+        }
+        if is_managed {
+            self.managed.push(guest.sid());
+            self.report.push(format!("{title} is moved by high availability"));
+        } else {
+            let how = if guest.kind == Kind::Lxc { ", where it is restarted" } else { "" };
+            self.report.push(format!("{title} migrates to {to}{how}"));
+            self.moves.push(Moved { vmid: guest.vmid, kind: guest.kind, to: (*to).to_owned() });
+            if !guest.config.processor.is_empty() {
+                self.alternatives.insert(guest.vmid, further.iter().map(|name| (*name).to_owned()).collect());
+            }
+        }
+        let text = format!("{title} {}, and high availability starts it there all the same", lack?);
+        Some(Finding::error(MEMORY_FORECAST, text))
+    }
 
-fn is_managed(facts: &Facts, guest: &Guest) -> bool {
-    facts.ha.as_ref().is_some_and(|ha| ha.manages(&guest.sid()))
+    /// For a guest that can't move. Returns why it can't be shut down either.
+    fn add_stop(&mut self, facts: &Facts, request: &Request, guest: &Guest, why: &str) -> Option<Finding> {
+        let (title, vmid, is_managed) = (guest.title(), guest.vmid, facts.is_managed(guest));
+        let text = if !request.shut_down.contains(&vmid) {
+            format!("{title} can't move: {why}. To shut it down: pve_maintenance_shutdown={vmid}")
+        } else if is_managed && guest.kind == Kind::Qemu {
+            // PVE/HA/Resources/PVEVM.pm, `shutdown`.
+            format!(
+                "{title} can't move ({why}), and high availability powers off a guest that does not shut down in time: \
+                 release it first with \"ha-manager set {} --state ignored\"",
+                guest.sid()
+            )
+        } else if facts.is_controller(guest) {
+            format!(
+                "{title} can't be shut down: this playbook runs in it, or reaches the nodes through it. Run the playbook from another host"
+            )
+        } else if request.stays_on && !is_managed {
+            self.report.push(format!("{title} keeps running while {} is on", facts.own));
+            self.stays.push(vmid);
+            return None;
+        } else if guest.is_paused {
+            format!(
+                "{title} can't move ({why}), and can't be shut down while it is paused: run \"qm resume {vmid}\" first"
+            )
+        } else {
+            self.report.push(format!("{title} is shut down"));
+            self.stops.push(Stopped { vmid, kind: guest.kind });
+            return None;
+        };
+        Some(Finding::error("guest-stays", text))
+    }
 }

@@ -4,12 +4,14 @@ use fake::golden;
 use formats::corosync_conf::CorosyncConf;
 use formats::guest_config;
 use formats::ha_config::parse;
+use formats::replication::jobs;
+use formats::room::{Room, Space};
 use observe::standing::Standing;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
 
 use super::facts::{Facts, Guest};
-use super::{Request, plan};
+use super::{Moved, Request, plan, plan_return};
 
 const STORAGES: &str =
     "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver x\n\nnfs: half\n\tserver x\n\tnodes pve2,pve3\n";
@@ -24,15 +26,19 @@ fn facts(guests: Vec<Guest>) -> Facts {
     let mut standing = Standing::configured(&conf);
     standing.is_quorate = true;
     standing.online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
-    let memory = [("pve1".to_owned(), 4096), ("pve2".to_owned(), 3000)].into();
-    Facts {
-        own: "pve3".to_owned(),
-        guests,
-        standing,
-        storages: STORAGES.to_owned(),
-        memory,
-        ..Facts::default()
-    }
+    let mut facts = Facts { own: "pve3".to_owned(), guests, standing, ..Facts::default() };
+    STORAGES.clone_into(&mut facts.supplies.storages);
+    room(&mut facts, "pve1").memory = Some(4096);
+    room(&mut facts, "pve2").memory = Some(3000);
+    facts
+}
+
+fn room<'f>(facts: &'f mut Facts, name: &str) -> &'f mut Room {
+    facts.supplies.rooms.entry(name.to_owned()).or_default()
+}
+
+fn words(text: &str) -> Option<Vec<String>> {
+    Some(text.split_whitespace().map(str::to_owned).collect())
 }
 
 fn describe(facts: &Facts, request: &Request) -> Vec<String> {
@@ -130,9 +136,9 @@ fn a_replicated_guest_goes_where_its_replica_is() {
     let mut facts =
         facts(vec![guest(1, "memory: 64\nscsi0: nas:1/a\nide0: local:1/vm-1-cloudinit,media=cdrom")]);
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
-    facts.replication = "local: 1-0\n\ttarget pve2\n".to_owned();
+    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
-    facts.replication = "local: 1-0\n\ttarget pve9\n".to_owned();
+    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve9\n");
     assert!(describe(&facts, &Request::default())[0].contains("no node that is up gets a replica"));
 }
 
@@ -204,16 +210,14 @@ fn container(vmid: u32, config: &str) -> Guest {
 fn with(guest: Guest, is_managed: bool) -> Facts {
     let sid = guest.sid();
     let mut facts = facts(vec![guest]);
-    facts.storages.push_str("\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n");
+    facts.supplies.storages.push_str("\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n");
     let place = ("pve3".to_owned(), "started".to_owned());
     facts.ha = is_managed.then(|| Status { services: [(sid, place)].into(), ..Status::default() });
-    let interfaces = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-    facts.interfaces =
-        [("pve1".to_owned(), interfaces(&["lo", "vmbr0"])), ("pve2".to_owned(), interfaces(&["vmbr0"]))]
-            .into();
-    facts.hook_scripts =
-        [("pve1".to_owned(), interfaces(&["local:snippets/a.sh"])), ("pve2".to_owned(), Vec::new())].into();
-    facts.mappings.pci =
+    for (name, interfaces, snippets) in [("pve1", "lo vmbr0", "local:snippets/a.sh"), ("pve2", "vmbr0", "")] {
+        let room = room(&mut facts, name);
+        (room.interfaces, room.snippets) = (words(interfaces), words(snippets));
+    }
+    facts.supplies.mappings.pci =
         "gpu\n\tlive-migration-capable 1\n\tmap id=1,node=pve1\n\tmap id=1,node=pve2\n\nnic\n\tmap id=2,node=pve1\n".into();
     facts
 }
@@ -294,8 +298,14 @@ fn local_disks_are_copied_by_nobody_unasked() {
     let request = Request { local_disks: true, ..Request::default() };
     assert_eq!(describe(&facts, &request), ["VM 1 is moved by high availability"]);
     // To a node with a replica goes only what has changed since.
-    facts.replication = "local: 1-0\n\ttarget pve2\n".to_owned();
-    assert!(describe(&facts, &Request::default())[0].contains("copies them"));
+    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
+    for request in [&request, &Request::default()] {
+        let refusal = describe(&facts, request).concat();
+        assert!(
+            refusal.contains("pve1, which gets no replica of it") && !refusal.contains("local_disks"),
+            "{refusal}"
+        );
+    }
     facts.rules = parse(b"node-affinity: one\n\tnodes pve2\n\tresources vm:1\n");
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by high availability"]);
     facts.ha = None;
@@ -343,7 +353,7 @@ fn what_proxmox_ve_finds_when_it_looks_at_the_disks_is_known_before() {
     ] {
         for is_managed in [false, true] {
             let mut facts = with(guest(1, config), is_managed);
-            facts.storages.push_str("\nnfs: off\n\tserver x\n\tdisable\n");
+            facts.supplies.storages.push_str("\nnfs: off\n\tserver x\n\tdisable\n");
             let message = describe(&facts, &request).join("\n");
             assert!(message.contains(text) && !message.contains("lacks"), "{config}: {message}");
         }
@@ -359,41 +369,46 @@ fn what_travels_beside_a_machine_keeps_it_not() {
 
 #[test]
 fn a_machine_that_sees_its_processor_goes_to_no_lesser_one() {
-    let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let mut facts = with(guest(1, "cpu: host\nscsi0: nas:1/a\n"), false);
-    facts.processors = [
-        ("pve1", "GenuineIntel aes"),
-        ("pve2", "GenuineIntel aes avx2 vaes"),
-        ("pve3", "GenuineIntel aes avx2"),
-    ]
-    .map(|(name, text)| (name.to_owned(), words(text)))
-    .into();
+    room(&mut facts, "pve1").processor = words("GenuineIntel aes popcnt sse4_1 sse4_2 ssse3");
+    room(&mut facts, "pve2").processor = words("GenuineIntel aes avx2 vaes");
+    room(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
-    facts.processors.insert("pve2".to_owned(), words("AuthenticAMD aes avx2"));
+    // It would see more there, and miss that at home.
+    let returning = Request { brings_home: true, ..Request::default() };
+    assert!(
+        describe(&facts, &returning)[0]
+            .contains("comes back from pve2, since pve3 lacks the processor's vaes")
+    );
+    let accepting = Request { ignore: vec!["processor-forecast".to_owned()], ..returning };
+    assert_eq!(describe(&facts, &accepting), ["VM 1 migrates to pve2"]);
+    room(&mut facts, "pve2").processor = words("AuthenticAMD aes avx2");
     assert!(describe(&facts, &Request::default())[0].contains(
         "(pve1 lacks the processor's avx2 (cpu: host); pve2 lacks a processor of GenuineIntel (cpu: host))"
     ));
     facts.guests = vec![guest(1, "cores: 8\nsockets: 2\nscsi0: nas:1/a\n")];
-    facts.cpus = [("pve1".to_owned(), 8), ("pve2".to_owned(), 16)].into();
+    (room(&mut facts, "pve1").cpus, room(&mut facts, "pve2").cpus) = (Some(8), Some(16));
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.guests = vec![guest(1, "cpu: x86-64-v2-AES\nscsi0: nas:1/a\n")];
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
+    facts.guests = vec![guest(1, "cpu: EPYC\nscsi0: nas:1/a\n")];
+    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    facts.guests = vec![guest(1, "cpu: x86-64-v4\nscsi0: nas:1/a\n")];
+    assert!(describe(&facts, &Request::default())[0].contains("avx512vl (cpu: x86-64-v4)"));
 }
 
 #[test]
 fn a_container_goes_where_its_ids_are() {
     let config = "rootfs: nas:1/a\nlxc.idmap: u 0 100000 1000\nlxc.idmap: u 1000 1000 1\nlxc.idmap: u 1001 101001 64535\n";
     let mut facts = with(container(1, config), false);
-    let ranges =
-        |own: &[&str]| [&["u:100000:65536"], own].concat().into_iter().map(str::to_owned).collect::<Vec<_>>();
-    facts.id_ranges = [("pve1", &[][..]), ("pve2", &["u:1000:1"][..]), ("pve3", &["u:1000:1"][..])]
-        .map(|(name, own)| (name.to_owned(), ranges(own)))
-        .into();
+    for (name, own) in [("pve1", ""), ("pve2", "u:1000:1"), ("pve3", "u:1000:1")] {
+        room(&mut facts, name).id_ranges = words(&format!("u:100000:65536 {own}"));
+    }
     assert_eq!(
         describe(&facts, &Request::default()),
         ["container 1 migrates to pve2, where it is restarted"]
     );
-    facts.id_ranges.insert("pve2".to_owned(), ranges(&[]));
+    room(&mut facts, "pve2").id_ranges = words("u:100000:65536");
     assert!(describe(&facts, &Request::default())[0].contains("pve2 lacks root:1000:1 in /etc/subuid"));
 }
 
@@ -414,11 +429,121 @@ fn the_controller_is_not_stopped() {
 fn in_the_middle_of_an_upgrade_guests_stay_within_their_release() {
     let mut facts = facts(vec![guest(1, "memory: 1024")]);
     let mut with = |releases: [u32; 3], request: &Request| {
-        facts.releases = ["pve1", "pve2", "pve3"].map(str::to_owned).into_iter().zip(releases).collect();
+        for (name, release) in ["pve1", "pve2", "pve3"].into_iter().zip(releases) {
+            room(&mut facts, name).release = Some(release);
+        }
         describe(&facts, request).concat()
     };
     assert_eq!(with([9, 8, 8], &Request::default()), "VM 1 migrates to pve2");
     assert!(with([8, 8, 9], &Request::default()).contains("between two releases of Proxmox VE, to pve1"));
     let request = Request { ignore: vec!["release-forecast".to_owned()], ..Request::default() };
     assert_eq!(with([9, 9, 8], &request), "VM 1 migrates to pve1");
+}
+
+/// Gives a node the active storages `nas` and `thin`, of which the second has 100 GiB and so many free.
+fn thin(facts: &mut Facts, name: &str, free: u64) {
+    let spaces = [("nas", Space::default()), ("thin", Space { total: 100 << 10, free: free << 10 })];
+    room(facts, name).storages = Some(spaces.map(|(id, space)| (id.to_owned(), space)).into());
+}
+
+#[test]
+fn no_pool_is_filled() {
+    let disk = |vmid| guest(vmid, &format!("scsi0: thin:vm-{vmid}-disk-0,size=30G\n"));
+    let (mut facts, request) = (with(disk(1), false), Request { local_disks: true, ..Request::default() });
+    thin(&mut facts, "pve1", 40);
+    thin(&mut facts, "pve2", 40);
+    facts.guests.push(disk(2));
+    assert_eq!(describe(&facts, &request), ["VM 1 migrates to pve1", "VM 2 migrates to pve2"]);
+    facts.guests.push(disk(3));
+    let refusal = describe(&facts, &request).concat();
+    assert!(
+        refusal.contains("VM 3 can't move: its disks on thin have 30720 MiB, and pve1 can spare 5120 MiB"),
+        "{refusal}"
+    );
+    assert_eq!(
+        describe(&facts, &Request { ignore: vec!["space-forecast".to_owned()], ..request.clone() }).len(),
+        3
+    );
+    // High availability may choose either.
+    let mut managed = with(disk(1), true);
+    thin(&mut managed, "pve2", 34);
+    assert!(describe(&managed, &request)[0].contains("pve2 can spare"));
+}
+
+#[test]
+fn a_storage_that_is_listed_and_not_active_takes_no_disk() {
+    let mut facts = with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
+    thin(&mut facts, "pve1", 99);
+    assert_eq!(
+        describe(&facts, &Request { local_disks: true, ..Request::default() }),
+        ["VM 1 migrates to pve2"]
+    );
+}
+
+#[test]
+fn free_huge_pages_are_memory_for_who_takes_them() {
+    let mut facts = facts(vec![guest(1, "hugepages: 1024\nmemory: 8192\n")]);
+    room(&mut facts, "pve2").huge_pages = 8192;
+    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    facts.guests = vec![guest(1, "memory: 8192\n")];
+    assert!(plan(&facts, &Request::default()).is_err());
+}
+
+#[test]
+fn a_machine_goes_where_its_snippets_are_or_that_is_said() {
+    let mut facts = with(
+        guest(1, "cicustom: user=local:snippets/u.yml\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n"),
+        false,
+    );
+    let warnings = plan(&facts, &Request::default()).unwrap().warnings;
+    assert_eq!(warnings, ["VM 1 can run on pve1, but can't be restarted there without local:snippets/u.yml"]);
+    room(&mut facts, "pve2").snippets = words("local:snippets/u.yml");
+    let plan = plan(&facts, &Request::default()).unwrap();
+    assert_eq!((plan.moves[0].to.as_str(), plan.warnings.len()), ("pve2", 0));
+}
+
+#[test]
+fn a_job_that_fails_would_fail_the_migration() {
+    let mut facts = with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
+    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve1\n\nlocal: 1-1\n\tdisable 0\n\ttarget pve2\n");
+    room(&mut facts, "pve3").stale_replicas.insert("1-0".to_owned(), "fails".to_owned());
+    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    facts.supplies.jobs.pop();
+    assert!(
+        describe(&facts, &Request::default())[0].contains("its replication job 1-0 fails: repair that first")
+    );
+}
+
+#[test]
+fn nodes_to_avoid_are_avoided_and_what_is_not_known_is_asked() {
+    let mut facts = with(guest(1, "hookscript: local:snippets/a.sh\n"), true);
+    facts.rules =
+        parse(b"node-affinity: away\n\taffinity negative\n\tnodes pve2\n\tresources vm:1\n\tstrict 1\n");
+    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by high availability"]);
+    facts.rules.extend(parse(b"rack-affinity: racks\n\tresources vm:1\n"));
+    assert!(describe(&facts, &Request::default())[0].contains("its rule racks has the type rack-affinity"));
+    facts.guests[0].config.unknown.push("warp0".to_owned());
+    assert!(describe(&facts, &Request::default())[0].contains("it has warp0, which this version"));
+    assert!(
+        plan(&facts, &Request { ignore: vec!["unknown-settings".to_owned()], ..Request::default() }).is_ok()
+    );
+}
+
+#[test]
+fn the_way_back_asks_what_the_way_out_did() {
+    let mut facts =
+        with(guest(1, "cpu: host\nnet0: virtio=1,bridge=vmbr7\nscsi0: thin:vm-1-disk-0,size=30G\n"), false);
+    thin(&mut facts, "pve1", 20);
+    room(&mut facts, "pve1").processor = words("GenuineIntel aes");
+    room(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
+    let away = [Moved { vmid: 1, ..Moved::default() }];
+    let refused = plan_return(&facts, &Request::default(), "pve1", &away);
+    assert_eq!(refused.stays, [1]);
+    for part in ["VM 1 stays on pve3", "avx2", "vmbr7", "pve_maintenance_local_disks=true", "can spare"] {
+        assert!(refused.obstacles[0].contains(part), "{part}: {:?}", refused.obstacles);
+    }
+    room(&mut facts, "pve1").interfaces = words("vmbr7");
+    let ignore = words("processor-forecast space-forecast").unwrap();
+    let allowed = Request { local_disks: true, ignore, ..Request::default() };
+    assert_eq!(plan_return(&facts, &allowed, "pve1", &away).report, ["VM 1 migrates back to pve1"]);
 }

@@ -24,7 +24,12 @@ use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
 use tools::cfgtool::{self, LinkStatus};
-use tools::{cmapctl, names, network, packages, quorumtool, services, ssh_keys};
+use tools::{cmapctl, names, network, packages, pvesm, quorumtool, services, ssh_keys};
+
+use crate::replicas;
+
+/// Each storage whose server is gone takes some seconds.
+const STORAGES: Duration = Duration::from_secs(60);
 
 /// What the six programs said.
 struct Answers {
@@ -71,6 +76,7 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
         conf.map(|conf| ClusterConfig { qdevice_votes, ..cluster(node, &conf, quorum.as_ref(), &versions) });
     facts.quorum = quorum;
     facts.memory_available = keep(room::memory(node), problems);
+    facts.huge_pages = keep(room::huge_pages(node), problems);
     facts.interfaces = keep(room::interfaces(node), problems);
     facts.hook_scripts = keep(room::hook_scripts(node, &facts.node, timeout), problems);
     facts.processor = keep(room::processor(node), problems);
@@ -104,6 +110,16 @@ pub fn add_latencies(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
             peer.latency = measured.iter().find(is_it).map(|path| path.microseconds);
         }
     }
+}
+
+/// Adds what takes seconds, and decides whether guests can come and go: how storages and replicas are.
+pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
+    if !facts.pmxcfs.mounted {
+        return;
+    }
+    facts.storages = keep(pvesm::active(node, timeout.max(STORAGES)).map(Some), &mut facts.problems);
+    let stale = replicas::here(node, &facts.node).and_then(|here| replicas::stale(node, &here));
+    facts.stale_replicas = keep(stale.map(Some), &mut facts.problems);
 }
 
 /// Runs the programs side by side: together they take as long as the slowest, not as their sum.

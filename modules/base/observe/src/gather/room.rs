@@ -85,6 +85,18 @@ pub(super) fn memory(node: &Node) -> anyhow::Result<Option<u64>> {
     Ok(kib.map(|kib| (kib + given_back) >> 10))
 }
 
+/// MiB of huge pages of all sizes that are free (the kernel's `admin-guide/mm/hugetlbpage`).
+pub(super) fn huge_pages(node: &Node) -> anyhow::Result<u64> {
+    const DIR: &str = "/sys/kernel/mm/hugepages";
+    let mut free = 0;
+    for name in node.list(DIR)? {
+        let size: Option<u64> = name.trim_matches(|letter: char| !letter.is_ascii_digit()).parse().ok();
+        let count = node.read(&format!("{DIR}/{name}/free_hugepages"))?.unwrap_or_default();
+        free += size.zip(count.trim().parse::<u64>().ok()).map_or(0, |(kib, count)| (kib * count) >> 10);
+    }
+    Ok(free)
+}
+
 /// Whatever has a name there is good for a guest's card (PVE/Network.pm, `read_bridge_mtu`).
 pub(super) fn interfaces(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     let is_of_guest = |name: &String| {
@@ -103,8 +115,10 @@ pub(super) fn hook_scripts(
     name: &str,
     timeout: Duration,
 ) -> anyhow::Result<Option<Vec<String>>> {
-    let Some(text) = node.read("/etc/pve/storage.cfg")? else { return Ok(None) };
-    let mut folders = storages::own_snippets(&text, name);
+    if !node.exists("/etc/pve/storage.cfg") {
+        return Ok(None);
+    }
+    let mut folders = storages::own_snippets(&crate::storage_list(node)?, name);
     folders.retain(|(_, folder)| folder.starts_with('/'));
     if folders.is_empty() {
         return Ok(Some(Vec::new()));

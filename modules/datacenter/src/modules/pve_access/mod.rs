@@ -55,6 +55,9 @@ fn look_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         let text = "the API has a certificate of your own: set pve_access_host to a name in that certificate";
         steps.warnings.push(text.to_owned());
     }
+    if !has_own_certificate && !kept.is_empty() {
+        steps.warnings.extend(older_authority(node));
+    }
 
     let work = Work {
         operation: "access",
@@ -71,6 +74,17 @@ fn look_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
     let outcome =
         outcome.with("names", names).with("revoked", &wanted.revoked).with("usage", usage.join("\n"));
     Ok(if lines.is_empty() { outcome } else { outcome.diff(diff(&before, &wanted)) })
+}
+
+/// Before pve-cluster 9.1.2 an authority had no key usage, and none is ever made anew (PVE/Cluster/Setup.pm, `gen_pveca_cert`). One that
+/// can't be read is a finding of the check `certificates`.
+fn older_authority(node: &Node) -> Option<String> {
+    let pem = node.read("/etc/pve/pve-root-ca.pem").ok()??;
+    formats::certificate::lacks_key_usage(&pem).ok()?.then(|| {
+        "Python 3.13 and later refuse this cluster's CA certificate, which has no key usage. For community.proxmox, use Python 3.12, or \
+         give the nodes certificates of your own, for example by ACME, and set pve_access_host. OpenTofu and Packer accept it"
+            .to_owned()
+    })
 }
 
 /// What each login that is named may do, a privilege a line.

@@ -63,12 +63,12 @@ const LOGIN: &[Opt] = &[
     Opt::new("purposes", Kind::List, &[
         "What the login is for, in the whole cluster. C(--diff) shows the privileges.",
         "Default is V(read), but a login that exists and has no O(logins[].privileges) named keeps what it may do.",
-        "V(read) lists nodes, guests, storages and their settings.",
+        "V(read) lists nodes, guests, storages and their settings. It sees no backups.",
         "V(storages) adds, changes and removes storages. Proxmox VE lets it delete what lies on them, too.",
         "V(guests) makes, clones, changes, starts, moves and removes guests, and uploads images.",
         "V(templates) is what Packer needs, which is V(guests), V(storages) and the guests' consoles.",
-        "V(downloads) lets nodes download images from a URL.",
-        "V(backups) makes, restores and deletes backups.",
+        "V(downloads) lets nodes download images from a URL. Deleting or replacing one needs V(storages).",
+        "V(backups) makes, restores and deletes backups. To restore a guest that is gone, it may create and remove guests.",
     ])
     .elements(Kind::Str)
     .choices(&["read", "storages", "guests", "templates", "downloads", "backups"]),

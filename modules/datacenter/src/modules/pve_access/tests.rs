@@ -204,12 +204,14 @@ module_defaults:
 export PROXMOX_VE_ENDPOINT='https://[fd00::1]:8006/'
 export PROXMOX_VE_API_TOKEN='opentofu@pve!api='"$(cat '/home/o'\''neil/opentofu.token')"
 export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
+# macOS ignores that. There, run once: security add-trusted-cert -p ssl "$SSL_CERT_FILE"
 
 # ci: into the shell that runs Packer
 export PROXMOX_URL='https://[fd00::1]:8006/api2/json'
 export PROXMOX_USERNAME='ci@pve!api'
 export PROXMOX_TOKEN="$(cat '/home/o'\''neil/ci.token')"
 export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
+# macOS ignores that. There, run once: security add-trusted-cert -p ssl "$SSL_CERT_FILE"
 "#;
     assert_eq!(result["usage"], usage);
 }
@@ -232,4 +234,19 @@ fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
         );
         assert!(!fake.machine().read(access::USERS).contains("gone"), "killed at {number}");
     }
+}
+
+#[test]
+fn who_would_refuse_the_authority_is_told_what_to_do() {
+    let fake = member();
+    fake.write(
+        "/etc/pve/pve-root-ca.pem",
+        include_str!("../../../../base/fake/samples/certificates/authority.pem"),
+    );
+    let result = call(&fake, json!({"logins": [{"name": "packer"}]}));
+    assert!(
+        result["warnings"][0].as_str().unwrap().starts_with("Python 3.13 and later refuse"),
+        "{result:?}"
+    );
+    assert!(result["usage"].as_str().unwrap().contains("# macOS ignores that"), "{result:?}");
 }

@@ -24,7 +24,11 @@ pub(super) fn of(wanted: &ToolLogin, place: &Place<'_>) -> String {
     let secret =
         format!("\"$({} {})\"", if place.is_vault { "ansible-vault view" } else { "cat" }, quoted(&file));
     let token = access::token(name);
-    let trusted = format!("export SSL_CERT_FILE={}", quoted(&authority));
+    // Go's `SystemCertPool` reads the variable everywhere else.
+    let trusted = format!(
+        "export SSL_CERT_FILE={}\n# macOS ignores that. There, run once: security add-trusted-cert -p ssl \"$SSL_CERT_FILE\"",
+        quoted(&authority)
+    );
     let by_name = || serde_json::from_value(json!(name)).unwrap_or(Tool::Ansible);
     let (mut lines, trusted) = match wanted.tool.unwrap_or_else(by_name) {
         Tool::Ansible => {

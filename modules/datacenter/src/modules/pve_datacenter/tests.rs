@@ -11,7 +11,6 @@ use host::Output;
 use serde_json::{Map, Value, json};
 
 use super::*;
-use crate::checks::STORAGES;
 use crate::overdue;
 
 const DAY: u64 = 86400;
@@ -77,7 +76,7 @@ fn member() -> Fake {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     let storages = "nfs: nas\n\tcontent backup\n\nnfs: gone\n\tcontent backup\n\nnfs: far\n\tnodes pve2\n\nlvm: disks\n\tcontent images\n";
-    fake.write(STORAGES, storages);
+    fake.write("/etc/pve/storage.cfg", storages);
     fake.write(DATACENTER, "migration: insecure\n");
     fake.machine().ports.insert("10.88.0.25:587".parse().unwrap(), Port::Open);
     fake.on(|machine, cmd| {
@@ -207,23 +206,24 @@ fn backups_that_exist_are_pruned_only_as_named() {
 }
 
 #[test]
-fn what_another_job_or_the_storage_would_keep_is_pruned_only_as_named() {
-    for (file, text, reason) in [
-        (backup::JOBS, "vzdump: monthly\n\tstorage local\n", "gets the backups of the job monthly"),
-        (
-            "/etc/pve/storage.cfg",
-            "dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-monthly=12\n",
-            "is set to keep-monthly=12",
-        ),
-    ] {
+fn what_another_job_would_keep_is_pruned_only_as_named() {
+    let fake = member();
+    fake.write(backup::JOBS, "vzdump: monthly\n\tstorage local\n");
+    let refused = call(&fake, json!({"backup_storage": "local"}));
+    assert!(refused["msg"].to_string().contains("gets the backups of the job monthly"), "{refused:?}");
+    assert_eq!(call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"], true);
+}
+
+#[test]
+fn a_storage_with_a_retention_and_a_backup_server_decide_what_is_kept() {
+    for storage in
+        ["dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-monthly=12\n", "pbs: local\n\tserver x\n"]
+    {
         let fake = member();
-        fake.write(file, text);
-        let refused = call(&fake, json!({"backup_storage": "local"}));
-        assert!(refused.contains_key("failed") && refused["msg"].to_string().contains(reason), "{refused:?}");
-        assert_eq!(
-            call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"],
-            true
-        );
+        fake.write("/etc/pve/storage.cfg", storage);
+        let result = call(&fake, json!({"backup_storage": "local"}));
+        let jobs = fake.machine().read(backup::JOBS);
+        assert!(jobs.contains("sddc-nightly") && !jobs.contains("prune-backups"), "{result:?}: {jobs}");
     }
 }
 
@@ -327,6 +327,7 @@ fn overdue(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<Strin
     fake.write(backup::JOBS, format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")));
     fake.write("/etc/pve/user.cfg", "pool:web::101::\n");
     fake.write("/var/log/pve/tasks/active", tasks);
+    fake.machine().begin_process(1);
     let today = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs() / DAY;
     for place in ["pve1-nas", "pve1-local", "pve2-local"] {
         let there = backups.iter().filter(|backup| backup.0 == place);
@@ -356,7 +357,7 @@ fn guests_whose_last_backup_was_missed_are_named() {
         |guests: &str| Some(format!("guests without a recent backup on nas (job j, at 00:00): {guests}"));
     let ended = "UPID:pve1:1:2:3:vzdump::root@pam: 1 6A61F1E0 OK\n";
     assert_eq!(found("storage nas, all 1", ended), named("101 (last DATE) 102 (last DATE) 103 (none yet)"));
-    let running = "UPID:pve1:1:2:3:vzdump::root@pam: 0\n";
+    let running = "UPID:pve1:1:2A:3:vzdump::root@pam: 0\n";
     assert_eq!(found("storage nas, all 1, exclude 103", running), named("102 (last DATE)"));
     assert_eq!(found("storage nas, pool web", ""), named("101 (last DATE)"));
     assert_eq!(found("storage nas, vmid 100,200", "").unwrap(), "");

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use formats::check::Selection;
 use formats::finding::{Finding, fatal_lines, warning_lines};
 use formats::ha_config::{WantedResource, render};
@@ -17,7 +17,7 @@ use shell::steps::Steps;
 use tools::names;
 
 use crate::checks::{CHECKS, OF_ALL_NODES, Subject};
-use crate::{Config, Plan, Wanted};
+use crate::{Config, Plan, Wanted, places};
 use spec::Args;
 
 /// The module.
@@ -59,6 +59,11 @@ fn look_and_apply(
         let text = "nothing was changed: rules wait until all nodes have the same release. Finish sddc.pve.upgrade first";
         return Err(Failure::new(text));
     }
+    if wanted.rules.iter().any(|rule| rule.is_avoiding() && !rule.is_absent())
+        && plan.after.rules != there.rules
+    {
+        ensure_avoiding_is_known(node, args)?;
+    }
     let checks = steps.attempt(node, "check whether it would work", || look(node, args, &plan))?;
     let lines: Vec<&str> = plan.steps.iter().map(|step| step.line.as_str()).collect();
     let refusals = fatal_lines(&checks);
@@ -91,6 +96,22 @@ fn look_and_apply(
     Ok(outcome.with("did", &lines).with("checks", checks).with("refusals", refusals))
 }
 
+/// An older manager would take the nodes to avoid for those to prefer.
+fn ensure_avoiding_is_known(node: &Node, args: &Args) -> anyhow::Result<()> {
+    let own = gather(node, TOOL_LIMIT);
+    for facts in args.nodes.iter().filter_map(|node| node.facts()).chain([&own]) {
+        let Some(version) = facts.version.as_ref().map(|version| &version.manager) else { continue };
+        let numbers: Vec<u32> = version.split(['.', '-', '~']).map_while(|word| word.parse().ok()).collect();
+        ensure!(
+            numbers[..] >= [9, 2, 6][..],
+            "nothing was changed: a rule with nodes to avoid needs pve-manager 9.2.6, and {} has {version}. Update it, or name \
+             the nodes that the resources may use",
+            facts.node
+        );
+    }
+    Ok(())
+}
+
 /// Makes all checks of high availability as it is to be.
 fn look(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
     let facts = gather(node, TOOL_LIMIT);
@@ -98,14 +119,12 @@ fn look(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
         let own = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
         bail!("this node is in cluster {own:?}, not in {:?}", args.cluster_name);
     };
-    let memory =
-        args.nodes.iter().filter_map(|node| Some((node.name.clone(), node.facts()?.memory_available?)));
     let subject = Subject {
         node,
         facts: &facts,
         cluster,
         config: &plan.after,
-        memory: memory.collect(),
+        rooms: places::rooms(&args.nodes),
         timeout: TOOL_LIMIT,
     };
     let selection = Selection::ignoring(&args.ignore);

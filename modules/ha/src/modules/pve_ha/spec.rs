@@ -29,7 +29,7 @@ pub struct Args {
     /// What happens to the resources of a node that is shut down or rebooted (C(datacenter.cfg)).
     #[option(choices = ["freeze", "failover", "conditional", "migrate"])]
     pub shutdown_policy: Option<String>,
-    /// All nodes with their facts, which say who could be reached, and how much memory each has left for guests.
+    /// All nodes with their facts, which say who could be reached, and what each has for guests.
     #[option(options = &NODE, default = [])]
     pub nodes: Vec<WantedNode>,
     /// Checks that may fail, by id.
@@ -59,7 +59,8 @@ const RULE: &[Opt] = &[
     .default("[]"),
     Opt::new("strict", Kind::Bool, &["Whether the resources may run on no other node. They stop where none of O(rules[].nodes) is online."])
         .default("false"),
-    Opt::new("affinity", Kind::Str, &["V(positive) keeps the resources on one node, V(negative) each on a node of its own."])
+    Opt::new("affinity", Kind::Str, &["V(positive) keeps the resources on one node, V(negative) each on a node of its own.",
+        "Beside O(rules[].nodes), V(negative) makes them the nodes to avoid. That needs pve-manager 9.2.6."])
         .choices(&["positive", "negative"]),
     Opt::new("comment", Kind::Str, &["A line of text. An empty one removes it."]),
     Opt::new("state", Kind::Str, &["Whether there is such a rule."]).default_text("present").choices(&["present", "absent"]),

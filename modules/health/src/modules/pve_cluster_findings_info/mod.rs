@@ -24,7 +24,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// What can only be judged with the inventory and all views at hand.
-const COMPARED: [&str; 4] = ["members-complete", "replicated", "views-complete", "views-agree"];
+const COMPARED: [&str; 5] = ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

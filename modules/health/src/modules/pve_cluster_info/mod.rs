@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::facts::{ClusterState, NodeFacts};
 use host::Node;
-use observe::gather::{add_latencies, gather};
+use observe::gather::{add_latencies, add_storages, gather};
 use shell::steps::Steps;
 
 use spec::Args;
@@ -23,6 +23,9 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     let mut info = steps.run(node, "gather facts", || gather(node, limit));
     if args.link_latency {
         steps.run(node, "ask for round trips", || add_latencies(node, &mut info, limit));
+    }
+    if args.storages {
+        steps.run(node, "ask for storages and replicas", || add_storages(node, &mut info, limit));
     }
     let found: Result<Outcome, Failure> = Ok(Outcome::unchanged(sentence(&info)).with("info", &info));
     steps.warnings = info.problems;

@@ -10,6 +10,9 @@ pub struct Args {
     /// Also return the round trip of each link, which corosync measures all the time. Costs one more small program.
     #[option(default = false)]
     pub link_latency: bool,
+    /// Whether to ask for RV(info.storages) and RV(info.stale_replicas), which takes a second or more.
+    #[option(default = false)]
+    pub storages: bool,
     /// Seconds that each of the small programs asked may take. A healthy node answers in a few hundredths of a second; a
     /// program that runs into the limit is named in a warning and in C(info.problems), and the rest is returned anyway.
     #[option(default = 10, range = SECONDS)]
@@ -157,10 +160,16 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
             .elements(Kind::Dict)
             .sample(r#"[{"vmid": 100, "kind": "qemu"}]"#),
         Ret::new("memory_available", Kind::Int, &["MiB of memory that guests could still take."]).sample("24576"),
+        Ret::new("huge_pages", Kind::Int, &["MiB of huge pages that are free, beside that."]).sample("0"),
+        Ret::new("storages", Kind::Dict, &["Storages that are active, with their sizes in MiB; C(null) without O(storages)."])
+            .sample(r#"{"local": {"total": 96189, "free": 87342}}"#),
+        Ret::new("stale_replicas", Kind::Dict, &["Replication jobs of its guests whose replicas can't be relied on, each with the \
+                                                  reason; C(null) without O(storages)."])
+            .sample(r#"{"100-0": "has made no replica yet"}"#),
         Ret::new("interfaces", Kind::List, &["Network interfaces that guests can be plugged into."])
             .elements(Kind::Str)
             .sample(r#"["eno1", "lo", "vmbr0"]"#),
-        Ret::new("hook_scripts", Kind::List, &["Hook scripts on storages that the node shares with no other."])
+        Ret::new("hook_scripts", Kind::List, &["Hook scripts and other snippets on storages that the node shares with no other."])
             .elements(Kind::Str)
             .sample(r#"["local:snippets/start.sh"]"#),
         Ret::new("processor", Kind::List, &["The processor's maker, and the sets of instructions that programs use."])

@@ -80,6 +80,8 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     validate::add_migration(node, &expected, is_report_only, &mut look);
     if has_backups {
         validate::add_backups(node, &expected, &mut look);
+        validate::add_replication(node, &expected, &mut look);
+        validate::add_room(node, &mut look, LATENCIES);
     }
 
     let fatal = fatal_lines(&look.checks);

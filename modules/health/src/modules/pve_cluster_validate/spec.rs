@@ -33,7 +33,7 @@ pub struct Args {
     /// Checks whose failure is known and accepted. They are still made and returned, without failure or warning.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Whether guests without a recent backup are named, once after the other checks. It takes some seconds.
+    /// Whether guests without a recent backup or replica are named, once after the other checks. It takes some seconds.
     #[option(default = false)]
     pub backups: bool,
     /// Return what was found without failure or warning, with the facts of the node, as
@@ -154,6 +154,7 @@ const RETURNS: &[Ret] = &[
         Ret::new("fingerprints", Kind::Dict, &["SHA-256 fingerprint of each node's certificate."]),
         Ret::new("pve_digest", Kind::Str, &["SHA-256 over the content of C(/etc/pve)."]),
         Ret::new("nonce", Kind::Str, &["What it wrote for the others to read; C(null) in check mode."]),
+        Ret::new("room", Kind::Dict, &["All that it has for guests, where high availability has any; else C(null)."]),
         Ret::new("memory_available", Kind::Int, &["MiB of memory that guests could still take on the node."]),
     ]),
     CHECKS,

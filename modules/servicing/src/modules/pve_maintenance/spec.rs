@@ -4,7 +4,7 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use shell::audit::Audit;
 use shell::vocabulary::{
     ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, STEPS,
@@ -23,7 +23,8 @@ pub struct Args {
     /// the node itself. On every other member it sends back the guests that came from the node for its maintenance.
     #[option(default = "present")]
     pub state: State,
-    /// All nodes with their facts, which say what each has for guests: memory, bridges, hook scripts.
+    /// All nodes with their facts, which say what each has for guests: memory, bridges, snippets, processor. Storages are
+    /// judged only if M(sddc.pve.pve_cluster_info) was asked for them.
     #[option(options = &NODE, default = [])]
     pub nodes: Vec<WantedNode>,
     /// IDs of guests that may be shut down where they can't move.
@@ -37,21 +38,38 @@ pub struct Args {
     /// off meanwhile.
     #[option(default = false)]
     pub local_disks: bool,
-    /// With O(state=absent) on the node itself, whether guests that migrated are moved back. High availability brings its
+    /// Whether guests that migrate are moved back with O(state=absent), so that they must fit there, too. High availability brings its
     /// own back in any case.
     #[option(default = true)]
     pub bring_home: bool,
     /// Refusals to ignore, by id.
     #[option(choices = [
         "quorum-forecast", "maintenance-forecast", "ceph-forecast", "memory-forecast", "release-forecast",
+        "space-forecast", "processor-forecast", "unknown-settings", "tasks-running", "guest-off",
     ])]
     #[option(default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: Audit,
-    /// Seconds for all guests together. A guest that shuts down gets three minutes.
+    /// Seconds to wait for backups and other tasks, and as many for all that follows. The time of a migration does not count
+    /// while it makes progress, nor that of a shutdown, for which a guest gets the C(down) of its option C(startup), or three minutes.
     #[option(default = 3600, range = ANY_SECONDS)]
     pub timeout: u64,
+    /// Internal: seconds after which an interim result is returned. The action plugin shows it as progress.
+    #[option(range = ANY_SECONDS)]
+    pub interim: Option<u64>,
+    /// Internal: what an interim result has returned.
+    #[option(kind = Dict)]
+    pub resume: Option<Resume>,
+}
+
+/// Where a call goes on that has returned an interim result.
+#[derive(Clone, Deserialize, Serialize)]
+pub struct Resume {
+    /// The operation that it has begun.
+    pub operation: Option<String>,
+    /// When it stops waiting for tasks, in seconds since 1970.
+    pub until: Option<u64>,
 }
 
 #[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
@@ -82,7 +100,7 @@ const TABLE: Spec = Spec {
             Kind::List,
             &["What prevents it, each with an id: V(no-quorum), V(quorum-forecast), \
                                             V(maintenance-forecast), V(ceph-forecast), V(ha-disarmed), \
-                                            V(guest-stays), V(memory-forecast)."],
+                                            V(guest-stays), V(memory-forecast), V(tasks-running)."],
         )
         .elements(Kind::Str)
         .returned("on refusal"),
@@ -95,6 +113,8 @@ const TABLE: Spec = Spec {
         .sample(r#"[{"vmid": 100, "kind": "qemu", "to": "node1"}]"#),
         Ret::new("stopped", Kind::List, &["Guests that were shut down: C(vmid), C(kind)."])
             .elements(Kind::Dict),
+        Ret::new("resume", Kind::Dict, &["Internal: O(resume) for the next call."])
+            .returned("in an interim result"),
         ATTACHED,
         OPERATION,
         STEPS,
@@ -105,7 +125,7 @@ const TABLE: Spec = Spec {
         "Guests of high availability leave by its maintenance mode (C(ha-manager crm-command node-maintenance)), all \
          others migrate to the node with the most memory left that has what they need. A container is restarted on \
          the other node. Guests that are off stay.",
-        "A guest that does not shut down is not powered off. Where one stays, the node comes back into service, and \
+        "Guests stop and start in the order of their option C(startup). One that does not shut down is not powered off. Where one stays, the node comes back into service, and \
          the next run starts over.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes.")],

@@ -7,6 +7,8 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
+mod machines;
+
 const NAS: &str = "nfs: nas\n\tserver x\n\ndir: local\n\tpath /var/lib/vz\n";
 
 /// pve3 with a VM, a container and a VM of high availability.

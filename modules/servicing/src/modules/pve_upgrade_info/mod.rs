@@ -39,6 +39,7 @@ fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
         own: own.clone(),
         shut_down: args.shutdown,
         local_disks: args.local_disks,
+        brings_home: args.bring_home,
         ignore,
         ..maintenance::Request::default()
     };

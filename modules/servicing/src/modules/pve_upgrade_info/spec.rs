@@ -26,6 +26,9 @@ pub struct Args {
     /// Whether disks on local storages may be copied.
     #[option(default = false)]
     pub local_disks: bool,
+    /// Whether guests move back, as in M(sddc.pve.pve_maintenance).
+    #[option(default = true)]
+    pub bring_home: bool,
     /// Refusals of M(sddc.pve.pve_maintenance) to ignore, by id.
     #[option(default = [])]
     pub ignore: Vec<String>,

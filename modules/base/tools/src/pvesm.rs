@@ -1,0 +1,37 @@
+//! `pvesm status`: which storages are active on this node, and how full they are. It takes a second, and more where a server is gone.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use formats::room::Space;
+use host::{Cmd, Node};
+
+/// The storages that are active.
+pub fn active(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<String, Space>> {
+    Ok(parse(&node.run_ok(&Cmd::new("pvesm", ["status"], timeout))?.stdout))
+}
+
+/// Sizes are in KiB (PVE/CLI/pvesm.pm, `print_status`).
+fn parse(text: &str) -> BTreeMap<String, Space> {
+    let row = |line: &str| {
+        let [id, _, "active", total, _, free, _] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let mebibytes = |word: &str| word.parse::<u64>().ok().map(|kib| kib >> 10);
+        Some((id.to_owned(), Space { total: mebibytes(total)?, free: mebibytes(free)? }))
+    };
+    text.lines().filter_map(row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_storage_that_is_not_active_has_no_room() {
+        let text = "Name         Type     Status     Total (KiB)      Used (KiB) Available (KiB)        %\n\
+                    local         dir     active       264212084        23553160        71732728    8.91%\n\
+                    tank          dir   inactive               0               0               0    0.00%\n";
+        assert_eq!(parse(text), [("local".to_owned(), Space { total: 258_019, free: 70_051 })].into());
+    }
+}

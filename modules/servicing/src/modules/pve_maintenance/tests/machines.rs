@@ -1,0 +1,230 @@
+//! Virtual machines that are slow, paused, in a backup or replicated.
+
+use formats::replication::{JOBS, STATES};
+use host::Output;
+
+use super::*;
+
+/// pve3 with these machines, from 201 on.
+fn with(configs: &[&str]) -> Fake {
+    let fake =
+        Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+    fake.write("/etc/pve/storage.cfg", NAS);
+    for (vmid, config) in (201..).zip(configs) {
+        fake.machine().put_guest(vmid, "qemu", "pve3", config);
+    }
+    fake
+}
+
+fn calls(fake: &Fake, more: Value) -> Map<String, Value> {
+    let mut all = args("present");
+    all.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    call(fake, all)
+}
+
+fn failed(stdout: &str, stderr: &str) -> Option<Result<Output, host::RunError>> {
+    Some(Ok(Output { code: Some(255), stdout: stdout.to_owned(), stderr: stderr.to_owned() }))
+}
+
+fn ran(fake: &Fake, start: &str) -> Vec<String> {
+    fake.calls().into_iter().filter(|line| line.starts_with(start)).collect()
+}
+
+const BOUND: &str = "hostpci0: 0000:01:00.0\n";
+
+#[test]
+fn guests_stop_and_start_in_their_order_and_with_their_delays() {
+    let fake = with(&[
+        &format!("{BOUND}memory: 4096\nstartup: order=1,up=50,down=600\n"),
+        BOUND,
+        &format!("{BOUND}startup: order=2\n"),
+    ]);
+    calls(&fake, json!({"shutdown": [201, 202, 203], "timeout": 10}));
+    assert_eq!(
+        ran(&fake, "qm shutdown"),
+        ["qm shutdown 202 --timeout 180", "qm shutdown 203 --timeout 180", "qm shutdown 201 --timeout 600"]
+    );
+    let before = fake.machine().clock;
+    assert_eq!(calls(&fake, json!({"state": "absent", "timeout": 10}))["changed"], true);
+    assert_eq!(fake.machine().guests.running, [201, 203, 202]);
+    assert_eq!((fake.machine().clock - before).as_secs(), 50);
+}
+
+#[test]
+fn a_guest_that_powers_off_after_the_run_is_started_by_the_next() {
+    let fake = with(&[BOUND]);
+    fake.on(|machine, cmd| {
+        cmd.line().starts_with("qm shutdown").then(|| machine.clock += Duration::from_secs(180))?;
+        failed("", "VM quit/powerdown failed - got timeout")
+    });
+    let result = calls(&fake, json!({"shutdown": [201]}));
+    assert!(!result["msg"].as_str().unwrap().contains("undone"), "{result:?}");
+    assert!(
+        result["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("VM 201 was asked to shut down, and may yet power off")
+    );
+    fake.machine().guests.running.clear();
+    call(&fake, args("absent"));
+    assert_eq!(fake.machine().guests.running, [201]);
+    assert_eq!(call(&fake, args("absent"))["changed"], false);
+}
+
+#[test]
+fn a_guest_that_does_not_start_is_ours_until_it_does_or_is_given_up() {
+    let fake = with(&[BOUND]);
+    calls(&fake, json!({"shutdown": [201]}));
+    fake.on(|_, cmd| (cmd.line() == "qm start 201").then(|| failed("", "no PCI device"))?);
+    for _ in 0..2 {
+        assert!(call(&fake, args("absent"))["msg"].as_str().unwrap().contains("no PCI device"));
+    }
+    assert_eq!(calls(&fake, json!({"state": "absent", "ignore": ["guest-off"]}))["changed"], true);
+    assert_eq!(call(&fake, args("absent"))["changed"], false);
+}
+
+#[test]
+fn a_paused_machine_is_not_planned_to_shut_down_and_a_refusal_ends_the_wait() {
+    let fake = with(&[BOUND]);
+    fake.machine().guests.paused = vec![201];
+    let refused = calls(&fake, json!({"shutdown": [201]}));
+    assert!(refused["msg"].as_str().unwrap().ends_with("run \"qm resume 201\" first"), "{refused:?}");
+    // It is paused after the plan.
+    fake.answer("qm list --full", 0, "");
+    let result = calls(&fake, json!({"shutdown": [201]}));
+    assert!(result["msg"].as_str().unwrap().contains("keeps running: VM is paused"), "{result:?}");
+    assert!(fake.machine().clock < Duration::from_secs(10));
+}
+
+#[test]
+fn after_a_late_error_a_paused_machine_has_arrived_and_one_that_ran_runs() {
+    for was_paused in [true, false] {
+        let fake = with(&["scsi0: nas:201/a\n"]);
+        fake.machine().guests.paused = Vec::from_iter(was_paused.then_some(201));
+        fake.on(|machine, cmd| {
+            cmd.line().starts_with("qm migrate").then(|| machine.put_guest(201, "qemu", "pve1", ""))?;
+            (machine.guests.running, machine.guests.paused) = (Vec::new(), vec![201]);
+            failed("", "migration problems")
+        });
+        let result = call(&fake, args("present"));
+        assert!(
+            result["changed"] == true && result["warnings"].to_string().contains("to tidy up"),
+            "{result:?}"
+        );
+        assert_eq!(fake.machine().guests.paused.is_empty(), !was_paused);
+    }
+}
+
+#[test]
+fn a_backup_is_named_and_waited_for_also_on_a_node_without_running_guests() {
+    let fake = with(&[]);
+    fake.machine().begin_task(7, "vzdump", "100");
+    let refused = calls(&fake, json!({"timeout": 100}));
+    assert!(
+        refused["refusals"][0]
+            .as_str()
+            .unwrap()
+            .starts_with("[tasks-running] the backup of guest 100 did not end")
+    );
+    let interim = calls(&fake, json!({"timeout": 50, "interim": 30}));
+    assert_eq!(
+        (&interim["msg"], &interim["changed"]),
+        (&json!("pve3 waits for the backup of guest 100"), &json!(false))
+    );
+    let again = json!({"timeout": 50, "interim": 30, "resume": interim["resume"]});
+    assert_eq!(calls(&fake, again.clone())["failed"], true);
+    fake.machine().end_task(7);
+    assert_eq!(calls(&fake, again)["msg"], "pve3 is out of service");
+}
+
+#[test]
+fn a_look_ahead_does_not_refuse_the_lock_of_a_backup_that_runs() {
+    let fake = with(&["lock: backup\n"]);
+    fake.machine().begin_task(7, "vzdump", "");
+    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args("present")), true)));
+    assert_eq!(foretold["report"], json!(["VM 201 migrates to pve1"]), "{foretold:?}");
+    assert_eq!(foretold["warnings"], json!(["pve3 waits for a backup"]));
+}
+
+#[test]
+fn replication_is_waited_for_before_and_during_the_migration() {
+    let fake = with(&["scsi0: local:201/a\n"]);
+    fake.write(JOBS, "local: 201-0\n\ttarget pve2\n");
+    fake.write(STATES, r#"{"201":{"local/pve2":{"last_sync":4000000000,"pid":9,"ptime":42}}}"#);
+    fake.machine().begin_process(9);
+    assert!(
+        calls(&fake, json!({"timeout": 5}))["msg"]
+            .as_str()
+            .unwrap()
+            .contains("replication job 201-0 did not end")
+    );
+    fake.machine().end_task(9);
+    let mut refusals = 0..3;
+    fake.on(move |_, cmd| {
+        cmd.line().starts_with("qm migrate").then(|| refusals.next())??;
+        failed("", "can't lock file '/var/lock/pve-manager/pve-migrate-201' - got timeout")
+    });
+    assert_eq!(call(&fake, args("present"))["moved"][0]["to"], "pve2");
+    assert_eq!(ran(&fake, "qm migrate").len(), 4);
+}
+
+#[test]
+fn migrations_may_take_longer_than_the_time_out() {
+    let fake = with(&["", ""]);
+    fake.on(|machine, cmd| {
+        if cmd.line().starts_with("qm migrate") {
+            assert!(cmd.is_timed_by_silence);
+            machine.clock += Duration::from_secs(7200);
+        }
+        None
+    });
+    assert_eq!(call(&fake, args("present"))["moved"].as_array().map(Vec::len), Some(2));
+}
+
+#[test]
+fn a_processor_that_does_not_do_sends_the_machine_to_the_next_node() {
+    let fake = with(&["cpu: Skylake-Server\n"]);
+    let said = "[pve1] kvm: Host doesn't support requested features";
+    fake.on(move |_, cmd| {
+        cmd.line().starts_with("qm migrate 201 pve1").then(|| failed(said, "migration problems"))?
+    });
+    assert_eq!(call(&fake, args("present"))["moved"][0]["to"], "pve2");
+    assert_eq!(call(&fake, args("absent"))["moved"][0]["to"], "pve2");
+}
+
+#[test]
+fn open_connections_move_along_where_both_nodes_can_do_that() {
+    for code in [0, 1] {
+        let fake = with(&["net0: virtio=1,bridge=vmbr0,firewall=1\n"]);
+        fake.write("/usr/libexec/qemu-server/dbus-vmstate", "");
+        fake.on(move |_, cmd| {
+            cmd.line().contains(" test -f ").then(|| Ok(Output { code: Some(code), ..Output::default() }))
+        });
+        call(&fake, args("present"));
+        assert_eq!(ran(&fake, "qm migrate")[0].ends_with("--with-conntrack-state"), code == 0);
+    }
+}
+
+#[test]
+fn disks_that_were_copied_on_the_way_out_are_copied_on_the_way_back() {
+    let fake = with(&["scsi0: local:201/a\n"]);
+    calls(&fake, json!({"local_disks": true}));
+    let record = fake.node().read("/etc/pve/priv/sddc-pve/maintenance/pve3.json").unwrap().unwrap();
+    // The same machine, as if it had come here from pve2.
+    let host = with(&["scsi0: local:201/a\n"]);
+    host.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
+    assert_eq!(calls(&host, json!({"node": "pve2", "state": "absent"}))["changed"], true);
+    assert_eq!(ran(&host, "qm migrate"), ["qm migrate 201 pve2 --online --with-local-disks"]);
+}
+
+#[test]
+fn a_failure_after_guests_have_moved_is_not_called_undone() {
+    let fake = with(&["", ""]);
+    fake.machine().guests.stuck = vec![202];
+    let result = call(&fake, args("present"));
+    assert!(
+        !result["msg"].as_str().unwrap().contains("undone") && result["rolled_back"] == false,
+        "{result:?}"
+    );
+    assert!(result["warnings"].to_string().contains("201 on pve1"));
+}
