@@ -88,6 +88,26 @@ pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
     (!kinds.is_empty()).then(|| Vec::from_iter(kinds.iter().map(words)).join("; "))
 }
 
+/// What is to be done about storages after a join: a node gets the cluster's list, in which each is for all nodes unless it says otherwise
+/// (pvecm(1), "Adding Nodes to the Cluster").
+pub fn storage_advice(name: &str, own: &Settings, cluster: &Settings) -> Vec<String> {
+    let only_in = |one: &Settings, other: &Settings| {
+        let names = one.keys().filter(|key| *key != INSTALLED[0] && !other.contains_key(*key));
+        Vec::from_iter(names.filter_map(|key| key.strip_prefix("storage "))).join(", ")
+    };
+    let (lost, new) = (only_in(own, cluster), only_in(cluster, own));
+    let lost = (!lost.is_empty()).then(|| {
+        format!("The data on {lost} stays. Add each again under Datacenter, Storage, restricted to {name}.")
+    });
+    let new = (!new.is_empty()).then(|| {
+        format!(
+            "{name} gets the cluster's storages {new}. If it lacks the disks for one, restrict that to the nodes that have them: \
+             \"pvesm set STORAGE --nodes NODES\"."
+        )
+    });
+    lost.into_iter().chain(new).collect()
+}
+
 fn listed(node: &Node) -> anyhow::Result<Settings> {
     let read = |file: &str| anyhow::Ok(node.read_bytes(&format!("/etc/pve/{file}"))?.unwrap_or_default());
     let mut found = Settings::new();
@@ -159,6 +179,17 @@ mod tests {
         fake.write("/etc/pve/user.cfg", "user:root@pam:1:0:::a@example.org:::\n");
         files.iter().for_each(|(file, text)| fake.write(&format!("/etc/pve/{file}"), text));
         fake
+    }
+
+    #[test]
+    fn storages_that_only_one_side_has_get_their_remedy() {
+        let with = |ids: [&str; 2]| Settings::from(ids.map(|id| (format!("storage {id}"), None)));
+        let advice = storage_advice("pve3", &with(["local", "fast"]), &with(["nas", "tank"]));
+        assert!(
+            advice[0].starts_with("The data on fast stays.") && advice[0].ends_with("restricted to pve3.")
+        );
+        assert!(advice[1].starts_with("pve3 gets the cluster's storages nas, tank."), "{advice:?}");
+        assert!(storage_advice("pve3", &with(["local", "nas"]), &with(["local", "nas"])).is_empty());
     }
 
     #[test]

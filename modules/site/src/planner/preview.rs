@@ -39,6 +39,9 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         lines.extend(
             lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {COPIES} on it.")),
         );
+        if let Some(primary) = primary {
+            lines.extend(belongings::storage_advice(name, &host.look.settings, &primary.look.settings));
+        }
     }
     lines
 }

@@ -76,7 +76,7 @@ fn guests(facts: &Facts, request: &Request) -> Option<Finding> {
         "guests",
         format!(
             "node \"{name}\" has guests ({unnamed}): migrate them\n  if it is lost: move their configuration from \
-             /etc/pve/nodes/{name} to another node's directory\n  or give it up, with a copy kept: name them in guests",
+             /etc/pve/nodes/{name} to another node's directory\n  or give it up, with a copy kept: name them in guests (pve_leave_guests of the playbooks)",
             name = request.name,
             unnamed = unnamed.join(", ")
         ),
@@ -201,11 +201,16 @@ fn ceph_services(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.listed.is_some() && !facts.replication.is_empty()).then_some(())?;
+    // Without the option a job goes only when its target was cleaned over ssh (PVE/Replication.pm, `replicate`).
+    let command = match facts.standing.online.contains(&request.name) {
+        true => "pvesr delete JOB",
+        false => "pvesr delete JOB --force",
+    };
     fault(
         "replication",
         format!(
-            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs (pvesr delete JOB), or ignore this and \
-             let them fail",
+            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs ({command}). If you ignore this, they fail, and \
+             a VM without a second job can no longer migrate",
             name = request.name,
             jobs = facts.replication.join(", ")
         ),

@@ -121,3 +121,12 @@ fn what_the_cluster_has_only_not_noticed_yet_is_worth_a_wait() {
     (facts.ha_placed, facts.guests) = (Vec::new(), vec![101]);
     assert!(!will_end(&facts, seconds(0)), "guests don't go by themselves");
 }
+
+#[test]
+fn a_job_to_a_node_that_is_off_goes_only_by_force() {
+    let mut facts = Facts { replication: vec!["100-0".into()], ..facts() };
+    let advice = |facts: &Facts| replication(facts, &request()).unwrap().finding;
+    assert!(advice(&facts).contains("(pvesr delete JOB --force)"));
+    facts.standing.online.insert(request().name);
+    assert!(advice(&facts).contains("(pvesr delete JOB)"));
+}
