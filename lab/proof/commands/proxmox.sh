@@ -14,6 +14,10 @@ typed 'pct move-volume ID DISK TO' ID=901 DISK=rootfs TO=typed; grep -q '^rootfs
 [ -e /srv/typed/images/901/subvol-901-disk-0.subvol/kept ]
 qm create 900 --scsi0 former:0.01
 typed 'qm disk move ID DISK TO' ID=900 DISK=scsi0 TO=typed; grep -q '^scsi0: typed:' /etc/pve/qemu-server/900.conf
+qm set 900 --kvm 0 --memory 64; qm start 900; qm suspend 900
+typed 'qm resume {}' {}=900; [ "$(qm status 900)" = 'status: running' ]
+qm stop 900
+typed 'pvesm set STORAGE --nodes NODES' STORAGE=former NODES="$(hostname)"; grep -q "nodes $(hostname)" /etc/pve/storage.cfg
 
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
 typed 'pvesr list'; says 901-0

@@ -133,11 +133,15 @@ pub enum Part {
 /// Keys of disks, each followed by a number.
 const DISKS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
 /// Keys that ask nothing of a node, without their numbers (`$confdesc` of PVE/QemuServer.pm and PVE/LXC/Config.pm).
-const HARMLESS: &str = "acpi affinity agent allow-ksm arch audio autostart balloon bios boot bootdisk cipassword citype ciupgrade ciuser \
-    cmode console cpulimit cpuunits debug description entrypoint env features freeze hotplug ipconfig keephugepages keyboard localtime \
-    machine meta migrate_downtime migrate_speed nameserver numa onboot ostype parent protection reboot rng running-nets-host-mtu \
-    runningcpu runningmachine scsihw searchdomain serial shares smbios smp snaptime spice_enhancements sshkeys startdate swap tablet \
-    tags tdf template timezone tty unprivileged usb vcpus vmgenid vmstate vmstatestorage watchdog";
+const HARMLESS: &[&str] = &[
+    "acpi affinity agent allow-ksm arch audio autostart balloon bios boot bootdisk cipassword citype",
+    "ciupgrade ciuser cmode console cpulimit cpuunits debug description entrypoint env features freeze",
+    "hotplug ipconfig keephugepages keyboard localtime machine meta migrate_downtime migrate_speed",
+    "nameserver numa onboot ostype parent protection reboot rng running-nets-host-mtu runningcpu",
+    "runningmachine scsihw searchdomain serial shares smbios smp snaptime spice_enhancements sshkeys",
+    "startdate swap tablet tags tdf template timezone tty unprivileged usb vcpus vmgenid vmstate",
+    "vmstatestorage watchdog",
+];
 /// What a virtual machine or a container gets when nothing is said.
 const MEMORY: u64 = 512;
 
@@ -236,7 +240,7 @@ pub fn parse(text: &str) -> GuestConfig {
                 config.devices.push(format!("{key}: {value}"))
             }
             "serial" if first.starts_with('/') => config.devices.push(format!("{key}: {value}")),
-            _ if HARMLESS.split(' ').any(|known| known == kind) => {}
+            _ if HARMLESS.iter().flat_map(|keys| keys.split(' ')).any(|known| known == kind) => {}
             _ => config.unknown.push(key.to_owned()),
         }
     }
@@ -563,7 +567,7 @@ mod tests {
     }
 
     #[test]
-    fn only_proxmox_ves_own_drive_of_cloud_init_is_made_anew() {
+    fn only_proxmox_ves_own_drive_of_cloud_init_is_made_again() {
         let config = parse(
             "ide0: local:iso/cloudinit-seed.iso,media=cdrom\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n",
         );

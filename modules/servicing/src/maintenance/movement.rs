@@ -90,10 +90,10 @@ fn judge(
         _ if request.paused.contains(&vmid) => {}
         // The last step of a migration has failed (PVE/QemuMigrate.pm, `phase3_cleanup`).
         _ => {
-            let said = guests::resume_on(node, to, vmid)?.tail();
+            let answer = guests::resume_on(node, to, vmid)?.tail();
             ensure!(
                 state()? == "running",
-                "{title} is on {to} with all its memory, but paused ({message} | {said}): do not restart it, but run \"qm resume \
+                "{title} is on {to} with all its memory, but paused ({message} | {answer}): do not restart it, but run \"qm resume \
                  {vmid}\" there"
             );
         }

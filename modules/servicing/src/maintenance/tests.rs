@@ -490,7 +490,7 @@ fn free_huge_pages_are_memory_for_who_takes_them() {
 }
 
 #[test]
-fn a_machine_goes_where_its_snippets_are_or_that_is_said() {
+fn a_machine_goes_where_its_snippets_are_or_gets_a_warning() {
     let mut facts = with(
         guest(1, "cicustom: user=local:snippets/u.yml\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n"),
         false,

@@ -204,14 +204,14 @@ module_defaults:
 export PROXMOX_VE_ENDPOINT='https://[fd00::1]:8006/'
 export PROXMOX_VE_API_TOKEN='opentofu@pve!api='"$(cat '/home/o'\''neil/opentofu.token')"
 export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
-# macOS ignores that. There, run once: security add-trusted-cert -p ssl "$SSL_CERT_FILE"
+# macOS ignores that: there, open this file in Keychain Access, and trust it for SSL.
 
 # ci: into the shell that runs Packer
 export PROXMOX_URL='https://[fd00::1]:8006/api2/json'
 export PROXMOX_USERNAME='ci@pve!api'
 export PROXMOX_TOKEN="$(cat '/home/o'\''neil/ci.token')"
 export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
-# macOS ignores that. There, run once: security add-trusted-cert -p ssl "$SSL_CERT_FILE"
+# macOS ignores that: there, open this file in Keychain Access, and trust it for SSL.
 "#;
     assert_eq!(result["usage"], usage);
 }
@@ -237,7 +237,7 @@ fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
 }
 
 #[test]
-fn who_would_refuse_the_authority_is_told_what_to_do() {
+fn clients_that_would_refuse_the_authority_get_a_remedy() {
     let fake = member();
     fake.write(
         "/etc/pve/pve-root-ca.pem",

@@ -26,7 +26,7 @@ pub(super) fn of(wanted: &ToolLogin, place: &Place<'_>) -> String {
     let token = access::token(name);
     // Go's `SystemCertPool` reads the variable everywhere else.
     let trusted = format!(
-        "export SSL_CERT_FILE={}\n# macOS ignores that. There, run once: security add-trusted-cert -p ssl \"$SSL_CERT_FILE\"",
+        "export SSL_CERT_FILE={}\n# macOS ignores that: there, open this file in Keychain Access, and trust it for SSL.",
         quoted(&authority)
     );
     let by_name = || serde_json::from_value(json!(name)).unwrap_or(Tool::Ansible);

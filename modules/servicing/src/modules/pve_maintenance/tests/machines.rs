@@ -184,9 +184,9 @@ fn migrations_may_take_longer_than_the_time_out() {
 #[test]
 fn a_processor_that_does_not_do_sends_the_machine_to_the_next_node() {
     let fake = with(&["cpu: Skylake-Server\n"]);
-    let said = "[pve1] kvm: Host doesn't support requested features";
+    let log = "[pve1] kvm: Host doesn't support requested features";
     fake.on(move |_, cmd| {
-        cmd.line().starts_with("qm migrate 201 pve1").then(|| failed(said, "migration problems"))?
+        cmd.line().starts_with("qm migrate 201 pve1").then(|| failed(log, "migration problems"))?
     });
     assert_eq!(call(&fake, args("present"))["moved"][0]["to"], "pve2");
     assert_eq!(call(&fake, args("absent"))["moved"][0]["to"], "pve2");
