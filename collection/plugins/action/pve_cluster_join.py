@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Keeps the role `cluster` from showing anything of a join twice. In other plays the result is the module's."""
+"""Keeps the role `cluster` from showing anything of a join twice. Other plays get the module's result."""
 
 from __future__ import annotations
 

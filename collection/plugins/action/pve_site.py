@@ -36,7 +36,7 @@ PHASES = ("resume", "ready", "form", "sources", "keep")
 def results(names: list[str], task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, str]:
     """Return what steps read of the results that each host that is still in the play has registered.
 
-    With `of_all` also of those that have left it, which are marked. As JSON: core would copy each value again.
+    With `of_all` also of those that have left it, marked so. As JSON: core would copy each value again.
     """
     found, left, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
     # A result has no templates, which core would look for in each value.
