@@ -157,6 +157,8 @@ pub fn settle_earlier(
     let title = journal.title();
     // What goes on gets as much time as it had: packages and guests may need it.
     let given = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
+    // It was cut off while its time did not count.
+    let given = if given >= run::LONGEST_WORK { timeout } else { given };
     let limit = if earlier.goes_on_after_a_crash { UNDO_TIME.max(given) } else { UNDO_TIME };
     unit::start_recovery(node, &journal, &Origin::of(node), limit)?;
     drop(lock);

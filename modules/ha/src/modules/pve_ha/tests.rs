@@ -207,3 +207,16 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
         assert_eq!(text(&state(&fake)), text(&wanted), "killed at {number}");
     }
 }
+
+#[test]
+fn nodes_to_avoid_are_not_given_to_a_manager_that_would_prefer_them() {
+    let (fake, _) = member();
+    let rule = json!({"name": "away", "resources": ["vm:100"], "nodes": ["pve2"], "affinity": "negative"});
+    let args = json!({"cluster_name": "oracle", "resources": ["vm:100"], "rules": [rule]});
+    let call = || fields(called(run, &fake.node(), &invocation(&MODULE, args.clone())));
+    assert!(call()["msg"].as_str().unwrap().contains("needs pve-manager 9.2.6, and pve1 has 9.1.10"));
+    let packages = fake.machine().read("/var/lib/dpkg/status");
+    fake.write("/var/lib/dpkg/status", packages.replace("9.1.10", "9.2.11"));
+    assert_eq!(call()["did"][1], "add rule away: vm:100 preferably not on pve2");
+    assert_eq!(call()["changed"], false);
+}

@@ -67,6 +67,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         if matches!(action, Action::Return { .. }) {
             crate::upgrade::ensure_not_under_way(node)?;
         }
+        // What was allowed on the way out holds on the way back.
+        if let Action::SendHome { to } = &action {
+            let record = Record::load(node, to)?.unwrap_or_default();
+            request.local_disks |= record.local_disks;
+            request.ignore.extend(record.ignore);
+        }
         Ok(())
     })?;
     if let Some(interim) = wait_for_tasks(&mut session, &args, &request, is_check)? {
@@ -74,7 +80,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let facts = session.look("look at the guests", |node| maintenance::look(node, &args.nodes, &action))?;
     // Before a node that is out of service already: who asks again is about to switch it off.
-    let plan = plan(&mut session, &facts, &mut request)?;
+    let plan = plan(&mut session, &facts, &request)?;
     session.warnings.extend(plan.warnings);
     request.stays = plan.stays;
     if session.look("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
@@ -111,10 +117,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     follow(session, &args, &own, &action, &id)
 }
 
-/// On the way back, what was allowed on the way out is added to the request.
-fn plan(session: &mut Session<'_>, facts: &Facts, request: &mut Request) -> Result<Plan, Failure> {
+fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<Plan, Failure> {
     let own = &facts.own;
-    match request.action.clone() {
+    match &request.action {
         Action::Leave => maintenance::plan(facts, request).map_err(|faults| {
             refusal(
                 session,
@@ -124,10 +129,7 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &mut Request) -> Resu
         }),
         Action::Return { .. } => Ok(Plan::default()),
         Action::SendHome { to } => session.look("plan the way back", |node| {
-            let record = Record::load(node, &to)?.unwrap_or_default();
-            request.local_disks |= record.local_disks;
-            request.ignore.extend(record.ignore);
-            Ok(maintenance::plan_return(facts, request, &to, &maintenance::guests_of(node, &to, own)?))
+            Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_of(node, to, own)?))
         }),
     }
 }
