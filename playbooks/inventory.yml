@@ -1,25 +1,46 @@
 ---
-# Writes an inventory to begin with, hosts.ini in the present directory; one that is there stays as it is.
-#   ansible-playbook sddc.pve.inventory
-- name: Write an inventory to begin with
+# Writes hosts.ini in the present directory: an example to begin with, or the inventory of a running cluster. One that is there stays
+# as it is.
+#   ansible-playbook sddc.pve.inventory [-e pve_from=ADDRESS]
+- name: Write an inventory
   hosts: localhost
   strategy: ansible.builtin.linear
-  connection: local
   gather_facts: false
-  become: false
   vars:
     __pve_file: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'hosts.ini'] | ansible.builtin.path_join }}"
+    # As ssh takes it: ADDRESS or USER@ADDRESS.
+    __pve_login: "{{ (['root'] + pve_from.split('@'))[-2:] }}"
   tasks:
+    - name: Name the member
+      ansible.builtin.add_host:
+        name: member
+        ansible_host: "{{ __pve_login[1] }}"
+        ansible_user: "{{ __pve_login[0] }}"
+        ansible_become: "{{ __pve_login[0] != 'root' }}"
+      changed_when: false
+      when: pve_from is defined
+
+    - name: Ask the member for its cluster
+      sddc.pve.pve_cluster_inventory_info:
+        user: "{{ __pve_login[0] }}"
+      delegate_to: member
+      register: __pve_cluster
+      when: pve_from is defined
+
     - name: Write hosts.ini
       ansible.builtin.copy:
-        src: "{{ playbook_dir }}/../inventory.example"
+        src: "{{ omit if pve_from is defined else playbook_dir ~ '/../inventory.example' }}"
+        content: "{{ __pve_cluster.inventory if pve_from is defined else omit }}"
         dest: "{{ __pve_file }}"
         mode: "0644"
         force: false
+      connection: local
+      become: false
       register: __pve_written
 
     - name: Show the next step
       ansible.builtin.debug:
         msg: >-
           {{ __pve_file }} {{ 'is written' if __pve_written is changed else 'was there already, and is unchanged' }}:
-          write your nodes into it, then run ansible-playbook -i hosts.ini sddc.pve.site --check --diff
+          {{ 'write your nodes into it' if pve_from is not defined else 'read it' if __pve_written is changed
+          else 'move it away and run this again' }}, then run ansible-playbook -i hosts.ini sddc.pve.site --check --diff

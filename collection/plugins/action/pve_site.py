@@ -30,7 +30,7 @@ OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
 # The fields of results that steps read.
 READ = ("share", "failed", "msg", "cause", "checks", "view", "looks")
 # Files of the role `cluster`, one of which a plan names.
-PHASES = ("resume", "ready", "form", "sources", "keep")
+PHASES = ("resume", "ready", "device", "form", "sources", "keep")
 
 
 def results(names: list[str], task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, str]:

@@ -34,6 +34,7 @@ mod ipv6;
 mod killed;
 mod leave;
 mod link_probe;
+mod links;
 mod machines;
 mod major;
 mod middle;
@@ -67,6 +68,7 @@ mod update;
 mod upgrade;
 mod votes;
 mod waves;
+mod with_guests;
 
 use std::time::Instant;
 
@@ -263,6 +265,26 @@ const SCENARIOS: &[Scenario] = &[
         name: "qdevice",
         what: "a quorum device votes for two nodes, is missed when it does not, and goes without a trace",
         run: qdevice::all,
+    },
+    Scenario {
+        name: "qdevice-grows",
+        what: "two nodes with a quorum device become four, three and two again, each in one run",
+        run: qdevice::grows,
+    },
+    Scenario {
+        name: "links",
+        what: "a cluster is written down, and its links are removed, moved and added without a new membership",
+        run: links::change,
+    },
+    Scenario {
+        name: "links-undone",
+        what: "a link that does not connect is refused, or undone without the controller",
+        run: links::undone,
+    },
+    Scenario {
+        name: "with-guests",
+        what: "nodes join with their running guests, once nothing collides",
+        run: with_guests::join,
     },
     Scenario {
         name: "two-node",

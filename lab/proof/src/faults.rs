@@ -238,6 +238,6 @@ mod tests {
         names.sort();
         names.dedup();
         assert_eq!(names.len(), count);
-        assert_eq!(count, 43 * 12 - 6);
+        assert_eq!(count, 61 * 12 - 6);
     }
 }

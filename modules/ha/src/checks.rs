@@ -173,8 +173,7 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     Finding::failed_if_any(
         &faults,
-        "give each node an address on a network of its own, and corosync a link there (pvecm(1), \"Adding Redundant Links To An \
-                  Existing Cluster\")",
+        "give each node an address on a network of its own, and corosync a link there (sddc.pve.links)",
     )
 }
 

@@ -2,9 +2,11 @@
 //! armed again when the work is over, when the time is up, at the next boot or when anybody asks. The node has set that up before anything
 //! is disarmed, and a mark in /etc/pve shows every member that it was this product.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::ensure;
+use formats::pmxcfs::Members;
 use host::paths::HA_DISARMED;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use operation::Deferred;
@@ -122,11 +124,41 @@ fn is_able(version: &str) -> bool {
 
 fn rest(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
     node.create_private_dir("/etc/pve/priv/sddc-pve")?;
-    node.write(HA_DISARMED, format!("{}\n", utc(expires)).as_bytes(), FileMode::Private)?;
+    let mut members = disarmed_members(node)?;
+    members.extend(online(node)?);
+    let mark = format!("{}\n{}\n", utc(expires), Vec::from_iter(members).join(" "));
+    node.write(HA_DISARMED, mark.as_bytes(), FileMode::Private)?;
     if !Manager::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "freeze"])?;
     }
     await_settled(node, deadline)
+}
+
+/// Members that were online when it was disarmed: the second line of the mark.
+fn disarmed_members(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    let mark = node.read(HA_DISARMED)?.unwrap_or_default();
+    Ok(mark.lines().skip(1).flat_map(str::split_whitespace).map(str::to_owned).collect())
+}
+
+fn online(node: &Node) -> anyhow::Result<Vec<String>> {
+    Ok(Members::parse(&node.read("/etc/pve/.members")?.unwrap_or_default())?.online())
+}
+
+/// Members with resources that went offline while it was disarmed. No watchdog has reset them, so their guests may still run: an
+/// armed manager would take their locks for proof of that reset, and start the guests a second time (PVE/HA/NodeStatus.pm, `fence_node`).
+fn unfenced(node: &Node) -> anyhow::Result<Vec<String>> {
+    if !Manager::read(node)?.is_disarmed() {
+        return Ok(Vec::new());
+    }
+    let (conf, online) = (observe::shared_conf(node)?.unwrap_or_default(), online(node)?);
+    let (resources, guests) = (Config::read(node)?.resources, observe::all_guests(node)?);
+    let has_resource = |name: &String| {
+        let mut own = guests.get(name).into_iter().flatten().map(|guest| guest.vmid.to_string());
+        own.any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recovered()))
+    };
+    let is_unfenced =
+        |name: &String| conf.node(name).is_some() && !online.contains(name) && has_resource(name);
+    Ok(disarmed_members(node)?.into_iter().filter(is_unfenced).collect())
 }
 
 /// A node may hold its watchdog for a moment after the manager counts it as disarmed (PVE/HA/LRM.pm, `work`).
@@ -183,6 +215,12 @@ fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         Ok(if has_quorum(node)? { Progress::Done(()) } else { Progress::Pending("there is none".to_owned()) })
     })?;
     if node.exists(HA_DISARMED) {
+        let unfenced = unfenced(node)?.join(", ");
+        ensure!(
+            unfenced.is_empty(),
+            "{unfenced} went offline without a watchdog, and may still run its guests: bring it back. Only if it is switched off, \
+             run \"ha-manager crm-command arm-ha\""
+        );
         // Also where it seems armed: the manager may be about to take up the command that disarms it.
         command(node, &["arm-ha"])?;
         deadline.wait(node, "high availability to be armed", LOOK, || {

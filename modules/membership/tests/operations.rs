@@ -52,6 +52,7 @@ fn join() -> Request {
         node: "pve2".into(),
         links: vec![LinkAddress { number: 0, address: "10.88.0.12".into(), priority: None }],
         nodes_before: 1,
+        with_guests: false,
         wait_for_api: true,
         how: How::Api {
             credential: None,

@@ -6,6 +6,6 @@ fn each_kind_is_known_once() {
     let mut names: Vec<&str> = operation::Kind::names().collect();
     names.sort_unstable();
     let stored =
-        "admit ceph ceph_upgrade create debian join maintenance remove reset update upgrade withdraw";
+        "admit ceph ceph_upgrade create debian join links maintenance remove reset update upgrade withdraw";
     assert_eq!(names.join(" "), stored);
 }

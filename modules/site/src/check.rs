@@ -72,7 +72,12 @@ pub(crate) fn again(step: &mut Step<'_>, part: &Part, is_outdated: bool) -> Resu
         ports: variables.pve_ports.clone(),
         method: Some(variables.checked_method().word()),
         ignore: variables.ignored_checks(),
-        skip: variables.skipped_checks(),
+        with_guests: part.with_guests,
+        skip: variables
+            .skipped_checks()
+            .into_iter()
+            .chain(plan.device.map(|_| "no-qdevice".to_owned()))
+            .collect(),
         only: check.left.clone().filter(|_| !is_outdated),
         report_only: true,
         ..step.defaults()?

@@ -6,11 +6,12 @@ use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::Finding;
 use host::Node;
 use membership::belongings::{self, Settings};
+use membership::guests::{Holdings, Luggage, packed};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::fields::{Fields, sharing};
-use super::plan::Key;
+use super::plan::{Key, Variables};
 use super::probe::{self, Measured};
 use super::step::Step;
 use super::{admit, check, claim};
@@ -28,6 +29,12 @@ pub(crate) struct Look {
     pub is_script_due: bool,
     /// What it has in /etc/pve: of a member, only what a new node may have too.
     pub settings: Settings,
+    /// What would come along with its guests, where it has any and is in no cluster.
+    pub luggage: Option<Luggage>,
+    /// What guests of others could collide with, where some are to come along.
+    pub holdings: Option<Holdings>,
+    /// It is a member whose guests are not all in the cluster yet.
+    pub has_guests_to_bring: bool,
     /// The checks that have not passed. This and the rest are known under the claim only.
     pub unmet: Vec<Finding>,
     pub measured: Option<Measured>,
@@ -56,14 +63,21 @@ fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failu
     // For the plays that follow.
     let mut info = json!(PublicFacts::from(facts.clone()));
     info["state"] = json!(facts.state);
+    let variables = args.variables.clone().unwrap_or_default();
+    let is_asked =
+        Variables::read(&variables).is_ok_and(|of| of.cluster.is_some_and(|of| !of.with_guests().is_empty()));
+    let has_guests = facts.state == ClusterState::Standalone && !facts.guests.is_empty();
     let mut result = sharing(Look {
+        luggage: has_guests.then(|| Luggage::of(node, &facts.node)).transpose()?,
+        holdings: (is_asked && facts.pmxcfs.mounted).then(|| Holdings::read(node)).transpose()?,
+        has_guests_to_bring: facts.state == ClusterState::Member && packed::is_there(node),
         settings: match facts.state {
             ClusterState::Standalone if facts.pmxcfs.mounted => belongings::settings(node)?,
             ClusterState::Member => belongings::common_settings(node)?,
             _ => Settings::new(),
         },
         facts,
-        variables: args.variables.clone().unwrap_or_default(),
+        variables,
         is_local: args.is_local,
         is_prepared: args.is_prepared,
         is_script_due: args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark)),

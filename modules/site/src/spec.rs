@@ -132,8 +132,12 @@ const EXAMPLES: &str = r#"- name: Gather the facts of the nodes for a plan
 const RETURNS: &[Ret] = &[
     Ret::new("document", Kind::Str, &["The plan, as JSON."])
         .returned("by steps that make or change the plan"),
-    Ret::new("phase", Kind::Str, &["What is next: V(resume), V(ready), V(form), V(sources) or V(keep)."])
-        .returned("with a plan"),
+    Ret::new(
+        "phase",
+        Kind::Str,
+        &["What is next: V(resume), V(ready), V(device), V(form), V(sources) or V(keep)."],
+    )
+    .returned("with a plan"),
     Ret::new("acts", Kind::Dict, &["The hosts that act in each step."]).returned("with a plan"),
     Ret::new("waves", Kind::List, &["As RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
         .elements(Kind::List)

@@ -1,5 +1,6 @@
 ---
 pve_join_method: brokered
+pve_join_with_guests: []
 pve_join_token_ttl: 3600
 pve_join_ssh_user: root
 pve_join_ssh_key: /etc/sddc-pve/admin/key

@@ -15,7 +15,7 @@ argument_specs:
     options:
       pve_primary:
         type: str
-        description: Name of the node that should create the cluster. Default is the only node that has guests, else the first of the group.
+        description: Name of the node that should create the cluster. Default is the only node with guests that does not take them along, else the first.
       pve_join_method:
         type: str
         choices: [brokered, ticket, token, ssh, auto, api, expect]
@@ -32,6 +32,13 @@ argument_specs:
             C(pvecm add), and restores the previous password. Refused where root has a second factor.
           - V(api) joins over the member's API with root's password, see O(pve_join_password).
           - V(expect) does so at a terminal of C(pvecm add), comparing the fingerprint that it shows before saying yes.
+      pve_join_with_guests:
+        type: list
+        elements: str
+        default: []
+        description: >-
+          Nodes that take their guests along when they join, separated by commas or in a list. The guests keep running. Any other
+          node that has guests is refused, unless it creates the cluster. Needs O(pve_join_method=brokered).
       pve_join_password:
         type: str
         no_log: true
@@ -76,8 +83,8 @@ argument_specs:
         default: false
         description: >-
           Whether high availability may be disarmed while quorum is at stake (M(sddc.pve.pve_ha_disarm)), as when the second node of a
-          cluster joins, or an interrupted join is undone. No guest is started elsewhere meanwhile. Without it, that is refused where high
-          availability is active.
+          cluster joins, a quorum device is taken out for a join, or an interrupted join is undone. No guest is started elsewhere
+          meanwhile. Without it, that is refused where high availability is active.
       pve_bridges:
         type: list
         elements: str

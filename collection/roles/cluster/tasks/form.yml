@@ -78,12 +78,14 @@
           any_errors_fatal: true
 
         - name: Join wave after wave
-          # No join has failed before the first wave.
-          ansible.builtin.include_tasks: "{{ 'wave.yml' if __pve_wave_index else 'join.yml' }}"
-          loop: "{{ __pve_plan.waves }}"
+          # No join has failed before the first wave. A quorum device goes before it, and is settled after the last one.
+          ansible.builtin.include_tasks: "{{ 'device' if not __pve_wave else 'wave' if __pve_wave_index else __pve_first_wave }}.yml"
+          loop: "{{ __pve_plan.waves + ([[]] if __pve_plan.device is defined else []) }}"
           loop_control:
             loop_var: __pve_wave
             index_var: __pve_wave_index
+          vars:
+            __pve_first_wave: "{{ 'pause' if __pve_plan.device is defined else 'join' }}"
       always:
         - name: Release the nodes
           sddc.pve.pve_site:

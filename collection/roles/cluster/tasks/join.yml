@@ -17,6 +17,7 @@
     links: "{{ __pve_entry.links }}"
     nodeid: "{{ __pve_entry.nodeid | default(omit) }}"
     votes: "{{ __pve_entry.votes | default(omit) }}"
+    with_guests: "{{ inventory_hostname in __pve_plan.with_guests }}"
     # What the member has sealed for this node.
     material: "{{ __pve_entry.material | default(omit) }}"
     credential: "{{ __pve_entry.credential | default(omit) }}"

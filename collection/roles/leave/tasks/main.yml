@@ -84,6 +84,12 @@
   when: inventory_hostname in __pve_leave_plan.separated
   any_errors_fatal: true
 
+- name: Check the QNetd host, which the quorum device needs again afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.qdevice
+    tasks_from: host
+  when: __pve_leave_plan.device == 'returns'
+
 - name: Let the nodes leave, while high availability is disarmed
   block:
     - name: Disarm high availability
@@ -96,12 +102,27 @@
       when: __pve_leave_plan.disarm
       any_errors_fatal: true
 
-    - name: Let one node after the other leave
-      ansible.builtin.include_tasks: node.yml
-      loop: "{{ __pve_leave_plan.turns }}"
-      loop_control:
-        loop_var: __pve_turn
-        label: "{{ __pve_turn.name }}"
+    - name: Let the nodes leave, while a quorum device is out
+      block:
+        - name: Take the quorum device out
+          ansible.builtin.include_role:
+            name: sddc.pve.qdevice
+            tasks_from: pause
+          when: __pve_leave_plan.device is string
+
+        - name: Let one node after the other leave
+          ansible.builtin.include_tasks: node.yml
+          loop: "{{ __pve_leave_plan.turns }}"
+          loop_control:
+            loop_var: __pve_turn
+            label: "{{ __pve_turn.name }}"
+      always:
+        - name: Set the quorum device up again where the nodes need one
+          ansible.builtin.include_role:
+            name: sddc.pve.qdevice
+            tasks_from: resume
+          # For nodes that join again, the role cluster does so afterwards.
+          when: __pve_leave_plan.device is string and not __pve_leave_returns | default(false)
   always:
     # Also what an earlier run has left that was cut off.
     - name: Arm high availability again

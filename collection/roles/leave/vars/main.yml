@@ -9,5 +9,5 @@ __pve_leave_unknown: >-
 
 # What came of separating the node whose turn it is. With a result, it has shown that its corosync is stopped.
 __pve_separation: "{{ hostvars[__pve_turn.host].__pve_left | default({}) if __pve_turn.host else {} }}"
-# In check mode it is still a member, which no member would take off the list.
-__pve_leave_is_pretended: "{{ ansible_check_mode and __pve_separation.changed | default(false) }}"
+# In check mode it is still a member, or the quorum device is still there, and no member would take it off the list.
+__pve_leave_is_pretended: "{{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string) }}"

@@ -8,7 +8,7 @@ argument_specs:
       - Members and QNetd host are reached over your own connections to them. Each member makes a key of its own, of which only
         the request for a certificate leaves it.
       - Everything is checked before the first change. A device that gives no vote in the end is removed again.
-      - Runs on the whole group. Remove the device before nodes join or leave, and set it up again afterwards.
+      - Runs on the whole group. The roles C(cluster) and C(leave) take the device out while nodes join or leave.
     options:
       pve_qdevice_state:
         type: str

@@ -47,6 +47,6 @@
   # run_once would end the play where it can't be reached.
   when:
     - __pve_qnetd in hostvars
-    - inventory_hostname == ansible_play_hosts | first
+    - inventory_hostname == ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.cluster.name') | first
   # That it is lost may be why the device goes.
   ignore_unreachable: true

@@ -1,13 +1,6 @@
 ---
-- name: Check that the QNetd host is named
-  ansible.builtin.assert:
-    that: __pve_qnetd in hostvars
-    fail_msg: >-
-      name the QNetd host: put a host that is not a member of the cluster into the group {{ pve_qdevice_group }} of the inventory, or
-      give the name of one with -e pve_qdevice_host=NAME
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
+- name: Check the QNetd host
+  ansible.builtin.import_tasks: host.yml
 
 - name: Check whether the cluster can have a quorum device
   sddc.pve.pve_qdevice:
@@ -21,18 +14,6 @@
   register: __pve_qdevice_look
   changed_when: ansible_check_mode and __pve_qdevice_look.changed | default(false)
   # All or none: nothing has changed yet.
-  any_errors_fatal: true
-
-- name: Check the QNetd host
-  sddc.pve.pve_qdevice:
-    cluster_name: "{{ cluster_name }}"
-    state: serving
-    will_install: "{{ pve_qdevice_install }}"
-  check_mode: true
-  delegate_to: "{{ __pve_qnetd }}"
-  run_once: true
-  register: __pve_qnetd_look
-  changed_when: ansible_check_mode and __pve_qnetd_look.changed | default(false)
   any_errors_fatal: true
 
 - name: Set it up where anything is missing

@@ -166,6 +166,14 @@ const CHANGES: &[Line] = &[
 #[cfg(test)]
 const ELSEWHERE: &[(&str, &str)] = &[
     ("ansible-playbook sddc.pve.inventory", "packages"),
+    ("ansible-playbook sddc.pve.inventory -e pve_from=10.10.1.21", "links"),
+    ("ansible-playbook -i hosts.ini sddc.pve.links --check --diff", "links"),
+    ("ansible-playbook -i hosts.ini sddc.pve.links", "links"),
+    (
+        "ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_with_guests=node2,node3 --check --diff",
+        "with-guests",
+    ),
+    ("ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_with_guests=node2,node3", "with-guests"),
     ("ansible-playbook sddc.pve.lab", "own-lab"),
     ("ansible-playbook -i lab.ini sddc.pve.check", "own-lab"),
     ("ansible-playbook sddc.pve.lab -e pve_lab_state=absent", "own-lab"),

@@ -38,6 +38,7 @@ const STOPS: &[Stop] = &[
     ("datacenter", three::datacenter),
     ("trust", three::trust),
     ("recover", three::recover),
+    ("links", three::links),
     ("rejoin", three::rejoin),
     ("maintenance", three::maintenance),
     // From here on pve3 is the host outside of the cluster that some playbooks need, and each task costs a third less.

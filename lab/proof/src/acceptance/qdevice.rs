@@ -1,5 +1,5 @@
 //! A quorum device for two nodes, with Debian's own corosync-qnetd and corosync-qdevice: set up, at work when a node is lost,
-//! missed when its host is, in the way of a join, removed without a trace. Proven with corosync's tools and NSS'.
+//! missed when its host is, taken out while nodes join or leave, removed without a trace. Proven with corosync's tools and NSS'.
 
 use std::fs;
 use std::path::PathBuf;
@@ -74,9 +74,6 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
 
     let three = [pair[0], pair[1], nodes[3]];
     let all = inventory(scene, "three", "qnetd", &three, host)?;
-    let run = scene.play("site.yml", "join-refused").inventory(all.clone()).run()?;
-    refused(&run, &["quorum device", "pve_qdevice_state=absent"])?;
-    same("config_version", &(version + 1), &scene.config_version(pair[0])?)?;
 
     start(&scene.lab, pair, OFTEN)?;
     let run = succeeded("qdevice.yml", "remove", &ABSENT)?;
@@ -91,6 +88,52 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     let run = scene.play("qdevice.yml", "odd").inventory(all).run()?;
     refused(&run, &["[odd-votes]", "3 nodes"])?;
     gone(scene, pair, host)
+}
+
+/// The first two never lose quorum.
+pub fn grows(scene: &Scene<'_>) -> Result<()> {
+    let nodes = scene.fresh(5)?;
+    let (pair, host) = (&nodes[..2], nodes[4]);
+    let play = |playbook: &str, label: &str, count: usize, args: &[&str]| -> Result<Run> {
+        let hosts = inventory(scene, label, "qnetd", &nodes[..count], host)?;
+        scene
+            .play(playbook, label)
+            .inventory(hosts)
+            .args(["-e", "pve_validate_stable_for=0"])
+            .args(args.iter().copied())
+            .succeed()
+    };
+    play("site.yml", "two", 2, &[])?;
+    play("qdevice.yml", "device", 2, &[])?;
+    let before = scene.untouched(&nodes)?;
+    let foretold = play("site.yml", "check", 3, &["--check", "--diff"])?;
+    ensure!(foretold.output.contains("algorithm: ffsplit"), "the preview does not show that the device goes");
+    scene.still(&before)?;
+
+    start(&scene.lab, pair, OFTEN)?;
+    let unnamed = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
+    refused(&scene.play("site.yml", "unnamed").inventory(unnamed).run()?, &["name the QNetd host"])?;
+    voting(scene, pair)?;
+    play("site.yml", "four", 4, &[])?;
+    voting(scene, &nodes[..4])?;
+    play("remove.yml", "two-left", 4, &["-e", "pve_remove=pve3,pve4"])?;
+    voting(scene, pair)?;
+
+    // As a run leaves it that is cut off before the first admission.
+    let paused = serde_json::json!({"cluster_name": crate::lab::CLUSTER, "state": "paused"});
+    for node in pair {
+        ensure!(
+            scene.task("paused", *node, "pve_qdevice", &paused, &[])?.is_success,
+            "the device was not paused"
+        );
+    }
+    play("site.yml", "resumed", 2, &[])?;
+    voting(scene, pair)?;
+    play("site.yml", "three", 3, &[])?;
+    scene.healthy(&nodes[..3])?;
+    gone(scene, &nodes[..3], host)?;
+    scene.sh(pair[0], "test ! -e /etc/pve/priv/sddc-pve/qdevice-paused")?;
+    proven(&scene.lab, pair).map(drop)
 }
 
 /// The other goes on alone, the device can't be taken from it, and the node comes back.
@@ -131,7 +174,9 @@ pub fn voting(scene: &Scene<'_>, pair: &[Node]) -> Result<()> {
         awaited(scene, *node, |text| {
             let rows = text.lines().filter(|line| line.contains("A,V,NMW")).count();
             let votes = ["Expected votes:", "Total votes:"].map(|key| value(text, key));
-            rows == pair.len() && votes == [Some("3"), Some("3")] && text.contains("Qdevice")
+            rows == pair.len()
+                && votes == [Some((pair.len() + 1).to_string().as_str()); 2]
+                && text.contains("Qdevice")
         })?;
     }
     Ok(())

@@ -22,6 +22,8 @@ use crate::wait;
 const TIMEOUT: u64 = 30;
 /// The playbook that a refusal names where commands for one node are not enough.
 const RECOVER: &str = "sddc.pve.recover";
+/// The guest that comes along.
+const GUEST: &str = "/etc/pve/local/lxc/300.conf";
 /// How far a clock jumps.
 const DAY: i64 = 86_400;
 
@@ -71,6 +73,7 @@ pub fn play(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
             let is_gone = controller.remove(&mut attempt, &cast.nodes[..2], cast.nodes[2], true)?;
             ensure!(is_gone, "who was reset can't be removed: {}", attempt.text());
         }
+        Operation::JoinGuests => _ = proof::sh(cast.lab, cast.on, &format!("rm {GUEST}"))?,
         Operation::Remove => {
             cast.lab.heal(cast.nodes[2], None)?;
             let (controller, mut attempt) = (Controller::new(cast.lab, PATIENCE), Attempt::default());
@@ -96,6 +99,14 @@ impl Cast<'_> {
             // To all others this is what a node without power is, and it need not boot afterwards.
             lab.cut(self.nodes[2], None)?;
             proof::are_quorate(lab, &self.nodes[..2], 2)?;
+        }
+        if operation == Operation::JoinGuests {
+            proof::sh(lab, self.on, &format!("echo 'hostname: {}' >{GUEST}", self.nonce))?;
+        }
+        if operation == Operation::Links {
+            let mut attempt = Attempt::default();
+            let is_ready = Controller::new(lab, PATIENCE).number_second_link(&mut attempt, &self.nodes, 2)?;
+            ensure!(is_ready, "the links without a fault: {}", attempt.text());
         }
         proof::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
         if let Some(joiner) = self.joiner() {
@@ -255,6 +266,10 @@ impl Cast<'_> {
             proof::is_in_backup(lab, joiner, &format!("own-{}", self.nonce))?;
         }
         match self.row.operation {
+            Operation::JoinGuests => {
+                let file = format!("nodes/{}/lxc/300.conf", self.on);
+                proof::is_there(lab, nodes[0], &file, &format!("hostname: {}", self.nonce))
+            }
             Operation::Reset => proof::is_in_copy(lab, nodes[2], "/var/lib/sddc-pve/resets", "etc/pve/nonce"),
             Operation::Remove => {
                 let file = format!("etc/pve/nodes/{}/pve-ssl.key", nodes[2]);
@@ -276,7 +291,7 @@ impl Cast<'_> {
     fn joiner(&self) -> Option<Node> {
         match self.row.operation {
             Operation::AdmitSecond | Operation::JoinSecond => Some(self.nodes[1]),
-            Operation::AdmitThird | Operation::JoinThird => Some(self.nodes[2]),
+            Operation::AdmitThird | Operation::JoinThird | Operation::JoinGuests => Some(self.nodes[2]),
             _ => None,
         }
     }

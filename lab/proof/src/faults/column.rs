@@ -91,7 +91,8 @@ impl Column {
         match operation {
             Operation::Remove => matches!(self, Self::NodeOff | Self::OtherOff | Self::LinkCut),
             Operation::AdmitThird => matches!(self, Self::NodeOff | Self::LinkCut),
-            Operation::JoinThird | Operation::Reset => self == Self::OtherOff,
+            Operation::JoinThird | Operation::JoinGuests | Operation::Reset => self == Self::OtherOff,
+            Operation::Links => false,
             _ => true,
         }
     }

@@ -78,11 +78,21 @@ impl<'l> Controller<'l> {
                 self.must(&mut attempt, nodes[0], "pve_cluster_create", args)?.is_some()
             }
             Operation::AdmitSecond | Operation::JoinSecond => self.join(&mut attempt, nodes[0], nodes[1])?,
-            Operation::AdmitThird | Operation::JoinThird => self.join(&mut attempt, nodes[0], nodes[2])?,
+            Operation::AdmitThird | Operation::JoinThird | Operation::JoinGuests => {
+                self.join(&mut attempt, nodes[0], nodes[2])?
+            }
+            Operation::Links => self.number_second_link(&mut attempt, nodes, 1)?,
             Operation::Reset => self.leave(&mut attempt, nodes[2], "leaving")?,
             Operation::Remove => self.remove(&mut attempt, &nodes[..2], nodes[2], false)?,
         };
         Ok(attempt)
+    }
+
+    /// Gives the link in the lab's second network this number.
+    pub fn number_second_link(&self, attempt: &mut Attempt, nodes: &[Node], number: u8) -> Result<bool> {
+        let host = |node: &Node| json!({ "host": node.name(), "links": [{ "number": number, "address": node.address(LINKS[1]) }] });
+        let args = json!({ "cluster_name": CLUSTER, "hosts": Vec::from_iter(nodes.iter().map(host)) });
+        Ok(self.must(attempt, nodes[0], "pve_cluster_links", args)?.is_some())
     }
 
     /// Separates a node.
@@ -146,7 +156,7 @@ impl<'l> Controller<'l> {
             }
             Answer::Unreachable(why) => return attempt.end(why),
         };
-        let mut args = json!({ "cluster_name": CLUSTER, "method": "brokered", "links": links(joiner) });
+        let mut args = json!({ "cluster_name": CLUSTER, "method": "brokered", "links": links(joiner), "with_guests": true });
         if !material.is_null() {
             args["material"] = material;
         }

@@ -13,6 +13,10 @@ pub enum Operation {
     AdmitThird,
     /// The third node joins.
     JoinThird,
+    /// It joins with a guest.
+    JoinGuests,
+    /// One of three members replaces a link by another.
+    Links,
     /// One of three members leaves, by its own connection; the other two go on.
     Reset,
     /// One of them removes it, while nothing is heard of it.
@@ -42,6 +46,24 @@ const JOIN: &[&str] = &[
     "wait for the API",
     "look from this side",
 ];
+const JOIN_GUESTS: &[&str] = &[
+    "take a snapshot",
+    "keep root's keys on this node",
+    "pack the guests' configurations",
+    "stop pve-cluster",
+    "back up and remove the database",
+    "place corosync's configuration",
+    "start corosync",
+    "start pve-cluster",
+    "wait for quorum",
+    "bring the guests into the cluster",
+    "pvecm updatecerts --force",
+    "restart the API",
+    "wait for the API",
+    "look from this side",
+];
+const LINKS: &[&str] =
+    &["add link 1", "prove it on every member", "remove link 2", "prove it on every member"];
 const RESET: &[&str] = &[
     "keep root's keys on this node",
     "keep a copy of /etc/pve",
@@ -55,12 +77,14 @@ const REMOVE: &[&str] =
 
 impl Operation {
     /// All of them, in the order of a cluster's life.
-    pub const ALL: [Operation; 7] = [
+    pub const ALL: [Operation; 9] = [
         Self::Create,
         Self::AdmitSecond,
         Self::JoinSecond,
         Self::AdmitThird,
         Self::JoinThird,
+        Self::JoinGuests,
+        Self::Links,
         Self::Reset,
         Self::Remove,
     ];
@@ -73,6 +97,8 @@ impl Operation {
             Self::JoinSecond => "join-second",
             Self::AdmitThird => "admit-third",
             Self::JoinThird => "join-third",
+            Self::JoinGuests => "join-guests",
+            Self::Links => "links",
             Self::Reset => "reset",
             Self::Remove => "remove",
         }
@@ -83,7 +109,8 @@ impl Operation {
         match self {
             Self::Create => "create",
             Self::AdmitSecond | Self::AdmitThird => "admit",
-            Self::JoinSecond | Self::JoinThird => "join",
+            Self::JoinSecond | Self::JoinThird | Self::JoinGuests => "join",
+            Self::Links => "links",
             Self::Reset => "reset",
             Self::Remove => "remove",
         }
@@ -95,6 +122,8 @@ impl Operation {
             Self::Create => CREATE,
             Self::AdmitSecond | Self::AdmitThird => ADMIT,
             Self::JoinSecond | Self::JoinThird => JOIN,
+            Self::JoinGuests => JOIN_GUESTS,
+            Self::Links => LINKS,
             Self::Reset => RESET,
             Self::Remove => REMOVE,
         }
@@ -105,7 +134,8 @@ impl Operation {
         match self {
             Self::Create => (0, 1),
             Self::AdmitSecond | Self::JoinSecond => (1, 2),
-            Self::AdmitThird | Self::JoinThird => (2, 3),
+            Self::AdmitThird | Self::JoinThird | Self::JoinGuests => (2, 3),
+            Self::Links => (3, 3),
             Self::Reset | Self::Remove => (3, 2),
         }
     }
@@ -113,9 +143,9 @@ impl Operation {
     /// Which of the group's nodes it runs on.
     pub fn runs_on(self) -> usize {
         match self {
-            Self::Create | Self::AdmitSecond | Self::AdmitThird | Self::Remove => 0,
+            Self::Create | Self::AdmitSecond | Self::AdmitThird | Self::Links | Self::Remove => 0,
             Self::JoinSecond => 1,
-            Self::JoinThird | Self::Reset => 2,
+            Self::JoinThird | Self::JoinGuests | Self::Reset => 2,
         }
     }
 
@@ -124,8 +154,8 @@ impl Operation {
         match self {
             Self::Create => None,
             Self::AdmitSecond | Self::Remove => Some(1),
-            Self::AdmitThird => Some(2),
-            Self::JoinSecond | Self::JoinThird | Self::Reset => Some(0),
+            Self::AdmitThird | Self::Links => Some(2),
+            Self::JoinSecond | Self::JoinThird | Self::JoinGuests | Self::Reset => Some(0),
         }
     }
 
@@ -134,7 +164,8 @@ impl Operation {
         match self {
             // A cluster of one has no quorum from the admission of its second node on until that is up: PVE's way.
             Self::Create | Self::AdmitSecond | Self::JoinSecond => &[],
-            Self::AdmitThird | Self::JoinThird | Self::Reset | Self::Remove => &[0, 1],
+            Self::AdmitThird | Self::JoinThird | Self::JoinGuests | Self::Reset | Self::Remove => &[0, 1],
+            Self::Links => &[1],
         }
     }
 }
@@ -176,8 +207,8 @@ mod tests {
         for operation in Operation::ALL {
             assert_ne!(Some(operation.runs_on()), operation.other(), "{operation:?}");
             let (before, after) = operation.members();
-            assert_eq!(before.abs_diff(after), 1, "{operation:?}");
+            assert_eq!(before.abs_diff(after), usize::from(operation != Operation::Links), "{operation:?}");
         }
-        assert_eq!(Row::all().len(), 6 + 2 * (2 + 12) + 6 + 3);
+        assert_eq!(Row::all().len(), 6 + 2 * (2 + 12) + 14 + 4 + 6 + 3);
     }
 }

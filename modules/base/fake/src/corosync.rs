@@ -87,12 +87,12 @@ impl Machine {
         Ok(text)
     }
 
-    /// `corosync-cfgtool -s`.
-    pub(super) fn cfgtool(&self) -> Result<String, &'static str> {
+    /// `corosync-cfgtool -s` on a member.
+    pub(super) fn cfgtool(&self, name: &str) -> Result<String, &'static str> {
         let (Some(quorum), Some(conf)) = (self.quorum(), self.corosync_conf()) else {
             return Err("Could not initialize corosync configuration API error 2\n");
         };
-        let own = conf.node(&self.hostname).unwrap_or_default();
+        let own = conf.node(name).unwrap_or_default();
         let mut text = format!("Local node ID {}, transport knet\n", own.nodeid);
         for (number, address) in &own.links {
             let _ = writeln!(text, "LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:");

@@ -15,7 +15,11 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
     let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
     match (cmd.program.as_str(), args.as_slice()) {
         ("corosync-quorumtool", ["-s"]) => Ok(tool(machine.quorumtool())),
-        ("corosync-cfgtool", ["-s"]) => Ok(tool(machine.cfgtool())),
+        ("corosync-cfgtool", ["-s"]) => Ok(tool(machine.cfgtool(&machine.hostname))),
+        ("ssh", [options @ .., "corosync-cfgtool", "-s"]) => {
+            let name = options.iter().find_map(|option| option.strip_prefix("HostKeyAlias="));
+            Ok(tool(machine.cfgtool(name.unwrap_or_default())))
+        }
         ("corosync-cfgtool", ["-R"]) => {
             machine.behind.clear();
             Ok(printed("Reloading corosync.conf...\nDone\n".to_owned()))

@@ -153,6 +153,8 @@ pub struct ClusterConfig {
     pub qdevice_host: Option<String>,
     /// Votes that it casts for this node's part of the cluster; `None` where corosync reports none.
     pub qdevice_votes: Option<u32>,
+    /// The host of a quorum device that was taken out while nodes join or leave, and is not back yet.
+    pub qdevice_paused: Option<String>,
     /// The file itself. It holds no secret: that is corosync's authkey.
     pub text: String,
 }

@@ -27,6 +27,7 @@ pub mod processor;
 pub mod replication;
 pub mod room;
 pub mod root_keys;
+pub mod section_config;
 pub mod sound_certificate;
 pub mod storages;
 pub mod timeouts;

@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use crate::section_config::{Section, sections};
+
 /// Types that are always shared (PVE/Storage/Plugin.pm, `@SHARED_STORAGE`, with those of earlier versions).
 const SHARED: [&str; 11] =
     ["iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "pbs", "glusterfs", "sheepdog"];
@@ -104,42 +106,14 @@ pub fn own_snippets(text: &str, node: &str) -> Vec<(String, String)> {
     own.filter_map(folder).collect()
 }
 
-/// A storage as the list has it.
-struct Section<'t> {
-    kind: &'t str,
-    id: &'t str,
-    text: &'t str,
-}
-
-fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
-    text.split("\n\n").filter_map(Section::read)
-}
-
 impl<'t> Section<'t> {
-    fn read(text: &'t str) -> Option<Self> {
-        let mut lines = text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#'));
-        let (kind, id) = lines.next()?.split_once(": ")?;
-        Some(Self { kind, id: id.trim(), text })
-    }
-
-    fn value(&self, key: &str) -> Option<&'t str> {
-        let mut properties = self.text.lines().filter(|line| line.starts_with([' ', '\t'])).map(str::trim);
-        properties
-            .find_map(|line| {
-                line.strip_prefix(key).filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t']))
-            })
-            .map(str::trim)
-    }
-
-    fn is_set(&self, key: &str) -> bool {
-        self.value(key).is_some_and(|value| value != "0")
-    }
-
-    fn is_shared(&self) -> bool {
+    /// Whether all nodes see the same on this storage.
+    pub fn is_shared(&self) -> bool {
         SHARED.contains(&self.kind) || self.is_set("shared")
     }
 
-    fn nodes(&self) -> Option<impl Iterator<Item = &'t str>> {
+    /// The nodes that this storage is restricted to.
+    pub fn nodes(&self) -> Option<impl Iterator<Item = &'t str>> {
         self.value("nodes").map(|nodes| nodes.split(',').map(str::trim))
     }
 

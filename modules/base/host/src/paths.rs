@@ -10,6 +10,8 @@ pub const NONCES: &str = "/etc/pve/priv/sddc-pve-seen";
 pub const MAINTENANCE: &str = "/etc/pve/priv/sddc-pve/maintenance";
 /// Says that high availability was disarmed by this product, and until when.
 pub const HA_DISARMED: &str = "/etc/pve/priv/sddc-pve/ha-disarmed";
+/// Names the host of a quorum device that was taken out while nodes join or leave.
+pub const QDEVICE_PAUSED: &str = "/etc/pve/priv/sddc-pve/qdevice-paused";
 /// Settings of Ceph that are changed while it is upgraded.
 pub const CEPH_UPGRADE: &str = "/etc/pve/priv/sddc-pve/ceph-upgrade.json";
 /// What is kept of each token, on every member.

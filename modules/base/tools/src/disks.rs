@@ -30,12 +30,7 @@ const SIGNATURES: Duration = Duration::from_secs(20);
 
 /// All disks that Proxmox VE would put an OSD on, or has.
 pub fn list(node: &Node, own: &str, limit: Duration) -> anyhow::Result<Vec<Disk>> {
-    let path = format!("/nodes/{own}/disks/list");
-    // Nothing of S.M.A.R.T. is needed, and a disk that fails may take long over it.
-    let args = ["get", &path, "--skipsmart", "1", "--output-format", "json"];
-    let output = node.run_ok(&Cmd::new("pvesh", args, limit))?;
-    let listed: Vec<Value> =
-        serde_json::from_str(output.stdout.trim()).context("pvesh prints no list of disks")?;
+    let listed = entries(node, own, limit)?;
     let named = named_by_guests(node, own)?;
     let mut disks = Vec::new();
     for entry in &listed {
@@ -52,6 +47,21 @@ pub fn list(node: &Node, own: &str, limit: Duration) -> anyhow::Result<Vec<Disk>
         disks.push(disk);
     }
     Ok(disks)
+}
+
+/// The lasting name of each disk with an OSD on any member; `None` for one of which Proxmox VE knows none.
+pub fn with_osds(node: &Node, member: &str, limit: Duration) -> anyhow::Result<Vec<Option<String>>> {
+    let listed = entries(node, member, limit)?;
+    let used = listed.iter().filter(|entry| !parse(entry).osds.is_empty());
+    Ok(used.map(|entry| entry["by_id_link"].as_str().map(str::to_owned)).collect())
+}
+
+fn entries(node: &Node, member: &str, limit: Duration) -> anyhow::Result<Vec<Value>> {
+    let path = format!("/nodes/{member}/disks/list");
+    // Nothing of S.M.A.R.T. is needed, and a disk that fails may take long over it.
+    let args = ["get", &path, "--skipsmart", "1", "--output-format", "json"];
+    let output = node.run_ok(&Cmd::new("pvesh", args, limit))?;
+    serde_json::from_str(output.stdout.trim()).context("pvesh prints no list of disks")
 }
 
 /// Refuses where an OSD seems to be on two disks. One of them is of another Ceph, and `pveceph osd destroy` would wipe both: it goes by

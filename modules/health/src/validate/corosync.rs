@@ -34,6 +34,14 @@ pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if let Some(host) = subject.cluster.qdevice_paused.as_ref().filter(|_| !subject.cluster.qdevice) {
+        return Finding::warned(
+            format!(
+                "the quorum device at {host} was taken out while nodes joined or left, and is not back yet"
+            ),
+            "run sddc.pve.site",
+        );
+    }
     if !subject.cluster.qdevice {
         return Finding::passed("no quorum device is configured");
     }

@@ -194,8 +194,8 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
         faults.push(NO_QUORUM.to_owned());
     }
     if standing.has_qdevice {
-        faults.push("a quorum device is configured: remove it (sddc.pve.qdevice -e pve_qdevice_state=absent), admit the nodes, set \
-             it up again"
+        faults.push("a quorum device is configured: sddc.pve.site takes it out while nodes join; else remove it first (sddc.pve.qdevice \
+             -e pve_qdevice_state=absent)"
                 .to_owned());
     }
     for line in &standing.unread {

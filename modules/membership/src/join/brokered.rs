@@ -11,14 +11,19 @@ use operation::snapshot::Snapshot;
 use tools::services;
 
 use super::finish::{self, Api};
-use super::{DATABASE, Request, backup, check, watch};
+use super::{DATABASE, Request, backup, check, ensure_no_guests, watch};
 use crate::credential::seal::Material;
+use crate::guests::packed;
 
 const SERVICE_TIME: Duration = Duration::from_secs(60);
 
 pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) -> anyhow::Result<()> {
     let material = Material::open(run.node, &request.node, sealed)?;
     check::material_faults(&material, &request.cluster_name, &request.links)?;
+    match request.with_guests {
+        true => packed::pack(run, &request.node)?,
+        false => ensure_no_guests(run.node, &request.node)?,
+    }
     run.step("stop pve-cluster", |run| {
         run.mark("pmxcfs", "stopped")?;
         services::systemctl(run.node, &["stop", "pve-cluster"], SERVICE_TIME)?;

@@ -17,7 +17,7 @@ use crate::admission::{self, Newcomer};
 use crate::credential::seal::Material;
 
 /// Every reason why this node can't join a cluster or be made into one; empty when it may.
-/// `ignores_guests`: the first node of a cluster keeps its guests.
+/// `ignores_guests`: it is the first node of a cluster, or takes its guests along.
 pub fn node_faults(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: bool) -> Vec<String> {
     let mut faults = Vec::new();
     let name = &facts.node;
@@ -30,8 +30,8 @@ pub fn node_faults(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: boo
     if !facts.guests.is_empty() && !ignores_guests {
         let ids: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         faults.push(format!(
-            "this node has guests ({}), whose configuration a join would replace by the cluster's: move them away or \
-             back them up and remove them",
+            "this node has guests ({}), whose configuration a join would replace by the cluster's: take them along \
+             (with_guests), or move them away",
             ids.join(", ")
         ));
     }

@@ -12,6 +12,7 @@ use tools::{names, services};
 
 use super::{logins, watch};
 use crate::belongings;
+use crate::guests::packed;
 
 /// How often PVE's certificate run is repeated: it loses races on /etc/pve/priv/authorized_keys with the other
 /// nodes, and then leaves a member without certificate.
@@ -34,7 +35,7 @@ pub(super) enum Api {
     Begun,
 }
 
-/// Whether a member has what the last step of PVE's own join leaves behind.
+/// Whether a member has its guests, and what the last step of PVE's own join leaves behind.
 pub fn is_complete(node: &Node, name: &str) -> bool {
     let own = format!("/etc/pve/nodes/{name}");
     // updatecerts writes the certificate first and the known hosts last (`updatecerts_and_ssh`); PVE 7 knows no
@@ -45,6 +46,7 @@ pub fn is_complete(node: &Node, name: &str) -> bool {
         .iter()
         .any(|other| other != name && node.exists(&format!("/etc/pve/nodes/{other}/ssh_known_hosts")));
     node.exists(&format!("{own}/pve-ssl.pem"))
+        && !packed::is_there(node)
         && (!has_others || node.exists(&format!("{own}/ssh_known_hosts")))
 }
 
@@ -83,8 +85,9 @@ fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {
     })
 }
 
-/// Gives the member its certificate and keys, and the API the new certificate.
+/// Gives the member its guests, certificate and keys, and the API the new certificate.
 pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Result<()> {
+    packed::unpack(run)?;
     let known_hosts = linked_known_hosts(run.node)?;
     // It shows no certificate, so it need not wait for one. Refused, it is asked again with the proxy.
     run.mark("api", "restarted")?;

@@ -34,6 +34,7 @@ use serde_json::{Value, json};
 use tools::sshd;
 
 use crate::credential::seal;
+use crate::guests::packed;
 use crate::reset;
 use crate::{admission, belongings, effects};
 use finish::Api;
@@ -76,6 +77,9 @@ pub struct Request {
     pub nodes_before: usize,
     /// Whether the join ends only when the API serves the new certificate.
     pub wait_for_api: bool,
+    /// Whether its guests come along.
+    #[serde(default)]
+    pub with_guests: bool,
     /// The way in.
     pub how: How,
 }
@@ -205,12 +209,17 @@ impl Operation for Request {
         }
         run.mark("nodes_before", &self.nodes_before.to_string())?;
         run.mark("cluster_name", &self.cluster_name)?;
+        if self.with_guests {
+            run.mark("with_guests", "yes")?;
+        }
         let api = if self.wait_for_api { Api::Awaited } else { Api::Begun };
         if !matches!(self.how, How::Finish) {
             run.step("take a snapshot", |run| {
                 let id = run.id().to_owned();
                 // Known before it is there, so that it goes whenever this is cut off.
                 run.mark("snapshot", &id)?;
+                // Of a node that has been reset since.
+                packed::discard(run.node)?;
                 let mut snapshot = Snapshot::begin(run.node, &id)?;
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;

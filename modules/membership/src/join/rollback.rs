@@ -12,6 +12,7 @@ use operation::snapshot::{self, Snapshot};
 use tools::{names, services, sshd};
 
 use super::{ACCESS_FILES, DATABASE, PVE_KEYS, SYSTEM_FILES, api, backup, finish, ssh};
+use crate::guests::packed;
 
 const SERVICE_TIME: Duration = Duration::from_secs(60);
 
@@ -20,13 +21,24 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let id = run.marked("snapshot").unwrap_or_default().to_owned();
     if id.is_empty() {
         // A node that was to be finished is a member still.
-        return Ok(run.marked("api").is_none());
+        return Ok(run.marked("api").is_none() && !packed::is_there(run.node));
     }
-    let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(true) };
-    // None has guests when it joins. Cut off long ago, it has lived on. The cluster's own files may list guests of a former node of this
-    // name, which are no reason to stay half a member.
+    if run.marked(packed::ARRIVING).is_some() {
+        run.warn("the node stays a member, since the cluster may have its guests: run this again to finish the join".to_owned());
+        snapshot::discard(run.node, &id)?;
+        return Ok(false);
+    }
+    let Some(snapshot) = Snapshot::open(run.node, &id)? else {
+        return packed::discard(run.node).map(|()| true);
+    };
+    // With other guests than it has packed, it was cut off long ago and has lived on. The cluster's own files may list guests of a former
+    // node of this name, which are no reason to stay half a member.
     let guests = observe::guests(run.node, &names::own_name(run.node)?)?;
-    if !guests.is_empty() && !run.node.exists(SHARED_CONF) {
+    let is_alone = !run.node.exists(SHARED_CONF);
+    let has_own_database = is_alone && packed::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
+    // Before they are packed, nothing of pmxcfs has changed.
+    let is_before_packing = run.marked("with_guests").is_some() && run.marked("pmxcfs").is_none();
+    if !guests.is_empty() && is_alone && !has_own_database && !is_before_packing {
         run.warn(format!(
             "the node has guests by now ({}), so it was left as it is",
             guests.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
@@ -41,7 +53,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let has_left_traces = [AUTHKEY, LOCAL_CONF].iter().any(|path| run.node.exists(path));
     let is_pmxcfs_touched =
         run.marked("pmxcfs").is_some() || (run.marked("pvecm").is_some() && has_left_traces);
-    if is_pmxcfs_touched {
+    if is_pmxcfs_touched && !has_own_database {
         // Cut off in its turn, this leaves pve-cluster stopped and none of those traces.
         run.mark("pmxcfs", "restored")?;
         restore_pmxcfs(run, &snapshot)?;
@@ -58,8 +70,9 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
         }
         Ok(((), ACCESS_FILES.join(", ")))
     })?;
-    // It holds keys, and has served: what is left can be had without it.
+    // They hold keys, and have served: what is left can be had without them.
     snapshot::discard(run.node, &id)?;
+    packed::discard(run.node)?;
     if is_pmxcfs_touched && run.marked("api").is_some() {
         finish::restart_api(run, &finish::UNITS)
             .context("everything is restored, but the API does not come back: restart pveproxy")?;

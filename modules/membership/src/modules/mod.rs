@@ -4,6 +4,7 @@ use ansible_module::Module;
 
 pub mod pve_cluster_create;
 pub mod pve_cluster_join;
+pub mod pve_cluster_links;
 pub mod pve_cluster_member;
 pub mod pve_cluster_plan_info;
 pub mod pve_cluster_recover;
@@ -28,6 +29,7 @@ pub static ON_NODES: &[&Module] = &[
     &pve_join_credential::MODULE,
     &pve_join_credential_info::MODULE,
     &pve_qdevice::MODULE,
+    &pve_cluster_links::MODULE,
     &pve_cluster_trust::MODULE,
     &pve_cluster_recover::MODULE,
     &pve_leave_plan_info::MODULE,

@@ -103,7 +103,8 @@ pub(super) fn advice(cluster: &Standing) -> Vec<String> {
     }
     if links == 1 {
         notes.push(
-            "one link: when its network fails every node loses quorum: give the nodes a second one on another network"
+            "one link: when its network fails every node loses quorum: give the nodes a second one on another network \
+             (sddc.pve.links)"
                 .to_owned(),
         );
     }

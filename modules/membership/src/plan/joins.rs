@@ -11,8 +11,9 @@ use observe::standing::Standing;
 
 use super::forecast::advice;
 use super::members::Cluster;
-use super::{Action, Decided, Decision, Forecast, Plan, Request, refusal};
+use super::{Action, Decided, Decision, Device, Forecast, Plan, Request, refusal};
 use crate::admission::{self, Newcomer};
+use crate::qdevice;
 
 /// Joins to a cluster that is there.
 pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut Decided, plan: &mut Plan) {
@@ -125,7 +126,10 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
             unended.join(", ")
         ));
     }
-    for node in in_order(request, &wave.standing, decided) {
+    let joiners = in_order(request, &wave.standing, decided);
+    let pauses_device = request.may_pause_device && wave.standing.has_qdevice && !joiners.is_empty();
+    let device_faults = if pauses_device { pause_device(request, &mut wave, plan) } else { Vec::new() };
+    for node in joiners {
         let Some(facts) = node.facts() else { continue };
         let newcomer = Newcomer {
             name: node.name.clone(),
@@ -136,7 +140,8 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
         if wave.is_full_for(&newcomer, request.wave_limit) {
             wave.end(plan);
         }
-        let mut faults = joiner_faults(node, facts, primary);
+        let mut faults = joiner_faults(request, node, facts, primary);
+        faults.extend(device_faults.iter().cloned());
         let is_undone = facts.is_in_transition() && may_lose_quorum;
         if facts.is_in_transition() {
             // The member, looked at a moment later, may have seen it come up: its join has yet to end.
@@ -204,6 +209,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
         wave.standing.pending.remove(&node.name);
         wave.standing.online.insert(node.name.clone());
         wave.nodes.push(newcomer);
+        plan.with_guests.extend(request.with_guests.contains(&node.name).then(|| node.name.clone()));
         let reason = match (facts.is_in_transition(), is_listed) {
             (true, _) => {
                 "an operation of an earlier run is unfinished: joining attaches to it or undoes it first"
@@ -214,6 +220,16 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
         decided.insert(node.name.clone(), Decision { action: Action::Join, reason: reason.to_owned() });
     }
     wave.end(plan);
+    let is_paused =
+        primary.facts().and_then(|facts| facts.cluster.as_ref()?.qdevice_paused.as_ref()).is_some();
+    if pauses_device || request.may_pause_device && is_paused && !plan.joins.is_empty() {
+        let (device, fate) = match qdevice::helps(&wave.standing.nodes) {
+            true => (Device::Returns, "and set up again afterwards"),
+            false => (Device::Goes, "and stays out: an odd number of nodes needs none"),
+        };
+        plan.notes.push(format!("the quorum device is taken out before the nodes join, {fate}"));
+        (plan.device, wave.standing.has_qdevice) = (Some(device), device == Device::Returns);
+    }
     plan.absent = wave.standing.absent();
     if !plan.absent.is_empty() && !plan.joins.is_empty() {
         plan.notes.push(format!(
@@ -225,6 +241,42 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
     plan.notes.extend(advice(&wave.standing));
     plan.notes.extend(timeouts::fault(&wave.conf, wave.conf.nodes().len()));
     plan.conf_after = wave.conf.render();
+}
+
+/// Goes on as with a cluster without its quorum device; returns what prevents taking it out.
+fn pause_device(request: &Request, wave: &mut Wave, plan: &mut Plan) -> Vec<String> {
+    let is_reached = |name: &&str| {
+        wave.before.online.contains(*name)
+            && request.nodes.iter().any(|node| node.name == *name && node.facts().is_some())
+    };
+    let names = wave.before.nodes.iter().map(|listed| listed.name.as_str());
+    let missing = Vec::from_iter(names.filter(|name| !is_reached(name))).join(", ");
+    let mut faults = Vec::new();
+    if !missing.is_empty() {
+        faults.push(format!(
+            "the quorum device is taken out for a join, which needs every member online and in this run: bring {missing} up, and \
+             use no --limit"
+        ));
+    }
+    if wave.conf.qdevice_host().is_none() {
+        faults.push("the cluster has a quorum device of another model than net: remove it first".to_owned());
+    }
+    if wave.ha.active && !request.may_disarm {
+        faults.push(
+            "high availability is active, and the quorum device is taken out for a join: run again with -e pve_ha_disarm=true"
+                .to_owned(),
+        );
+    }
+    if request.may_disarm && (wave.ha.active || !wave.ha.resources.is_empty()) {
+        plan.disarms = true;
+        plan.notes.push("high availability is disarmed until the joins are over".to_owned());
+    }
+    wave.conf.remove_qdevice();
+    wave.conf.increase_version();
+    for standing in [&mut wave.before, &mut wave.standing] {
+        (standing.has_qdevice, standing.options) = (false, wave.conf.quorum_options());
+    }
+    faults
 }
 
 /// Those that are admitted already first, since nobody else may be before they are up; then those that want a
@@ -243,14 +295,20 @@ fn in_order<'a>(request: &'a Request, standing: &Standing, decided: &Decided) ->
 }
 
 /// What of the node itself prevents its joining.
-fn joiner_faults(node: &WantedNode, facts: &NodeFacts, primary: &WantedNode) -> Vec<String> {
+fn joiner_faults(
+    request: &Request,
+    node: &WantedNode,
+    facts: &NodeFacts,
+    primary: &WantedNode,
+) -> Vec<String> {
     let mut faults = Vec::new();
-    if !facts.guests.is_empty() && !facts.is_in_transition() {
+    if !facts.guests.is_empty() && !facts.is_in_transition() && !request.with_guests.contains(&node.name) {
         let guests: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         faults.push(format!(
-            "it has guests ({}), and joining would replace their configuration: back them up and remove them, or let \
-             this node create the cluster",
-            guests.join(", ")
+            "it has guests ({}), and joining would replace their configuration: take them along with -e \
+             pve_join_with_guests={}, or let this node create the cluster",
+            guests.join(", "),
+            node.name
         ));
     }
     let major = |version: Option<&str>| version.and_then(tools::packages::major);

@@ -3,11 +3,27 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::{Context, anyhow};
+use formats::corosync_conf::MAX_LINK;
 use formats::facts::ClusterConfig;
 use formats::inventory::{WantedLink, WantedNode};
 use formats::network::Network;
+use serde_json::{Map, Value};
 
 use super::{Request, refusal};
+
+/// The networks of links as somebody has written them down.
+pub(crate) fn networks(written: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
+    let read = |(number, network): (String, Value)| {
+        let link = number.parse().ok().filter(|number| *number <= MAX_LINK);
+        let link = link.with_context(|| {
+            format!("option \"link_networks\" has link {number:?}: links are 0 to {MAX_LINK}")
+        })?;
+        let network = network.as_str().unwrap_or_default().parse();
+        Ok((link, network.map_err(|error| anyhow!("option \"link_networks\": link {link}: {error:#}"))?))
+    };
+    written.unwrap_or_default().into_iter().map(read).collect()
+}
 
 /// Gives each node its links; returns who has no address, or more than one, in a network.
 pub(super) fn choose(request: &mut Request, decided: &mut super::Decided) {
@@ -58,13 +74,13 @@ pub(super) fn missing_first(cluster: &ClusterConfig) -> Option<String> {
     (!links.is_empty() && !links.contains(&0)).then(|| {
         format!(
             "the cluster has no link 0, only {links:?}: it stays so, and new nodes join with the same links. To add link \
-             0, see \"Adding Redundant Links To An Existing Cluster\" in pvecm(1)"
+             0, set pve_link0 and run sddc.pve.links"
         )
     })
 }
 
 /// A link that the inventory gives an address stays as it is.
-fn links_of(node: &WantedNode, networks: &[(u8, Network)]) -> Result<Vec<WantedLink>, String> {
+pub(crate) fn links_of(node: &WantedNode, networks: &[(u8, Network)]) -> Result<Vec<WantedLink>, String> {
     let mut links: Vec<WantedLink> = node.links.clone().unwrap_or_default();
     // Link 0 on the node's address is what is taken where nothing is said.
     links.retain(|link| {

@@ -1,12 +1,16 @@
 //! The cluster as its members show it, and what becomes of nodes it lists already.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
+use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts, Quorum};
 use formats::inventory::WantedNode;
 use formats::network::is_same;
 
 use super::{Action, Decided, Decision, Request, refusal};
+
+const CHANGES_LINKS: &str = ". sddc.pve.links changes its links";
 
 /// The cluster that is there.
 pub(super) struct Cluster<'a> {
@@ -143,7 +147,10 @@ pub(super) fn decide(
         (Some(facts), _) if facts.is_in_transition() => return,
         (Some(facts), Some(listed)) if facts.cluster.is_some() => {
             if let Some(what) = difference(node, listed) {
-                notes.push(format!("{}: {what}: the cluster is left as it is", node.name));
+                let remedy = if has_links(node, listed) { "" } else { CHANGES_LINKS };
+                notes.push(format!("{}: {what}: the cluster is left as it is{remedy}", node.name));
+            } else if let Some(what) = other_priority(node, cluster.view) {
+                notes.push(format!("{}: {what}: the cluster is left as it is{CHANGES_LINKS}", node.name));
             }
             match facts.state {
                 ClusterState::Member if facts.fingerprint.is_none() && node.name != cluster.primary.name => {
@@ -215,17 +222,9 @@ fn not_quorate(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
 
 /// What the inventory says otherwise than the cluster.
 pub(super) fn difference(node: &WantedNode, listed: &ClusterNode) -> Option<String> {
-    let wanted = node.addresses();
-    let is_same_links = wanted.len() == listed.links.len()
-        && listed
-            .links
-            .iter()
-            .all(|(number, address)| wanted.get(number).is_some_and(|own| is_same(own, address)));
-    if !is_same_links {
-        return Some(format!(
-            "the cluster has it with links {:?}, the inventory with {wanted:?}",
-            listed.links
-        ));
+    if !has_links(node, listed) {
+        let (listed, wanted) = (&listed.links, node.addresses());
+        return Some(format!("the cluster has it with links {listed:?}, the inventory with {wanted:?}"));
     }
     if let Some(nodeid) = node.nodeid.filter(|nodeid| *nodeid != listed.nodeid) {
         return Some(format!(
@@ -235,4 +234,24 @@ pub(super) fn difference(node: &WantedNode, listed: &ClusterNode) -> Option<Stri
     }
     let votes = node.votes.filter(|votes| *votes != listed.votes)?;
     Some(format!("the cluster has it with {} votes, the inventory with {votes}", listed.votes))
+}
+
+/// A cluster that was made by hand may have names for addresses: the plan resolves none.
+fn has_links(node: &WantedNode, listed: &ClusterNode) -> bool {
+    let wanted = node.addresses();
+    let is_it = |own: &String, listed: &String| listed.parse::<IpAddr>().is_err() || is_same(own, listed);
+    wanted.len() == listed.links.len()
+        && listed
+            .links
+            .iter()
+            .all(|(number, address)| wanted.get(number).is_some_and(|own| is_it(own, address)))
+}
+
+fn other_priority(node: &WantedNode, cluster: &ClusterConfig) -> Option<String> {
+    let links = CorosyncConf::parse(&cluster.text).ok()?.links();
+    node.links().iter().find_map(|own| {
+        let listed = links.iter().find(|link| link.number == own.number)?.priority.unwrap_or(0);
+        let wanted = own.priority.filter(|wanted| *wanted != listed)?;
+        Some(format!("link {} has the priority {listed}, and {wanted} in the inventory", own.number))
+    })
 }

@@ -6,7 +6,7 @@
 
 mod forecast;
 mod joins;
-mod links;
+pub(crate) mod links;
 mod members;
 mod report;
 mod returning;
@@ -19,7 +19,7 @@ use formats::facts::{ClusterNode, ClusterState, NodeFacts, what_to_do};
 use formats::inventory::Described;
 use formats::inventory::{self, WantedNode};
 use formats::network::Network;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tools::packages;
 
 pub use forecast::{Forecast, Votes};
@@ -37,6 +37,16 @@ pub enum Action {
     None,
     /// It cannot take part as it is.
     Refuse,
+}
+
+/// A quorum device after the joins.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Device {
+    /// It is set up again.
+    Returns,
+    /// With an odd number of votes it would do harm.
+    Goes,
 }
 
 /// What one node does, and why.
@@ -65,6 +75,10 @@ pub struct Request {
     pub wave_limit: Option<usize>,
     /// Whether high availability may be disarmed while quorum is at stake.
     pub may_disarm: bool,
+    /// Nodes whose guests may come along.
+    pub with_guests: Vec<String>,
+    /// Whether a quorum device may be taken out while nodes join.
+    pub may_pause_device: bool,
 }
 
 /// The plan.
@@ -88,6 +102,10 @@ pub struct Plan {
     pub behind: Vec<String>,
     /// Whether high availability is to be disarmed until the nodes have joined.
     pub disarms: bool,
+    /// Nodes that join with their guests.
+    pub with_guests: Vec<String>,
+    /// What becomes of the quorum device, which is taken out before the nodes join.
+    pub device: Option<Device>,
     /// Lines of `quorum { }` that go before the nodes join.
     pub outgrown: Vec<String>,
     /// Votes and quorum before and after the creation and each wave.
@@ -134,7 +152,7 @@ pub fn plan(request: &Request) -> Plan {
     let mut decided = Decided::new();
     let mut request = request.clone();
     links::choose(&mut request, &mut decided);
-    let unknown = find_primary(&mut request).err();
+    let unknown = find_named(&mut request).err();
     let request = &request;
     let faults: Vec<String> = inventory::cluster_name_fault(&request.cluster_name)
         .into_iter()
@@ -197,16 +215,19 @@ pub fn peers(request: &Request, plan: &Plan) -> Vec<Described<ComparedFacts>> {
     plan.nodes.iter().filter(|node| !plan.absent.contains(&node.name)).map(peer).collect()
 }
 
-/// Gives the node that was preferred its own name, however it was called.
-fn find_primary(request: &mut Request) -> Result<(), String> {
-    let Some(asked) = &request.primary else { return Ok(()) };
+/// Gives the nodes that the request names their own names, however they were called.
+fn find_named(request: &mut Request) -> Result<(), String> {
     let clusters = request.nodes.iter().filter_map(|node| node.facts()?.cluster.as_ref());
     let cluster = clusters.into_iter().find(|cluster| cluster.name == request.cluster_name);
     let listed: Vec<ConfNode> =
         cluster.into_iter().flat_map(|cluster| cluster.nodes.iter().map(ClusterNode::listed)).collect();
-    let found = inventory::hosts::find(asked, &request.nodes, &listed);
-    request.primary =
-        Some(found.map_err(|reason| format!("the preferred first node (pve_primary): {reason}"))?);
+    let primary = request.primary.iter_mut().map(|name| (name, "the preferred first node (pve_primary)"));
+    for (name, what) in
+        primary.chain(request.with_guests.iter_mut().map(|name| (name, "pve_join_with_guests")))
+    {
+        *name = inventory::hosts::find(name, &request.nodes, &listed)
+            .map_err(|reason| format!("{what}: {reason}"))?;
+    }
     Ok(())
 }
 
@@ -302,12 +323,15 @@ fn is_creating(node: &WantedNode) -> bool {
     })
 }
 
-/// Who creates it already, the preferred node, else the only one that has guests (a joiner may have none), else the first.
+/// Who creates it already, the preferred node, else the only one that has guests and may not take them along, else the first.
 fn creator(request: &Request) -> Option<&WantedNode> {
     let creating = request.nodes.iter().find(|node| is_creating(node));
     let preferred =
         request.primary.as_ref().and_then(|wanted| request.nodes.iter().find(|node| node.name == *wanted));
-    let has_guests = |node: &&WantedNode| node.facts().is_some_and(|facts| !facts.guests.is_empty());
+    let has_guests = |node: &&WantedNode| {
+        node.facts().is_some_and(|facts| !facts.guests.is_empty())
+            && !request.with_guests.contains(&node.name)
+    };
     let with_guests = || {
         let mut found = request.nodes.iter().filter(has_guests);
         found.next().filter(|_| found.next().is_none())

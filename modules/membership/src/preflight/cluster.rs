@@ -138,9 +138,12 @@ pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::passed("no guests");
     }
     let list: Vec<String> = guests.iter().map(|guest| format!("{} ({})", guest.vmid, guest.kind)).collect();
+    if context.wanted.with_guests {
+        return Finding::passed(format!("its guests come along: {}", list.join(", ")));
+    }
     Finding::failed(
         format!("the node has guests: {}", list.join(", ")),
-        "back them up and remove them, or create the cluster on this node and let the others join",
+        "take them along (pve_join_with_guests, or with_guests of the modules), or create the cluster on this node",
     )
 }
 

@@ -47,8 +47,7 @@ pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {
         Some(true) => Finding::failed(
             "the cluster has a quorum device, whose votes are for the nodes that it was set up with: pvecm(1) says to remove \
              it before others join",
-            "remove it with sddc.pve.qdevice -e pve_qdevice_state=absent, let the nodes join, and set it up again with \
-             sddc.pve.qdevice",
+            "sddc.pve.site takes it out while nodes join; else remove it first with sddc.pve.qdevice -e pve_qdevice_state=absent",
         ),
         Some(false) => Finding::passed("no quorum device"),
         None => Finding::skipped("the node is not in a cluster"),

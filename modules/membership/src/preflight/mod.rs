@@ -64,6 +64,8 @@ pub struct Wanted {
     pub files: Vec<WantedFile>,
     /// The method by which nodes are to join, where that is known.
     pub method: Option<String>,
+    /// Whether this node takes its guests along.
+    pub with_guests: bool,
     /// Checks that are not to fail the whole.
     pub ignore: Vec<String>,
     /// Checks that only warn.

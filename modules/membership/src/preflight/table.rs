@@ -252,7 +252,7 @@ pub(super) const CHECKS: &[Check<Look>] = &[
     ),
     Check::guard(
         "no-guests",
-        "A node that joins has no guests: joining replaces its C(/etc/pve), and with it their configuration.",
+        "A node that joins has no guests, or takes them along: joining replaces its C(/etc/pve), and with it their configuration.",
         cluster::no_guests,
     ),
     Check::error(

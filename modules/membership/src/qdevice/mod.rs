@@ -13,9 +13,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use formats::corosync_conf::{ConfNode, CorosyncConf, LOCAL_CONF};
 use formats::facts::Service;
-use host::{Deadline, Node, Progress};
+use formats::votequorum::votes;
+use host::paths::QDEVICE_PAUSED;
+use host::{Deadline, FileMode, Node, Progress};
 use observe::gather;
 use operation::cluster_lock::{ClusterLock, OF_PVE};
 use tools::quorumtool::{self, QuorumStatus};
@@ -96,6 +98,17 @@ impl Facts {
         }
         conf
     }
+}
+
+/// Whether a device is of use to these nodes (pvecm(1), "QDevice").
+pub fn helps(nodes: &[ConfNode]) -> bool {
+    nodes.len().is_multiple_of(2) && votes(nodes).is_multiple_of(2)
+}
+
+/// Notes for all members that the device is to come back, before anything of it goes.
+pub fn note_pause(node: &Node, host: &str) -> anyhow::Result<()> {
+    node.create_private_dir("/etc/pve/priv/sddc-pve")?;
+    node.write(QDEVICE_PAUSED, format!("{host}\n").as_bytes(), FileMode::Private).map(drop)
 }
 
 /// Looks at a member.

@@ -11,7 +11,7 @@ use formats::votequorum::{Options, votes};
 use host::Node;
 use tools::lrm::DISARM;
 
-use super::{Facts, PORT, Request, UNIT, address};
+use super::{Facts, PORT, Request, UNIT, address, helps};
 
 /// Every reason against adding the device, or against what is left to do on this member.
 pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Finding>> {
@@ -45,7 +45,7 @@ pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::R
             );
             let (count, votes) = (nodes.len(), facts.conf.expected_votes());
             refuse_if(
-                count % 2 == 1 || votes % 2 == 1,
+                !helps(&nodes),
                 "odd-votes",
                 format!(
                     "the cluster has {count} nodes with {votes} votes. A quorum device helps only with an even \

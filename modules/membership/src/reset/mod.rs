@@ -236,6 +236,7 @@ fn forget_cluster(node: &Node, request: &Request) -> anyhow::Result<()> {
         remove_tree(node, path)?;
     }
     node.remove(paths::HA_DISARMED)?;
+    node.remove(paths::QDEVICE_PAUSED)?;
     filter(node, KEYS, |line| !is_key_of(line, others) && !root_keys::is_token(line))?;
     filter(node, KNOWN_HOSTS, |line| !is_host_line_of(line, others))?;
     Ok(())

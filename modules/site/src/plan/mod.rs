@@ -11,10 +11,12 @@ use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::{Described, WantedNode};
 use host::https::Fingerprint;
+use membership::plan::Device;
 use membership::preflight::Purpose;
 use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
 
+use crate::look::Look;
 pub(crate) use variables::{Cluster, Method, Prepare, Variables};
 
 /// The public half of the key that a node has made for its join, or why it has none.
@@ -38,6 +40,8 @@ pub(crate) struct Plan {
     pub is_probed: bool,
     /// corosync.conf has quorum options that go before nodes join.
     pub is_outgrown: bool,
+    /// The quorum device is taken out before the first wave.
+    pub device: Option<Device>,
     /// Who joins, in this order; the nodes of one wave together.
     pub waves: Vec<Vec<String>>,
     /// All nodes of the inventory.
@@ -62,6 +66,8 @@ pub(crate) enum Phase {
     Resume,
     /// Run the user's script or bring members back, then plan again.
     Ready,
+    /// Settle the quorum device that an earlier run has taken out, then plan again.
+    Device,
     /// Create the cluster, or join nodes.
     Form,
     /// Check that all nodes can have the package sources, then keep.
@@ -82,6 +88,8 @@ pub(crate) struct Part {
     pub unsettled: Option<Unsettled>,
     /// It was off while corosync.conf changed, and gets the cluster's.
     pub is_behind: bool,
+    /// Its guests come along when it joins.
+    pub with_guests: bool,
     pub preparation: Option<Preparation>,
     /// Checks that may fail until it is prepared.
     pub postponed: Vec<String>,
@@ -216,7 +224,11 @@ impl Standing {
 }
 
 impl Unsettled {
-    pub fn of(facts: &NodeFacts) -> Option<Self> {
+    pub fn of(look: &Look) -> Option<Self> {
+        let facts = &look.facts;
+        if look.has_guests_to_bring {
+            return Some(Self::Join);
+        }
         match facts.operation.as_ref()?.kind.as_str() {
             "join" => Some(Self::Join),
             "create" if facts.state == ClusterState::Member => Some(Self::Creation),

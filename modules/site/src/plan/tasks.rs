@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ansible_module::Failure;
 use health::validate::upper_checks;
+use membership::plan::Device;
 use membership::preflight::Purpose;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -17,6 +18,8 @@ struct Tasks<'a> {
     first: Option<&'a str>,
     primary: Option<&'a str>,
     waves: &'a [Vec<String>],
+    device: Option<Device>,
+    with_guests: Vec<&'a str>,
     has_failed_join: bool,
     needs_password: Vec<&'a str>,
     tries_password: Vec<&'a str>,
@@ -63,6 +66,8 @@ impl Plan {
             first: self.first().map(|part| part.host.as_str()),
             primary: self.primary().map(|part| part.host.as_str()),
             waves: &self.waves,
+            device: self.device,
+            with_guests: hosts(&|part| part.with_guests),
             has_failed_join: self.parts.iter().any(|part| part.failure().is_some()),
             needs_password: hosts(&Part::needs_password),
             tries_password: hosts(&|part| part.login().is_some()),

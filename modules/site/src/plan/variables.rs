@@ -86,6 +86,8 @@ pub(crate) struct Cluster {
     pub pve_join_ssh_user: String,
     pub pve_join_ssh_key: String,
     pub pve_join_host_keys: Option<Vec<String>>,
+    #[serde(default)]
+    pve_join_with_guests: Vec<String>,
     pub pve_join_wave: Option<usize>,
     pub pve_join_token_ttl: u64,
     pub pve_token_coefficient: Option<u32>,
@@ -111,6 +113,10 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    pub fn with_guests(&self) -> Vec<String> {
+        commas::split(&self.pve_join_with_guests)
+    }
+
     pub fn ignored_checks(&self) -> Vec<String> {
         commas::split(&self.pve_preflight_ignore)
     }

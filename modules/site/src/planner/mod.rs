@@ -1,6 +1,7 @@
 //! From the looks at all nodes to the plan, or to the reasons against it. Touches no node. Who creates the cluster and who joins it is
 //! decided in `membership::plan`.
 
+mod guests;
 mod hosts;
 mod parts;
 mod preview;
@@ -13,7 +14,7 @@ use membership::modules::pve_cluster_plan_info;
 use membership::plan::{Plan as Decided, Request};
 
 use super::fields::Fields;
-use super::plan::{Method, Part, Phase, Plan, Preparation, Unsettled};
+use super::plan::{Cluster, Method, Part, Phase, Plan, Preparation, Unsettled};
 use super::step::Step;
 use super::{check, probe};
 use hosts::Host;
@@ -28,6 +29,9 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let cluster_name = &first.variables.inventory.cluster_name;
     let (request, decided) = decide(step, &hosts, &nodes)?;
     spelling::refuse_lasting(&hosts, &decided)?;
+    // The files that guests change are shown once.
+    let diffs = guests::take_in(cluster_name, &hosts, &decided)?;
+    step.outcome.diff.extend(diffs.into_iter().filter(|_| earlier.is_none()));
     let mut shown = Vec::new();
     if earlier.is_none() && first.variables.cluster.is_some() {
         shown = preview::lines(cluster_name, &hosts, &decided);
@@ -50,7 +54,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         has_returned: earlier.is_some_and(was_behind),
         is_whole: hosts.len() == nodes.len(),
         is_unsettled: first.variables.cluster.is_some()
-            && hosts.iter().any(|host| Unsettled::of(&host.look.facts).is_some()),
+            && hosts.iter().any(|host| Unsettled::of(&host.look).is_some()),
     };
     let mut parts: Vec<Part> = hosts.iter().map(|host| situation.part(host)).collect();
     refuse_without_password(&parts)?;
@@ -78,6 +82,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         has_returned: situation.has_returned,
         is_creating: decided.is_creating(),
         is_probed: decided.has_joins() && !step.is_check && parts.len() > 1 && parts.iter().all(is_probed),
+        device: decided.device,
         is_outgrown: !decided.outgrown.is_empty(),
         absent: decided
             .absent
@@ -119,6 +124,12 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[WantedNode]) -> Result<(
         token_coefficient: cluster.pve_token_coefficient,
         link_networks: inventory.pve_links.clone(),
         wave_limit: if is_brokered { cluster.pve_join_wave } else { Some(1) },
+        with_guests: hosts
+            .iter()
+            .filter_map(|host| host.variables.cluster.as_ref())
+            .flat_map(Cluster::with_guests)
+            .collect(),
+        pause_qdevice: true,
         disarm_ha: cluster.pve_ha_disarm,
         fail_on_refuse: false,
     };
@@ -156,6 +167,8 @@ fn phase(situation: &Situation<'_>, parts: &[Part]) -> Phase {
         Phase::Ready
     } else if situation.decided.has_joins() {
         Phase::Form
+    } else if situation.is_device_paused() && !situation.is_check && is_new(Phase::Device) {
+        Phase::Device
     } else if parts.iter().filter_map(|part| part.preparation.as_ref()).any(Preparation::changes_sources) {
         Phase::Sources
     } else {

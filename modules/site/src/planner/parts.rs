@@ -53,7 +53,8 @@ impl Situation<'_> {
     pub fn part(&self, host: &Host) -> Part {
         let (decided, name) = (self.decided, &host.name);
         let (prepare, cluster) = (host.variables.node_prepare.as_ref(), host.variables.cluster.as_ref());
-        let is_prepared = host.look.is_prepared || self.passed.iter().any(|phase| *phase != Phase::Resume);
+        let is_prepared = host.look.is_prepared
+            || self.passed.iter().any(|phase| ![Phase::Resume, Phase::Device].contains(phase));
         // Check mode has only pretended to prepare it.
         let postponed = prepare
             .filter(|_| !is_prepared || self.is_check)
@@ -70,8 +71,9 @@ impl Situation<'_> {
                 .unwrap_or_else(|| WantedNode { name: name.clone(), ..WantedNode::default() }),
             variables: cluster.cloned(),
             standing: Standing::of(&host.look.facts),
-            unsettled: cluster.and_then(|_| Unsettled::of(&host.look.facts)),
+            unsettled: cluster.and_then(|_| Unsettled::of(&host.look)),
             is_behind: decided.behind.contains(name),
+            with_guests: decided.with_guests.contains(name),
             runs_script: preparation.is_some() && host.look.is_script_due,
             preparation,
             check: cluster.filter(|_| decided.has_joins()).map(|of| self.check(host, of, &postponed)),
@@ -81,6 +83,14 @@ impl Situation<'_> {
             join: cluster.filter(|_| decided.joins.contains(name)).map(|of| self.join(host, of)),
             patience: cluster.filter(|_| !(self.is_check && decided.has_joins())).map(|of| self.patience(of)),
         }
+    }
+
+    /// Whether the quorum device that an earlier run has taken out can be settled, which needs every member.
+    pub fn is_device_paused(&self) -> bool {
+        let mut clusters = self.hosts.iter().filter_map(|host| host.look.facts.cluster.as_ref());
+        self.is_whole
+            && self.decided.primary.is_some()
+            && clusters.any(|cluster| cluster.qdevice_paused.is_some())
     }
 
     fn node(&self, name: &str) -> Option<&WantedNode> {
@@ -122,6 +132,7 @@ impl Situation<'_> {
         // A DNS server that does not answer is not waited for where /etc/hosts is about to name every node.
         let manages_hosts = host.variables.node_prepare.as_ref().is_some_and(|of| of.pve_hosts_manage);
         skip.extend((manages_hosts && !postponed.is_empty()).then(|| "names-resolve".to_owned()));
+        skip.extend(self.decided.device.map(|_| "no-qdevice".to_owned()));
         // Nodes are not judged by what is half done; and in check mode nothing has changed since they were.
         let is_judged = self.is_check && self.passed.contains(&Phase::Ready);
         Check { is_due: !self.is_unsettled && !is_judged, skip, left: None }
@@ -130,8 +141,8 @@ impl Situation<'_> {
     fn join(&self, host: &Host, variables: &Cluster) -> Join {
         let method = variables.pve_join_method;
         let login = self.login(variables).filter(|_| method.needs_password());
-        // In check mode high availability is still armed, and the member would refuse.
-        if self.is_check && self.decided.disarms {
+        // In check mode high availability is still armed, or the quorum device is still there, and the member would refuse.
+        if self.is_check && (self.decided.disarms || self.decided.device.is_some()) {
             return Join { login, ..Join::default() };
         }
         let has_member = !(self.is_check && self.decided.is_creating());

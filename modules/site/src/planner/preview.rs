@@ -34,13 +34,25 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         lines.push(format!("  {name:name_width$}  {part:part_width$}  {}", links.join(", ")));
     }
     for host in hosts.iter().filter(|host| decided.joins.contains(&host.name)) {
-        let lost = belongings::lost(&host.look.settings, primary.map(|primary| &primary.look.settings));
-        let name = &host.name;
+        let (name, luggage) = (&host.name, host.look.luggage.as_ref());
+        lines.extend(
+            luggage.map(|luggage| {
+                format!("{name} takes along: {}. Its guests keep running.", luggage.describe())
+            }),
+        );
+        let left = luggage
+            .map_or_else(|| host.look.settings.clone(), |luggage| luggage.left_of(&host.look.settings));
+        let lost = belongings::lost(&left, primary.map(|primary| &primary.look.settings));
         lines.extend(
             lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {COPIES} on it.")),
         );
         if let Some(primary) = primary {
-            lines.extend(belongings::storage_advice(name, &host.look.settings, &primary.look.settings));
+            let of_cluster = luggage.map(|luggage| luggage.left_of(&primary.look.settings));
+            lines.extend(belongings::storage_advice(
+                name,
+                &left,
+                of_cluster.as_ref().unwrap_or(&primary.look.settings),
+            ));
         }
     }
     lines

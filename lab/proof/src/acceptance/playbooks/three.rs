@@ -83,6 +83,15 @@ pub(super) fn recover(visit: &Visit<'_>) -> Result<()> {
     visit.scene.sh(visit.nodes[1], "systemctl is-active pveproxy").map(drop)
 }
 
+pub(super) fn links(visit: &Visit<'_>) -> Result<()> {
+    let ranked = format!(
+        "pve_link0={},priority=9",
+        LINKS[0].subnet().replace(".0/24", ".1{{ inventory_hostname[3:] }}")
+    );
+    visit.play().args(["-e", &ranked]).succeed()?;
+    visit.prints(visit.nodes[2], "corosync-cmapctl totem.interface.0.knet_link_priority", "= 9")
+}
+
 /// corosync.conf has changed twice: for the node that left, and for the node that joined.
 pub(super) fn rejoin(visit: &Visit<'_>) -> Result<()> {
     let (scene, node) = (visit.scene, visit.nodes[2]);

@@ -45,7 +45,7 @@ pub fn by_number(links: &[LinkAddress]) -> BTreeMap<u8, String> {
 }
 
 impl Section {
-    fn drop_keys(&mut self, is_out: &dyn Fn(&str) -> bool) {
+    pub(super) fn drop_keys(&mut self, is_out: &dyn Fn(&str) -> bool) {
         self.entries.retain(|key, _| !is_out(key));
     }
 }

@@ -4,12 +4,14 @@
 
 mod check;
 mod edit;
+mod links;
 mod parse;
 mod render;
 
 use std::collections::BTreeMap;
 
 pub use edit::{LinkAddress, NewCluster, by_number};
+pub use links::{Links, WholeLink};
 pub use parse::ConfError;
 
 /// Where pmxcfs has the cluster's configuration.

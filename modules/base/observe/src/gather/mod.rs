@@ -275,6 +275,11 @@ fn cluster(
         qdevice: conf.has_qdevice(),
         qdevice_host: conf.qdevice_host().map(str::to_owned),
         qdevice_votes: None,
+        qdevice_paused: node
+            .read(host::paths::QDEVICE_PAUSED)
+            .ok()
+            .flatten()
+            .map(|host| host.trim().to_owned()),
         text,
     }
 }

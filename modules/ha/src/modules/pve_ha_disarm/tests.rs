@@ -203,3 +203,27 @@ fn killed_at_any_program_it_is_armed_again() {
         }
     }
 }
+
+#[test]
+fn it_stays_disarmed_while_a_member_that_may_run_its_guests_is_cut_off() {
+    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second()).unwrap();
+    let links = [(0, "10.88.0.13".to_owned())].into();
+    conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
+    for (home, is_armed) in [("pve3", false), ("pve2", true)] {
+        let fake = member();
+        fake.write("/etc/pve/corosync.conf", conf.render());
+        fake.write("/etc/corosync/corosync.conf", conf.render());
+        fake.write("/etc/pve/.vmlist", json!({"ids": {"100": {"node": home, "type": "qemu"}}}).to_string());
+        seen(&fake);
+        assert_eq!(call(&fake, "present")["changed"], true);
+        fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
+        seen(&fake);
+        let result = call(&fake, "absent");
+        assert_eq!(!is_disarmed(&fake), is_armed, "{result:?}");
+        assert_eq!(result["msg"].to_string().contains("pve3 went offline without a watchdog"), !is_armed);
+        fake.machine().online = None;
+        seen(&fake);
+        call(&fake, "absent");
+        assert!(!is_disarmed(&fake));
+    }
+}

@@ -125,6 +125,8 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
             Ret::new("qdevice_host", Kind::Str, &["The QNetd host that it asks; C(null) without one."]),
             Ret::new("qdevice_votes", Kind::Int, &["Votes that it casts for this node's part of the cluster, as \
                                                     corosync has it; C(null) where it reports none."]),
+            Ret::new("qdevice_paused", Kind::Str, &["The QNetd host of a device that was taken out while nodes join or \
+                                                     leave, and is not back yet; else C(null)."]),
             Ret::new("text", Kind::Str, &["corosync.conf itself. It holds no secret."]),
         ]),
         Ret::new("quorum", Kind::Dict, &["Votes; C(null) when corosync does not answer."])

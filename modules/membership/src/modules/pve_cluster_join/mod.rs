@@ -6,6 +6,7 @@ pub mod spec;
 pub mod token_file;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
+use formats::facts::ClusterState;
 use host::Node;
 use operation::Operation;
 use serde_json::{Value, json};
@@ -17,9 +18,10 @@ use tools::names;
 use crate::belongings::{self, COPIES, Settings};
 use crate::credential::seal;
 use crate::effects;
+use crate::guests::{Luggage, packed};
 use crate::join::{self, How, Request, is_complete, stopped_proof};
 use plan::Plan;
-use spec::{Args, State};
+use spec::{Args, Method, State};
 
 /// The module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
@@ -65,7 +67,21 @@ fn settle(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> 
     if let Some(text) = session.unsettled.take() {
         return Ok(session.outcome(true, text));
     }
-    let changed = session.attached.is_some() || !session.warnings.is_empty();
+    // Its join has failed when some of its guests were in the cluster already.
+    let has_guests_to_bring = session.facts.state == ClusterState::Member && packed::is_there(node);
+    if has_guests_to_bring && !is_check {
+        session.audit = args.audit;
+        session.perform(Request {
+            cluster_name: args.cluster_name.clone(),
+            node: session.facts.node.clone(),
+            links: Vec::new(),
+            nodes_before: 0,
+            wait_for_api: true,
+            with_guests: false,
+            how: How::Finish,
+        })?;
+    }
+    let changed = has_guests_to_bring || session.attached.is_some() || !session.warnings.is_empty();
     let name = &session.facts.node;
     let cluster = session.facts.cluster.as_ref().map(|cluster| &cluster.name);
     let msg = match cluster {
@@ -89,13 +105,18 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let mut links = links_or_own(args.links.clone(), &session.facts);
     let wait_for_api = args.wait_for_api;
     let what = format!("node {name:?} can't join cluster {cluster:?}");
-    let plan = plan::plan(&session.facts, &cluster, &links, is_complete(node, &name))
+    let with_guests = args.with_guests && !session.facts.guests.is_empty();
+    let plan = plan::plan(&session.facts, &cluster, &links, is_complete(node, &name), with_guests)
         .map_err(|faults| session.refusal(&what, &faults))?;
     if plan == Plan::Keep {
         let msg = format!("node {name:?} is a member of cluster {cluster:?}");
         let observed = seen(&session);
         return Ok(with_proof(session.outcome(session.attached.is_some(), msg), &observed));
     }
+    let luggage = match plan == Plan::Join && with_guests {
+        true => luggage(&mut session, &args, &what).map_err(|failure| with_stopped(node, &name, failure))?,
+        false => Luggage::default(),
+    };
     let (how, forecast) = match plan {
         Plan::Finish => (Some(How::Finish), entry::Forecast::default()),
         _ => entry::check(&mut session, is_check, args, &mut links, &what)
@@ -103,7 +124,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let own = match plan {
         Plan::Finish => Settings::new(),
-        _ => belongings::settings(node)?,
+        _ => luggage.left_of(&belongings::settings(node)?),
     };
     let diffs = |outcome: Outcome| match outcome.diff(forecast.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
@@ -126,11 +147,15 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         links,
         nodes_before: forecast.nodes_before,
         wait_for_api,
+        with_guests: !luggage.guests.is_empty(),
         how,
     };
     let result = session.perform(request).map_err(|failure| with_stopped(node, &name, failure))?;
     let msg = match plan {
         Plan::Finish => format!("node {name:?}, a member of {cluster:?} already, was completed"),
+        _ if with_guests => {
+            format!("node {name:?} joined cluster {cluster:?} with its {}", luggage.describe())
+        }
         _ => format!("node {name:?} joined cluster {cluster:?}"),
     };
     // It is a member, whether or not the cluster's settings can be read at this moment.
@@ -139,6 +164,16 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         .warnings
         .extend(lost.map(|lost| format!("{name} has lost by joining: {lost}. A copy is in {COPIES} on it")));
     Ok(with_proof(diffs(session.outcome(true, msg)), &result))
+}
+
+/// What comes along with the node's guests, unless something of the node itself prevents that.
+fn luggage(session: &mut Session<'_>, args: &Args, what: &str) -> Result<Luggage, Failure> {
+    let name = session.facts.node.clone();
+    let mut luggage = session.look("list what the guests need", |node| Luggage::of(node, &name))?;
+    if !matches!(args.method.value, Method::Brokered) {
+        luggage.faults.push("guests come along by the method brokered only: use that".to_owned());
+    }
+    if luggage.faults.is_empty() { Ok(luggage) } else { Err(session.refusal(what, &luggage.faults)) }
 }
 
 fn with_stopped(node: &Node, name: &str, failure: Failure) -> Failure {

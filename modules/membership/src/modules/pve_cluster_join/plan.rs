@@ -22,6 +22,7 @@ pub(super) fn plan(
     cluster_name: &str,
     links: &[LinkAddress],
     is_complete: bool,
+    with_guests: bool,
 ) -> Result<Plan, Vec<String>> {
     match &facts.cluster {
         Some(cluster) if cluster.name != cluster_name => Err(vec![format!(
@@ -36,7 +37,7 @@ pub(super) fn plan(
                 .to_owned(),
         ]),
         _ => {
-            let faults = check::node_faults(facts, links, false);
+            let faults = check::node_faults(facts, links, with_guests);
             if faults.is_empty() { Ok(Plan::Join) } else { Err(faults) }
         }
     }

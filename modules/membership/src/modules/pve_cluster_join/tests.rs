@@ -2,6 +2,7 @@
 //! that no secret is written down.
 
 mod credentials;
+mod guests;
 mod handover;
 mod issuing;
 mod logins;

@@ -3,13 +3,12 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
-use formats::corosync_conf::MAX_LINK;
 use formats::inventory::WantedNode;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
 
-use crate::plan::Request;
+use crate::plan::{Request, links};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -21,7 +20,7 @@ pub struct Args {
     #[option(options = &NODE)]
     pub nodes: Vec<WantedNode>,
     /// Name of the node that should create the cluster, or of the member that should admit the others. When not given,
-    /// the only node with guests creates it (a node that joins may have none), else the first; and the first quorate
+    /// the only node with guests that is not in O(with_guests) creates it, else the first; and the first quorate
     /// member admits.
     pub primary: Option<String>,
     /// C(totem.token_coefficient) of a new cluster in milliseconds, for the preview of corosync.conf. When not given,
@@ -35,6 +34,13 @@ pub struct Args {
     /// first. Else such a join is refused where high availability is active.
     #[option(default = false)]
     pub disarm_ha: bool,
+    /// Nodes that may bring their guests along: O(sddc.pve.pve_cluster_join#module:with_guests).
+    #[option(default = [])]
+    pub with_guests: Vec<String>,
+    /// Whether a quorum device may be taken out while nodes join: O(sddc.pve.pve_qdevice#module:state=paused). Else their
+    /// joins are refused.
+    #[option(default = false)]
+    pub pause_qdevice: bool,
     /// The most nodes that may join together: V(1) for methods by which only one node can join at a time. As many as
     /// quorum allows when not given.
     #[option(range = 1..=1024)]
@@ -48,25 +54,14 @@ impl TryFrom<Args> for Request {
     type Error = Failure;
 
     fn try_from(args: Args) -> Result<Self, Failure> {
-        let mut link_networks = Vec::new();
-        for (number, network) in args.link_networks.unwrap_or_default() {
-            let number = number.parse().ok().filter(|number| *number <= MAX_LINK).ok_or_else(|| {
-                Failure::new(format!(
-                    "option \"link_networks\" has link {number:?}: links are 0 to {MAX_LINK}"
-                ))
-            })?;
-            let text = network.as_str().unwrap_or_default();
-            let network = text.parse().map_err(|error| {
-                Failure::new(format!("option \"link_networks\": link {number}: {error:#}"))
-            })?;
-            link_networks.push((number, network));
-        }
         Ok(Self {
             cluster_name: args.cluster_name,
             nodes: args.nodes,
             primary: args.primary,
             token_coefficient: args.token_coefficient,
-            link_networks,
+            link_networks: links::networks(args.link_networks)?,
+            with_guests: args.with_guests,
+            may_pause_device: args.pause_qdevice,
             wave_limit: args.wave_limit,
             may_disarm: args.disarm_ha,
         })

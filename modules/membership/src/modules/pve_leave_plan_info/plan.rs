@@ -1,13 +1,15 @@
 //! Who separates itself, which member removes it, and which refusals do not apply.
 
 use anyhow::{Context, ensure};
-use formats::facts::{ClusterConfig, ClusterState};
+use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
 use formats::inventory::WantedNode;
 use serde::Serialize;
 use serde_json::{Value, json};
 use shell::commas;
 
 use super::spec::Args;
+use crate::plan::Device;
+use crate::qdevice;
 
 const CEPH: &str = "ceph-services";
 const STORAGES: &str = "shared-storages";
@@ -29,6 +31,7 @@ pub(super) struct Plan {
     foreseen: Vec<&'static str>,
     removal_ignores: Vec<String>,
     separation_ignores: Vec<&'static str>,
+    device: Option<Device>,
     disarm: bool,
     lifetime: u64,
 }
@@ -80,6 +83,15 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     // The others keep quorum: only a node that leaves could reset itself.
     let leaving = args.nodes.iter().filter(|node| leavers.contains(&node.name));
     let is_armed = leaving.filter_map(WantedNode::facts).any(|facts| facts.ha.active);
+    let device = device(args, cluster, &leavers)?;
+    let is_armed = is_armed
+        || device.is_some() && args.nodes.iter().filter_map(WantedNode::facts).any(|of| of.ha.active);
+    ensure!(
+        device.is_none() || !is_armed || args.disarm,
+        "high availability is active, and the quorum device is taken out while nodes leave: run again with -e pve_ha_disarm=true"
+    );
+    let mut foreseen = if all_separate { SETTLED_BY_SEPARATION.to_vec() } else { Vec::new() };
+    foreseen.extend(device.map(|_| "qdevice"));
     let listed = cluster.nodes.iter().map(|node| node.name.clone());
     Ok(Plan {
         separated: turns.iter().filter_map(|turn| turn.host.clone()).collect(),
@@ -87,13 +99,42 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         members: members.iter().map(|(node, _)| host_of(node)).collect(),
         staying: listed.filter(|name| !leavers.contains(name)).collect(),
         lost,
-        foreseen: if all_separate { SETTLED_BY_SEPARATION.to_vec() } else { Vec::new() },
+        foreseen,
+        device,
         removal_ignores,
         separation_ignores: separation.into_iter().filter(|(_, is_so)| *is_so).map(|(id, _)| id).collect(),
         disarm: args.disarm && is_armed,
         // Each node is separated, then removed.
         lifetime: lifetime(2 * args.timeout * leavers.len() as u64),
     })
+}
+
+/// What becomes of a quorum device, which is taken out first. It stays, and so refuses the removal, where the others need its vote.
+fn device(args: &Args, cluster: &ClusterConfig, leavers: &[String]) -> anyhow::Result<Option<Device>> {
+    let (leaving, staying): (Vec<_>, Vec<_>) =
+        cluster.nodes.iter().partition(|node| leavers.contains(&node.name));
+    let online = || cluster.nodes.iter().filter(|node| node.online == Some(true));
+    let first = leavers.first();
+    let left: u32 = online().filter(|node| Some(&node.name) != first).map(|node| node.votes).sum();
+    let has_majority = 2 * left > cluster.nodes.iter().map(|node| node.votes).sum();
+    let makes_way =
+        cluster.qdevice_host.is_some() && !leaving.is_empty() && staying.len() > 1 && has_majority;
+    // An earlier run may have taken it out.
+    if !makes_way && cluster.qdevice_paused.is_none() {
+        return Ok(None);
+    }
+    let has_answered =
+        |name: &&str| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
+    let silent = Vec::from_iter(online().map(|node| node.name.as_str()).filter(|name| !has_answered(name)));
+    ensure!(
+        silent.is_empty(),
+        "the quorum device is taken out while nodes leave, which needs {} in this run: make every member reachable, and use no \
+         --limit",
+        silent.join(", ")
+    );
+    let after = if args.returns { cluster.nodes.iter().collect() } else { staying };
+    let helps = qdevice::helps(&Vec::from_iter(after.into_iter().map(ClusterNode::listed)));
+    Ok(Some(if helps { Device::Returns } else { Device::Goes }))
 }
 
 /// Seconds for which high availability is disarmed, for work that may take so many.

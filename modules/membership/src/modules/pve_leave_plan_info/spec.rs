@@ -66,6 +66,13 @@ const TABLE: Spec = Spec {
         names("foreseen", &["Refusals of the removal that end with the separation."]),
         names("removal_ignores", &["Refusals that M(sddc.pve.pve_cluster_member) ignores."]),
         names("separation_ignores", &["Refusals that M(sddc.pve.pve_cluster_reset) ignores."]),
+        Ret::new(
+            "device",
+            Kind::Str,
+            &[
+                "Where a quorum device is taken out first: V(returns) if it is set up again, else V(goes). Otherwise C(null).",
+            ],
+        ),
         Ret::new("disarm", Kind::Bool, &["Whether high availability is disarmed first."]),
         Ret::new("lifetime", Kind::Int, &["Seconds for which it is disarmed at most."]),
     ],

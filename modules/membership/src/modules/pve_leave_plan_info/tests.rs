@@ -91,3 +91,21 @@ fn who_must_be_reachable_is_refused_when_silent() {
     let refused = call(&nodes(), json!({"leave": ["pve3", "pve4"], "reachable": true}));
     assert_eq!(refused["msg"], "pve4 can't be reached, and nothing has changed");
 }
+
+#[test]
+fn a_quorum_device_makes_way_where_the_others_have_a_majority_without_it() {
+    let mut nodes = nodes();
+    for node in &mut nodes.as_array_mut().unwrap()[..3] {
+        let cluster = &mut node["info"]["cluster"];
+        cluster["qdevice_host"] = json!("10.88.0.30");
+        (0..3).for_each(|index| cluster["nodes"][index]["online"] = json!(true));
+    }
+    let device = |nodes: &Value, args: Value| call(nodes, args).get("device").cloned().unwrap_or_default();
+    assert_eq!(device(&nodes, json!({"leave": ["pve4"]})), "goes");
+    assert_eq!(device(&nodes, json!({"leave": ["pve4", "pve3"]})), "returns");
+    assert_eq!(device(&nodes, json!({"leave": ["pve3"]})), Value::Null);
+    assert_eq!(call(&nodes, json!({"leave": ["pve4"]}))["foreseen"], json!(["qdevice"]));
+    nodes[1]["info"]["ha"] = json!({"active": true, "resources": []});
+    assert!(call(&nodes, json!({"leave": ["pve4"]}))["msg"].to_string().contains("pve_ha_disarm=true"));
+    assert_eq!(call(&nodes, json!({"leave": ["pve4"], "disarm": true}))["disarm"], true);
+}

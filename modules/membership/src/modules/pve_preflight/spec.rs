@@ -30,6 +30,9 @@ pub struct Args {
     /// The method by which nodes should join, as O(sddc.pve.pve_cluster_join#module:method) or the role has it: some
     /// settings matter to some methods only.
     pub method: Option<String>,
+    /// Whether the node takes its guests along when it joins: O(sddc.pve.pve_cluster_join#module:with_guests).
+    #[option(default = false)]
+    pub with_guests: bool,
     /// Bridges that must be there and up.
     #[option(default = ["vmbr0"])]
     pub bridges: OrDefault<Vec<String>>,
@@ -70,6 +73,7 @@ impl From<Args> for Wanted {
             packages: args.packages,
             files: args.files,
             method: args.method,
+            with_guests: args.with_guests,
             ignore: args.ignore,
             skip: args.skip,
             only: args.only,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::finding::Finding;
+use host::paths::QDEVICE_PAUSED;
 use host::{Deadline, Node};
 use serde_json::{Map, Value};
 use shell::audit::{self, Audit, Entry};
@@ -63,8 +64,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         match run.state {
             State::Serving => run.serve(),
             State::Forgotten => run.forget(),
-            State::Absent => run.take_down(),
-            State::Requested | State::Present => run.set_up(),
+            State::Paused => run.take_down(),
+            State::Requested => run.set_up(),
+            State::Absent => run.take_down().and_then(|outcome| run.end_pause(outcome)),
+            State::Present => run.set_up().and_then(|outcome| run.end_pause(outcome)),
         }
     });
     let came = came.or_else(|error| {
@@ -158,7 +161,11 @@ impl Run<'_> {
         if self.is_check {
             return Ok(outcome_of("", &["the device would be removed".to_owned()]).diff(diff));
         }
-        let done = self.audited(|| qdevice::take_down(node, &request, deadline))?;
+        let paused = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
+        let done = self.audited(|| {
+            paused.map_or(Ok(()), |host| qdevice::note_pause(node, host))?;
+            qdevice::take_down(node, &request, deadline)
+        })?;
         let outcome = outcome_of("", &done).diff(diff);
         let offline = qdevice::offline(&facts);
         Ok(match offline.is_empty() {
@@ -169,6 +176,16 @@ impl Run<'_> {
                 offline.join(", ")
             )),
         })
+    }
+
+    fn end_pause(&self, outcome: Outcome) -> Came {
+        if !self.node.exists(QDEVICE_PAUSED) {
+            return Ok(outcome);
+        }
+        if !self.is_check {
+            self.node.remove(QDEVICE_PAUSED)?;
+        }
+        Ok(Outcome { changed: true, ..outcome })
     }
 
     fn ensure_all_take_part(&self, facts: &Facts) -> anyhow::Result<()> {

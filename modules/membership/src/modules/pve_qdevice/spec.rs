@@ -24,6 +24,9 @@ pub struct Args {
     /// V(absent), on a member: corosync-qdevice is stopped and its certificates are gone. The last member that does so
     /// takes the device out of corosync.conf.
     ///
+    /// V(paused), on a member: as V(absent), and the cluster notes that the device is to come back, which V(present) or
+    /// V(absent) ends. For the time in which nodes join or leave.
+    ///
     /// V(forgotten), on the QNetd host: nothing is left there of the cluster. It keeps serving others.
     #[option(default = "present")]
     pub state: State,
@@ -56,6 +59,7 @@ pub enum State {
     Requested,
     Present,
     Absent,
+    Paused,
     Forgotten,
 }
 
@@ -67,6 +71,7 @@ impl State {
             Self::Requested => "requested",
             Self::Present => "present",
             Self::Absent => "absent",
+            Self::Paused => "paused",
             Self::Forgotten => "forgotten",
         }
     }
@@ -126,7 +131,7 @@ const TABLE: Spec = Spec {
         "Every member has a key of its own, so no private key travels. C(pvecm qdevice setup) copies one to all members by ssh; \
          what it set up is taken as it is, and can be removed by this module.",
         "The device has one vote and the algorithm C(ffsplit), as C(pvecm) writes it for an even number of nodes.",
-        "While a device is configured, nodes neither join nor leave: remove it before, and set it up again.",
+        "While a device is configured, the modules let no node join or leave. The playbooks pause it, and set it up again.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports a missing vote of the device."),

@@ -408,3 +408,21 @@ fn a_package_that_will_be_installed_is_a_change_and_excuses_nothing_else() {
         assert_eq!(refused["failed"], true, "{refused:?}");
     }
 }
+
+#[test]
+fn a_pause_is_noted_until_the_device_is_back_or_given_up() {
+    let (fake, host) = (member(), qnetd());
+    let paused =
+        || observe::gather::gather(&fake.node(), Duration::from_secs(1)).cluster.unwrap().qdevice_paused;
+    set_up(&fake, &host);
+    for is_back in [true, false] {
+        assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], true);
+        assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], false);
+        assert_eq!((paused().as_deref(), fake.machine().read(CONF).contains("device")), (Some(HOST), false));
+        match is_back {
+            true => _ = set_up(&fake, &host),
+            false => assert_eq!(call(&fake, json!({"state": "absent"}))["changed"], true),
+        }
+        assert_eq!((paused(), fake.machine().read(CONF).contains("device")), (None, is_back));
+    }
+}

@@ -8,6 +8,7 @@ use observe::gather::gather;
 
 use super::*;
 
+mod device;
 mod links;
 mod votes;
 mod waves;
@@ -99,7 +100,7 @@ fn three_fresh_nodes_one_creates_two_join() {
             "wave 1: pve2, pve3 join together: 1 of 1 votes, quorum 1, survives 0 failures -> 3 of 3 votes, quorum 2, survives \
              1 failure, without quorum until pve2 or pve3 is up",
             "note: one link: when its network fails every node loses quorum: give the nodes a second one on another \
-             network",
+             network (sddc.pve.links)",
         ]
     );
 }

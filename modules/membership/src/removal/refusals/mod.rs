@@ -221,8 +221,8 @@ fn qdevice(facts: &Facts) -> Option<Finding> {
     (facts.listed.is_some() && facts.standing.has_qdevice).then_some(())?;
     fault(
         "qdevice",
-        "a quorum device is configured: remove it (sddc.pve.qdevice -e pve_qdevice_state=absent), remove the \
-         node, set it up again"
+        "a quorum device is configured: sddc.pve.remove takes it out meanwhile, where the others have a majority without it; \
+         else remove it first (sddc.pve.qdevice -e pve_qdevice_state=absent)"
         .to_owned(),
     )
 }

@@ -1,0 +1,47 @@
+---
+- name: Gather the facts of the nodes
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: gather
+
+- name: Check that every node takes part
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: everyone
+  vars:
+    __pve_why: all members have the same links
+
+- name: Compare the links with the inventory
+  sddc.pve.pve_cluster_links:
+    cluster_name: "{{ cluster_name }}"
+    hosts: "{{ __pve_hosts }}"
+    link_networks: "{{ pve_links | default(omit) }}"
+  check_mode: true
+  diff: "{{ ansible_check_mode }}"
+  delegate_to: "{{ __pve_links_host }}"
+  run_once: true
+  register: __pve_links_plan
+  changed_when: ansible_check_mode and __pve_links_plan.changed | default(false)
+  any_errors_fatal: true
+
+- name: Show the plan
+  ansible.builtin.debug:
+    msg: "{{ __pve_links_plan.msg }}"
+  run_once: true
+
+- name: Change the links
+  ansible.builtin.include_tasks: change.yml
+  when: __pve_links_plan.is_due
+
+- name: Arm high availability that an interrupted run has left disarmed
+  sddc.pve.pve_ha_disarm:
+    cluster_name: "{{ cluster_name }}"
+    state: absent
+  when: not __pve_links_plan.is_due and inventory_hostname == __pve_links_host
+
+- name: Validate the cluster on its links
+  sddc.pve.pve_cluster_validate:
+    cluster_name: "{{ cluster_name }}"
+    skip: "{{ __pve_upper_checks }}"
+    timeout: "{{ pve_validate_timeout }}"
+  when: not ansible_check_mode and inventory_hostname in __pve_links_members

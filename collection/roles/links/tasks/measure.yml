@@ -1,0 +1,45 @@
+---
+- name: Generate a key for the link probe
+  ansible.builtin.set_fact:
+    __pve_probe_key: "{{ lookup('ansible.builtin.password', '/dev/null', length=43, chars=['ascii_letters', 'digits']) }}"
+  run_once: true
+  no_log: true
+
+- name: Measure while the nodes answer each other
+  block:
+    - name: Answer the other nodes on the new links
+      sddc.pve.pve_link_probe:
+        state: listening
+        node: "{{ __pve_name }}"
+        links: "{{ __pve_links_plan.new_links[__pve_name] }}"
+        key: "{{ __pve_probe_key }}"
+      register: __pve_listening
+      changed_when: false
+      any_errors_fatal: true
+
+    - name: Measure each new link to every node
+      sddc.pve.pve_link_probe_info:
+        node: "{{ __pve_name }}"
+        listeners: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_listening.listener')).values() | list }}"
+        key: "{{ __pve_probe_key }}"
+        count: "{{ pve_probe_count }}"
+        latency_limit: "{{ pve_probe_latency_limit }}"
+        loss_limit: "{{ pve_probe_loss_limit }}"
+      register: __pve_probed
+      any_errors_fatal: true
+  always:
+    - name: Stop answering
+      sddc.pve.pve_link_probe:
+        state: absent
+      register: __pve_heard
+      changed_when: false
+
+- name: Refuse links that are not fit for corosync
+  sddc.pve.pve_link_findings_info:
+    rows: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_probed.row')).values() | list }}"
+    listeners: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_heard.listener')).values() | list }}"
+    latency_limit: "{{ pve_probe_latency_limit }}"
+    loss_limit: "{{ pve_probe_loss_limit }}"
+    ignore: "{{ pve_probe_ignore }}"
+  run_once: true
+  any_errors_fatal: true

@@ -1,0 +1,16 @@
+---
+# Only the ports, for the nodes of the inventory and the addresses in __pve_further_sources.
+- name: Open the cluster's ports
+  sddc.pve.pve_node_prepare:
+    cluster_name: "{{ cluster_name }}"
+    nodes: "{{ __pve_nodes }}"
+    networks: "{{ __pve_further_sources }}"
+    firewall: "{{ pve_firewall_manage }}"
+    tcp_ports: "{{ pve_firewall_tcp_ports }}"
+    udp_ports: "{{ pve_firewall_udp_ports }}"
+    corosync_ports: "{{ pve_firewall_corosync_ports }}"
+    hosts: false
+    time_service: none
+    host_keys: false
+    audit_rotate: false
+  any_errors_fatal: true

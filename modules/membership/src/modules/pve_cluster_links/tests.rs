@@ -1,0 +1,145 @@
+//! Links of a fake cluster of three: the promises of a changing module, its refusals, and the way back.
+
+use fake::calling::{called, fields, invocation};
+use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::{Fake, golden};
+use formats::corosync_conf::CorosyncConf;
+use serde_json::{Map, Value, json};
+
+use super::*;
+
+fn cluster() -> Fake {
+    Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"))
+}
+
+/// Each link in a network, as 89 for 10.89.0.0/24.
+fn args(links: &[(u8, u8)]) -> Value {
+    let host = |id: u8| {
+        let link = |(number, network): &(u8, u8)| json!({"number": number, "address": format!("10.{network}.0.1{id}")});
+        json!({"host": format!("pve{id}"), "links": Vec::from_iter(links.iter().map(link))})
+    };
+    json!({"cluster_name": "oracle", "hosts": [host(1), host(2), host(3)]})
+}
+
+fn call(fake: &Fake, args: Value) -> Map<String, Value> {
+    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+}
+
+/// The links of pve2 in the cluster's file.
+fn links(fake: &Fake) -> String {
+    let conf = CorosyncConf::parse(&fake.machine().read(SHARED_CONF)).unwrap();
+    assert_eq!(conf.findings(), [""; 0]);
+    let links = conf.whole_links();
+    let link = |(number, link): (&u8, &formats::corosync_conf::WholeLink)| {
+        format!("{number} {} {}", link.addresses["pve2"], link.priority().unwrap_or(0))
+    };
+    Vec::from_iter(links.iter().map(link)).join(", ")
+}
+
+#[test]
+fn links_are_added_moved_and_removed_once_and_a_priority_that_is_not_named_stays() {
+    let fake = cluster();
+    let mut second = args(&[(1, 89)]);
+    second["hosts"][1]["links"][0]["priority"] = json!(20);
+    let before = state(&fake);
+    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, second.clone()), true)));
+    assert_eq!(
+        foretold["new_links"]["pve3"],
+        json!([{"number": 1, "address": "10.89.0.13"}]),
+        "{foretold:?}"
+    );
+    assert_unchanged(&fake, &before);
+    for (args, after) in [
+        (second, "0 10.88.0.12 0, 1 10.89.0.12 20"),
+        (args(&[(1, 90)]), "0 10.88.0.12 0, 1 10.90.0.12 20"),
+        (args(&[(0, 88)]), "0 10.88.0.12 0"),
+        (args(&[(0, 91)]), "0 10.91.0.12 0"),
+    ] {
+        let result = call(&fake, args.clone());
+        assert_eq!(links(&fake), after, "{result:?}");
+        assert_eq!((&result["changed"], &call(&fake, args)["changed"]), (&json!(true), &json!(false)));
+    }
+}
+
+#[test]
+fn a_link_that_two_other_members_do_not_get_is_undone() {
+    let fake = cluster();
+    fake.on(|machine, cmd| {
+        // Only pve2 misses pve3 there.
+        machine.cut = cmd.line().contains("HostKeyAlias=pve2").then_some((1, 3)).into_iter().collect();
+        None
+    });
+    let result = call(&fake, args(&[(0, 90)]));
+    assert!(result["msg"].to_string().contains("pve2 does not reach pve3"), "{result:?}");
+    assert_eq!((&result["rolled_back"], links(&fake).as_str()), (&json!(true), "0 10.88.0.12 0"));
+}
+
+#[test]
+fn nothing_more_is_written_and_no_success_is_reported_once_a_member_is_offline() {
+    let fake = cluster();
+    fake.on(|machine, _| {
+        if machine.read(SHARED_CONF).contains("ring1_addr") {
+            machine.online = Some(["pve2".to_owned()].into());
+        }
+        None
+    });
+    let result = call(&fake, args(&[(0, 90)]));
+    assert!(result["msg"].to_string().contains("pve3 not online"), "{result:?}");
+    assert_eq!(
+        (&result["rolled_back"], links(&fake).as_str()),
+        (&json!(false), "0 10.88.0.12 0, 1 10.90.0.12 0")
+    );
+}
+
+#[test]
+fn killed_at_any_program_the_next_run_ends_with_the_links_and_their_priority() {
+    for number in 1.. {
+        let fake = cluster();
+        let mut ranked = args(&[(0, 88)]);
+        ranked["hosts"][0]["links"][0]["priority"] = json!(7);
+        call(&fake, ranked);
+        let moved = invocation(&MODULE, args(&[(0, 90)]));
+        let ended = killed_at(&fake, number, |node| called(run, node, &moved));
+        let again = call(&fake, args(&[(0, 90)]));
+        assert_eq!(links(&fake), "0 10.90.0.12 7", "{number}: {again:?}");
+        if ended.is_some() {
+            assert!(number > 16, "{number}");
+            break;
+        }
+    }
+}
+
+#[test]
+fn what_can_not_work_is_refused_and_changes_nothing() {
+    type Spoil = fn(&Fake, &mut Value);
+    let cases: [(Spoil, &str); 8] = [
+        (|fake, _| fake.machine().online = Some(["pve2".to_owned()].into()), "pve3 not online"),
+        (|fake, _| _ = fake.machine().behind.insert(2, 1), "different versions"),
+        (
+            |fake, _| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"mode":"active","state":"active"}"#),
+            "armed on pve1",
+        ),
+        (|_, args| args["hosts"][2]["links"] = json!([]), "pve3 has no address on link 1"),
+        (|_, args| args["hosts"][2]["host"] = json!("pve4"), "member pve3 is not in the inventory"),
+        (|_, args| args["hosts"][2]["links"][0]["address"] = json!("fd00::3"), "IPv4 and IPv6"),
+        (|_, args| args["hosts"][2]["links"][0]["address"] = json!("10.88.0.12"), "address 10.88.0.12 of"),
+        (|_, args| args["hosts"][2]["info"] = json!({"node": "pve3"}), "pve3 does not have 10.89.0.13"),
+    ];
+    for (spoil, words) in cases {
+        let (fake, mut args) = (cluster(), args(&[(1, 89)]));
+        spoil(&fake, &mut args);
+        let before = state(&fake);
+        let result = call(&fake, args);
+        assert!(result["failed"] == true && result["msg"].to_string().contains(words), "{words}: {result:?}");
+        assert_unchanged(&fake, &before);
+    }
+}
+
+#[test]
+fn an_inventory_that_names_no_link_removes_none() {
+    let fake = cluster();
+    assert_eq!(call(&fake, args(&[]))["changed"], false);
+    call(&fake, args(&[(1, 89)]));
+    assert!(call(&fake, args(&[]))["msg"].to_string().contains("names no link"));
+    assert_eq!(links(&fake), "0 10.88.0.12 0, 1 10.89.0.12 0");
+}

@@ -1,0 +1,66 @@
+//! Joins into a cluster that has a quorum device, and of nodes that have guests.
+
+use super::*;
+
+fn with_device(joiners: &[&str]) -> Request {
+    let mut conf = CorosyncConf::parse(&fake::forming::conf_with_second()).unwrap();
+    conf.put_qdevice("10.88.0.30");
+    let members = ["pve1", "pve2"].map(|name| member(name, &conf.render(), None));
+    let nodes = members.into_iter().chain(joiners.iter().map(|name| fresh(name))).collect();
+    Request { cluster_name: "oracle".to_owned(), nodes, may_pause_device: true, ..Request::default() }
+}
+
+#[test]
+fn the_device_makes_way_and_returns_only_to_an_even_number() {
+    for (joiners, device) in
+        [(&["pve3"][..], Some(Device::Goes)), (&["pve3", "pve4"], Some(Device::Returns)), (&[], None)]
+    {
+        let plan = plan(&with_device(joiners));
+        assert_eq!((plan.refusals(), plan.device, plan.joins.len()), (vec![], device, joiners.len()));
+        assert_eq!(plan.conf_after.contains("device"), joiners.is_empty());
+        assert!(plan.forecast.iter().all(|step| step.quorate_meanwhile));
+    }
+}
+
+#[test]
+fn it_stays_where_a_member_is_missing_or_could_be_fenced() {
+    let refusal = |request: &Request| plan(request).refusals().first().map(|(_, reason)| reason.to_string());
+    let mut request = with_device(&["pve3"]);
+    request.nodes[1].info.as_mut().unwrap().ha.active = true;
+    assert!(refusal(&request).unwrap().contains("pve_ha_disarm=true"));
+    request.may_disarm = true;
+    assert_eq!((refusal(&request), plan(&request).disarms), (None, true));
+    request.nodes[1].info = None;
+    assert!(refusal(&request).unwrap().contains("bring pve2 up"));
+}
+
+#[test]
+fn guests_come_along_where_they_are_named_and_the_node_that_is_not_creates() {
+    let with_guest = |name: &str| {
+        let mut node = fresh(name);
+        node.info.as_mut().unwrap().guests.push(Guest { vmid: 100, kind: "qemu".to_owned() });
+        node
+    };
+    let nodes = vec![with_guest("pve1"), with_guest("pve2")];
+    let mut request = Request { cluster_name: "oracle".to_owned(), nodes, ..Request::default() };
+    assert!(plan(&request).refusals()[0].1.contains("-e pve_join_with_guests=pve2"));
+    request.with_guests = vec!["PVE1.example.org".to_owned()];
+    let planned = plan(&request);
+    assert_eq!((planned.primary.unwrap(), planned.with_guests), ("pve2".to_owned(), vec!["pve1".to_owned()]));
+    request.with_guests = vec!["pve7".to_owned()];
+    assert!(plan(&request).refusals()[0].1.contains("pve_join_with_guests: there is no node"));
+}
+
+#[test]
+fn other_links_or_priorities_name_the_playbook_that_changes_them() {
+    for (address, priority, is_named) in
+        [("10.88.0.11", None, false), ("10.88.0.11", Some(5), true), ("10.90.0.11", None, true)]
+    {
+        let mut request = with_device(&[]);
+        let link = formats::inventory::WantedLink { number: 0, address: address.to_owned(), priority };
+        request.nodes[0].links = Some(vec![link]);
+        let is_noted =
+            |note: &String| note.starts_with("pve1") && note.ends_with("sddc.pve.links changes its links");
+        assert_eq!(plan(&request).notes.iter().any(is_noted), is_named, "{address} {priority:?}");
+    }
+}

@@ -1,0 +1,37 @@
+//! Whether the guests of the nodes that join fit into the cluster, and beside each other. Pure.
+
+use ansible_module::{Diff, Failure};
+use membership::plan::Plan as Decided;
+
+use super::hosts::Host;
+use crate::check;
+use crate::plan::Method;
+
+/// The cluster's files that change by them, or every collision.
+pub(super) fn take_in(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Result<Vec<Diff>, Failure> {
+    let host = |name: &String| hosts.iter().find(|host| host.name == *name);
+    let Some(before) =
+        decided.primary.as_ref().and_then(host).and_then(|primary| primary.look.holdings.as_ref())
+    else {
+        return Ok(Vec::new());
+    };
+    let (mut after, mut reasons) = (before.clone(), Vec::new());
+    for host in decided.with_guests.iter().filter_map(host) {
+        let Some(luggage) = &host.look.luggage else { continue };
+        let mut faults = after.take_in(luggage);
+        if host.variables.cluster.as_ref().is_some_and(|of| of.pve_join_method != Method::Brokered) {
+            faults.push("guests come along by the default method only: leave pve_join_method out".to_owned());
+        }
+        reasons.extend(faults.into_iter().map(|fault| format!("{}: {fault}", host.name)));
+    }
+    if !reasons.is_empty() {
+        return Err(check::refusal(cluster_name, &reasons));
+    }
+    let files = [
+        ("/etc/pve/storage.cfg", &before.storages, &after.storages),
+        ("/etc/pve/jobs.cfg", &before.jobs, &after.jobs),
+        ("/etc/pve/vzdump.cron", &before.cron, &after.cron),
+    ];
+    let changed = files.into_iter().filter(|(_, before, after)| before != after);
+    Ok(changed.map(|(path, before, after)| Diff::text(path, before.as_str(), after.as_str())).collect())
+}
