@@ -18,6 +18,8 @@ use tools::{disks, names};
 use spec::Args;
 use text::Text;
 
+const PYTHON: (&str, &str) = ("ansible_python_interpreter", "/usr/bin/python3");
+
 /// The module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
 
@@ -36,10 +38,8 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     nodes(node, cluster, &mut text, limit)?;
     if let Some(host) = cluster.qdevice_host.as_ref().or(cluster.qdevice_paused.as_ref()) {
         text.group("qnetd");
-        text.host(
-            "qnetd1",
-            &[("ansible_host".to_owned(), host.clone()), ("ansible_user".to_owned(), "root".to_owned())],
-        );
+        let variables = [("ansible_host", host.as_str()), ("ansible_user", "root"), PYTHON];
+        text.host("qnetd1", &variables.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
     text.group("proxmox_nodes:vars");
     text.variable("cluster_name", json!(cluster.name));
@@ -47,7 +47,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     if args.user != "root" {
         text.variable("ansible_become", json!(true));
     }
-    text.variable("ansible_python_interpreter", json!("/usr/bin/python3"));
+    text.variable(PYTHON.0, json!(PYTHON.1));
     if tools::ceph::is_used(node)? {
         describe_ceph(node, cluster, &mut text, limit)?;
     }

@@ -35,7 +35,7 @@ fn nodes_links_device_and_rules_are_written_down() {
             "pve1 ansible_host=10.88.0.11 pve_link0=10.88.0.11 pve_link2=fd00::1,priority=9 pve_nodeid=1",
             "pve2 ansible_host=10.88.0.12 pve_link0=10.88.0.12 pve_link2=fd00::2,priority=9 pve_nodeid=2",
             "[qnetd]",
-            "qnetd1 ansible_host=10.88.0.30 ansible_user=root",
+            "qnetd1 ansible_host=10.88.0.30 ansible_user=root ansible_python_interpreter=/usr/bin/python3",
             "[proxmox_nodes:vars]",
             r#"cluster_name="oracle""#,
             r#"ansible_user="root""#,
