@@ -226,3 +226,24 @@ fn keep_installer(node: &Node) -> anyhow::Result<()> {
 fn assignment_path(id: &str) -> String {
     format!("{RUNTIME_DIR}/{id}.assignment")
 }
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+    use host::Output;
+
+    use super::*;
+
+    /// `qm` and `pct` write the node's list of tasks anew, which pveproxy reads as www-data.
+    #[test]
+    fn what_proxmox_ves_tools_write_in_the_unit_can_be_read_by_others() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.on(|_, cmd| {
+            (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
+        });
+        let (node, journal) = (fake.node(), Journal { id: "1-maintenance".into(), ..Journal::default() });
+        assign(&node, &journal, None::<()>, &Origin::of(&node), Duration::ZERO, Duration::ZERO).unwrap();
+        let calls = fake.calls();
+        assert!(calls.iter().any(|line| line.contains(" --property=UMask=0022 ")), "{calls:?}");
+    }
+}

@@ -228,3 +228,59 @@ fn a_failure_after_guests_have_moved_is_not_called_undone() {
     );
     assert!(result["warnings"].to_string().contains("201 on pve1"));
 }
+
+#[test]
+fn a_backup_is_waited_for_before_guests_go_back() {
+    let fake = with(&[""]);
+    call(&fake, args("present"));
+    let record = fake.node().read("/etc/pve/priv/sddc-pve/maintenance/pve3.json").unwrap().unwrap();
+    let host = with(&[""]);
+    host.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
+    host.machine().begin_task(7, "vzdump", "");
+    let back = json!({"node": "pve2", "state": "absent", "timeout": 20});
+    let refused = calls(&host, back.clone());
+    assert!(refused["msg"].as_str().unwrap().contains("[tasks-running] a backup did not end"), "{refused:?}");
+    host.machine().end_task(7);
+    calls(&host, back);
+    assert_eq!(ran(&host, "qm migrate"), ["qm migrate 201 pve2 --online"]);
+}
+
+#[test]
+fn attempts_of_high_availability_that_met_a_replication_do_not_count() {
+    let attempt = json!({"exit_code": 1, "sid": "vm:102", "state": "migrate"});
+    for (seconds, text) in [(60, "pve3 is out of service"), (2, "2 migrations failed")] {
+        let fake = member();
+        fake.write(
+            "/etc/pve/nodes/pve3/lrm_status",
+            json!({"results": {"a": attempt, "b": attempt}}).to_string(),
+        );
+        fake.write(JOBS, "local: 102-0\n\ttarget pve1\n");
+        let now = unix_seconds(&fake.node());
+        let state = json!({"last_sync": now, "last_try": now, "duration": seconds});
+        fake.write(STATES, json!({"102": {"local/pve1": state}}).to_string());
+        let result = call(&fake, args("present"));
+        assert!(result["msg"].as_str().unwrap().contains(text), "{result:?}");
+    }
+}
+
+#[test]
+fn high_availability_has_time_for_as_long_as_its_migration_makes_progress() {
+    for (step, text) in
+        [(1, "pve3 is out of service"), (0, "nothing has moved within pve_maintenance_timeout")]
+    {
+        let (fake, mut copied) = (member(), 0);
+        fake.machine().guests.looks = 10;
+        fake.on(move |machine, cmd| {
+            if cmd.line() == "ha-manager status" && !machine.guests.maintenance.is_empty() {
+                copied += step;
+                machine.write("/var/log/pve/tasks/active", "");
+                let log = machine.begin_task(7, "qmigrate", "102");
+                machine.write(&log, format!("transferred {copied} GiB\n"));
+                machine.clock += Duration::from_secs(60);
+            }
+            None
+        });
+        let result = calls(&fake, json!({"timeout": 200}));
+        assert!(result["msg"].as_str().unwrap().contains(text), "{result:?}");
+    }
+}
