@@ -4,16 +4,15 @@
 use std::time::Duration;
 
 use formats::network::Network;
-use host::{Cmd, Node, Progress, RunError};
+use host::{Node, Progress};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
-use tools::pve_firewall::{self, LOADED_WITHIN};
+use tools::pve_firewall::{self, HOST_IN, LOADED_WITHIN};
 
 /// The comment of our rules.
 const MARK: &str = "# sddc.pve.ceph";
 /// Proxmox VE's own name for Ceph's ports.
 const MACRO: &str = "IN Ceph(ACCEPT)";
-const LISTS: Duration = Duration::from_secs(20);
 
 /// Networks from which Ceph is let in; `None` where the firewall filters nothing on this node.
 pub(super) fn look(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
@@ -102,14 +101,9 @@ fn waits_for(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network
     Ok(None)
 }
 
-/// Whether the node filters by the rule. Where it has no chain of pve-firewall, that filters by nftables, or does not run.
+/// Whether the node filters by the rule. Where that can't be seen, there is nothing to wait for.
 fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
-    let program = if network.is_ipv6() { "ip6tables" } else { "iptables" };
-    let listed = match node.run(&Cmd::new(program, ["-w", "-S", "PVEFW-HOST-IN"], LISTS)) {
-        Ok(output) if output.is_success() => output.stdout,
-        Ok(_) | Err(RunError::NotFound { .. }) => return Ok(true),
-        Err(error) => return Err(error.into()),
-    };
+    let Some(listed) = pve_firewall::loaded(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
     let lets_in = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let value = |key: &str| words.iter().position(|word| *word == key).and_then(|at| words.get(at + 1));

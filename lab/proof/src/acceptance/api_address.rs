@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Context, Result};
 
 use super::Scenario;
+use super::firewall::PVE_FIREWALL;
 use super::scene::{Scene, failed, refused, same};
 use crate::lab::{LINKS, Node};
 use crate::wait;
@@ -14,6 +15,8 @@ use xtask::command::Cmd;
 const ASK: &str = r#"name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
     sed -n 's/^subject=.*CN *= *//p')
 [ -n "$name" ] && [ "$name" != "$3" ] && echo "$name""#;
+
+const CLUSTER_FW: &str = "/etc/pve/firewall/cluster.fw";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "api-address",
@@ -43,9 +46,19 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
     vrrp("-I")?;
     failed(&play("unheard", &address).run()?, &["do not hear each other"])?;
     same("nodes with the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
+    let state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
+    let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, state)).collect::<Result<_>>()?;
+    same("keepalived", &"active enabled\ninactive disabled\ninactive disabled", &states.concat().trim())?;
     vrrp("-D")?;
+
+    filter(scene, &nodes)?;
     play("set-up", &address).succeed()?;
+    for node in &nodes {
+        let rules = scene.sh(*node, "iptables -w -S PVEFW-HOST-IN | grep -cE -- '-p (112|vrrp) '")?;
+        same("rules for VRRP", &"3", &rules.trim())?;
+    }
     same("changes of the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
+    stop_filtering(scene, &nodes)?;
     same("changes of site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
     let authority = scene.dir().join("authority.pem");
     fs::write(&authority, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
@@ -79,6 +92,7 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
 
     play("absent", "absent").succeed()?;
     same("addresses and routes", &own, &networks()?)?;
+    scene.sh(nodes[0], &format!("! grep sddc {CLUSTER_FW}"))?;
     for node in &nodes {
         same(
             "what is left",
@@ -87,4 +101,34 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
         )?;
     }
     scene.lab.down(false)
+}
+
+/// Has Proxmox VE's firewall filter the nodes, and let everybody manage them.
+fn filter(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    scene.sh(
+        nodes[0],
+        &format!("mkdir -p /etc/pve/firewall; printf '[OPTIONS]\\n\\nenable: 1\\n' >{CLUSTER_FW}"),
+    )?;
+    let load = format!("sh /root/pve-firewall iptables {CLUSTER_FW} '' {}", LINKS[0].subnet());
+    for node in nodes {
+        scene.lab.write(*node, "/root/pve-firewall", PVE_FIREWALL)?;
+        scene.sh(
+            *node,
+            &format!(
+                "systemd-run --quiet --unit=run-pve-firewall sh -c \"while :; do {load}; sleep 5; done\""
+            ),
+        )?;
+        scene.until(*node, "iptables -w -S | grep -q PVEFW-HOST-IN")?;
+    }
+    Ok(())
+}
+
+/// Switches it off; its rules stay in the file.
+fn stop_filtering(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    scene.sh(
+        nodes[0],
+        &format!("text=$(sed 's/^enable: 1/enable: 0/' {CLUSTER_FW}) && echo \"$text\" >{CLUSTER_FW}"),
+    )?;
+    let unload = "systemctl stop run-pve-firewall && iptables -w -D INPUT -j PVEFW-INPUT";
+    nodes.iter().try_for_each(|node| scene.sh(*node, unload).map(drop))
 }

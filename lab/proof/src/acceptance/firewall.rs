@@ -27,7 +27,7 @@ ExecStop=iptables -w -P INPUT ACCEPT
 WantedBy=multi-user.target
 ";
 /// What pve-firewall does every ten seconds, on a node whose management network is elsewhere.
-const PVE_FIREWALL: &str =
+pub(super) const PVE_FIREWALL: &str =
     include_str!("../../../../modules/preparation/src/prepare/firewall/tests/pve-firewall.sh");
 const MANAGEMENT: &str = "PVEFW-0-management-v4";
 

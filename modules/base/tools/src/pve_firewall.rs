@@ -3,7 +3,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use host::{FileMode, Node};
+use host::{Cmd, FileMode, Node, RunError};
 
 /// The rules for all nodes.
 pub const PATH: &str = "/etc/pve/firewall/cluster.fw";
@@ -13,6 +13,11 @@ pub const HOST_PATH: &str = "/etc/pve/local/host.fw";
 pub const LOCK: &str = "firewall-cluster";
 /// pve-firewall reads its configuration every 10 s, and needs some seconds for many guests.
 pub const LOADED_WITHIN: Duration = Duration::from_secs(45);
+/// The chain for what comes to the node itself.
+pub const HOST_IN: &str = "PVEFW-HOST-IN";
+/// The one for what it sends.
+pub const HOST_OUT: &str = "PVEFW-HOST-OUT";
+const LISTS: Duration = Duration::from_secs(20);
 
 /// Whether pve-firewall filters what comes to this node.
 pub fn is_on(node: &Node) -> anyhow::Result<bool> {
@@ -28,6 +33,17 @@ pub fn is_on(node: &Node) -> anyhow::Result<bool> {
         }
     };
     Ok(is_on && number(&read(HOST_PATH)?) != Some(0))
+}
+
+/// The rules of a chain that are in force, as iptables lists them. Where there is no such chain, pve-firewall filters by nftables, or does
+/// not run.
+pub fn loaded(node: &Node, is_ipv6: bool, chain: &str) -> anyhow::Result<Option<String>> {
+    let program = if is_ipv6 { "ip6tables" } else { "iptables" };
+    match node.run(&Cmd::new(program, ["-w", "-S", chain], LISTS)) {
+        Ok(output) if output.is_success() => Ok(Some(output.stdout)),
+        Ok(_) | Err(RunError::NotFound { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// An option of a firewall file; the last one counts.

@@ -83,6 +83,23 @@ mod tests {
     }
 
     #[test]
+    fn a_privilege_that_an_ordinary_request_needs_beyond_its_purpose_is_in_the_guide() {
+        let page = include_str!("../../../../docs/day-after.md");
+        for (purpose, request, privilege) in [
+            ("guests", "`startup`", "Sys.Modify"),
+            ("guests", "highly available", "Sys.Console"),
+            ("guests", "create a pool", "Pool.Allocate"),
+            ("guests", "snippet", "Datastore.Allocate"),
+            ("downloads", "delete or replace an image", "Datastore.Allocate"),
+            ("read", "list backups", "VM.Backup"),
+            ("backups", "`rootfs`", "VM.Config.Disk"),
+        ] {
+            let is_named = |row: &str| row.contains(request) && row.contains(&format!("`{privilege}`"));
+            assert!(!may(purpose, 9).contains(privilege) && page.lines().any(is_named), "{request}");
+        }
+    }
+
+    #[test]
     fn on_version_8_only_packer_gets_the_privilege_for_the_agent() {
         let has = |purpose, version| may(purpose, version).contains("VM.Monitor");
         assert!(has("templates", 8) && !has("templates", 9) && !has("guests", 8));

@@ -1,8 +1,9 @@
 //! One address for the cluster's API, which keepalived adds to a member that has quorum and whose API answers. Every node's API serves
-//! the whole cluster. Nothing here changes a node's own addresses, routes or packet filter.
+//! the whole cluster. Nothing here changes a node's own addresses or routes.
 
 pub mod certificate;
 pub mod checks;
+pub mod firewall;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;

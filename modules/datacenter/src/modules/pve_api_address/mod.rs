@@ -16,9 +16,9 @@ use shell::audit::Entry;
 use shell::steps::Steps;
 use shell::vocabulary::SIDE_EFFECTS;
 use shell::{commas, settings};
-use tools::names;
+use tools::{names, pve_firewall};
 
-use crate::address::{self, checks};
+use crate::address::{self, checks, firewall};
 use spec::Args;
 
 /// The module.
@@ -50,20 +50,34 @@ fn remove(
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
-    if !address::is_there(node) {
+    let (is_there, rules) = (address::is_there(node), firewall::closed(node)?);
+    if !is_there && rules.is_none() {
         return Ok(Outcome::unchanged("the API has no address of the cluster here"));
     }
-    let gone = address::paths().into_iter().map(|path| (path, String::new())).collect();
-    let outcome = with_diffs(
-        node,
-        Outcome::changed("the cluster's address is removed from this node"),
-        gone,
-        "removed",
-    )?;
+    let mut outcome =
+        with_rules(node, Outcome::changed("the cluster's address is removed from this node"), rules)?;
+    if is_there {
+        let gone = address::paths().into_iter().map(|path| (path, String::new())).collect();
+        outcome = with_diffs(node, outcome, gone, "removed")?;
+    }
     if !is_check {
-        audited(node, args, steps, || address::remove(node, deadline))?;
+        audited(node, args, steps, || {
+            if is_there {
+                address::remove(node, deadline)?;
+            }
+            firewall::close(node, deadline)
+        })?;
     }
     Ok(outcome)
+}
+
+/// Shows what becomes of the firewall's rules.
+fn with_rules(node: &Node, outcome: Outcome, rules: Option<String>) -> anyhow::Result<Outcome> {
+    let before = node.read(pve_firewall::PATH)?.unwrap_or_default();
+    Ok(match rules.filter(|after| *after != before) {
+        Some(after) => outcome.diff(Diff::text(pve_firewall::PATH, before, after)),
+        None => outcome,
+    })
 }
 
 /// Shows the files that change, and what becomes of the API's certificate.
@@ -113,11 +127,14 @@ fn set_up(
     }
     steps.warnings.extend(warning_lines(&found));
 
-    let is_changed = !address::is_set_up(node, cluster, &instance)?;
-    let mut outcome =
+    let (is_set_up, rules) = (address::is_set_up(node, cluster, &instance)?, firewall::due(node, &instance)?);
+    let is_closed = rules.is_some();
+    let is_changed = !is_set_up || is_closed;
+    let outcome =
         Outcome::new(is_changed, format!("this node takes part in {address}")).with("checks", found);
+    let mut outcome = with_rules(node, outcome, rules)?;
     let missing = tools::packages::missing(node, &["keepalived".to_owned()])?;
-    if is_changed {
+    if !is_set_up {
         outcome = with_diffs(node, outcome, address::files(cluster, &instance), "made for the address")?;
         let own = "/etc/iproute2/rt_addrprotos.d/keepalived.conf: a name for its addresses, written by keepalived\n";
         outcome = outcome.diff(Diff::text(SIDE_EFFECTS, "", own));
@@ -130,8 +147,15 @@ fn set_up(
     }
     if is_changed {
         audited(node, args, steps, || {
-            packages::install(node, &missing, deadline)?;
-            address::set_up(node, cluster, &instance, deadline)
+            // First, so that keepalived hears the others from its start.
+            if is_closed {
+                firewall::open(node, &instance, deadline)?;
+            }
+            if !is_set_up {
+                packages::install(node, &missing, deadline)?;
+                address::set_up(node, cluster, &instance, deadline)?;
+            }
+            Ok(())
         })?;
     }
     if args.wait {

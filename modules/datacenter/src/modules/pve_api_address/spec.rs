@@ -56,7 +56,8 @@ const TABLE: Spec = Spec {
     notes: &[
         "keepalived gives the address to one member that has quorum and whose API answers, and moves it within seconds when that \
          ends. The nodes send VRRP (IP protocol 112) to each other, and to nobody else.",
-        "A node's own addresses, routes and packet filter stay as they are. V(absent) leaves only the package.",
+        "If Proxmox VE's firewall is on, C(cluster.fw) gets rules for VRRP between the nodes, behind your own.",
+        "A node's own addresses and routes stay as they are. V(absent) leaves only the package.",
         "The API shows the node's certificate with the address added, as C(pveproxy-ssl.pem), so its fingerprint changes. A timer \
          follows Proxmox VE's renewals. A certificate of your own stays.",
         "Run it on all members again when one has joined or left.",

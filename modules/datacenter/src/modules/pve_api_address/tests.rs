@@ -14,6 +14,8 @@ use tools::keepalived;
 
 use super::*;
 
+mod filtered;
+
 const SERVED: &str = address::certificate::SERVED;
 const NEIGHBOUR: &str = "ip -json neighbour show nud all to 10.88.0.20";
 

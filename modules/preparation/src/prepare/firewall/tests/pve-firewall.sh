@@ -16,7 +16,7 @@ rules=$(awk -v host="$host" -v is_ipv6=$is_ipv6 '/^IN /{
     if ($i == "-dport") port = $(i+1)
   }
   if (source != "" && (source ~ /:/) != is_ipv6) next
-  print host, (source == "" ? "" : "-s " source), "-p", protocol, (port ~ /,/ ? "--match multiport --dports" : "--dport"), port,
+  print host, (source == "" ? "" : "-s " source), "-p", protocol, (port == "" ? "" : port ~ /,/ ? "--match multiport --dports" : "--dport"), port,
     "-j", ($2 == "ACCEPT" ? "RETURN" : $2)
 }' "$2")
 management=$(for port in 8006 5900:5999 3128 22 60000:60050; do echo "$host $3 -p tcp --dport $port -j RETURN"; done)
