@@ -9,7 +9,7 @@ use tools::keepalived::Instance;
 use tools::pve_firewall::{self, HOST_IN, HOST_OUT, LOADED_WITHIN, PATH};
 
 /// The comment of our rules.
-const MARK: &str = "# sddc.pve.api_address";
+const MARK: &str = "# sddc.pve.datacenter";
 /// Addresses in one rule: the API takes no list of more than 512 characters back from its web UI.
 const LIST: usize = 32;
 

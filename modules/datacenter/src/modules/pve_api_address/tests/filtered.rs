@@ -5,7 +5,7 @@ use tools::pve_firewall::PATH;
 use super::*;
 
 const OWN: &str = "[OPTIONS]\n\nenable: 1\n\n[RULES]\n\nIN SSH(ACCEPT) -log nolog # the office\n";
-const RULE: &str = "IN ACCEPT -source 10.88.0.11,10.88.0.12,10.88.0.13 -p 112 # sddc.pve.api_address\n";
+const RULE: &str = "IN ACCEPT -source 10.88.0.11,10.88.0.12,10.88.0.13 -p 112 # sddc.pve.datacenter\n";
 const LISTING: &str = "iptables -w -S PVEFW-HOST-IN";
 
 /// A member with this `cluster.fw`, whose firewall loads rules for VRRP at the look of this number after they were written.
