@@ -25,7 +25,11 @@ const PARSERS: &[Parser] = &[
         }
     }),
     ("/etc/network/interfaces", |text| {
-        _ = formats::interfaces::Interfaces::parse(text).map(|file| file.body())
+        use formats::interfaces::{Interfaces, edit};
+        let Ok(file) = Interfaces::parse(text) else { return };
+        let mut bare = file.clone();
+        bare.all.values_mut().for_each(|one| *one = Default::default());
+        _ = (file.body(), edit(text, &bare, &file.differing(&bare)));
     }),
     ("corosync-quorumtool -s", |text| _ = quorumtool::parse(text)),
     ("corosync-cfgtool -s", |text| _ = cfgtool::parse_status(text)),

@@ -85,7 +85,37 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     same("the network", &first, &scene.sh(one, STATE)?)?;
     nothing_on_trial(scene, &nodes)?;
     scene.healthy(&nodes)?;
+    by_hand(scene, one, &|label, networks| succeeded(play(label, networks, &["--limit", &one.name()])?))?;
     scene.lab.down(false)
+}
+
+/// Two uplinks, a routed bridge that repeats a card's address, and lines of one's own.
+fn by_hand(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) -> Result<Run>) -> Result<()> {
+    let ([first, second], [gateway, hop]) =
+        ([0, 1].map(|link| node.address(LINKS[link])), [0, 1].map(|link| LINKS[link].gateway()));
+    let text = format!(
+        "# by hand\nauto lo\niface lo inet loopback\n\niface nic0 inet manual\n\nauto vmbr0\niface vmbr0 inet static\n  address \
+         {first}/24\n  gateway {gateway}\n  bridge-ports nic0\n  bridge-stp off\n  bridge-fd 0\n\nauto nic1\niface nic1 inet \
+         static\n  address {second}/24\n  gateway {hop}\n  metric 100\n  post-up ip route replace 198.51.100.0/24 via {hop} dev \
+         nic1\n\n  # off for now\n  post-up true\n\n# routed guests\nauto vmbr1\niface vmbr1 inet static\n  address {second}/32\n  \
+         bridge-ports none"
+    );
+    scene.lab.write(node, "/etc/network/interfaces", &text)?;
+    scene.sh(node, "ifreload -a")?;
+    let (text, state) = (scene.sh(node, FILE)?, scene.sh(node, STATE)?);
+    let networks = json!([
+        {"name": "vmbr0", "ports": ["nic0"], "address": format!("{first}/24"), "gateway": gateway},
+        {"name": "vmbr1", "ports": [], "address": format!("{second}/32")},
+        {"name": "nic1", "routes": [{"to": "203.0.113.0/24", "via": hop}]},
+    ]);
+    play("by-hand", &networks)?;
+    for (what, before, now) in [("the file", &text, FILE), ("the network", &state, STATE)] {
+        let now = scene.sh(node, now)?;
+        let (added, rest): (Vec<&str>, Vec<&str>) =
+            now.lines().partition(|line| line.contains("203.0.113.0/24"));
+        same(what, &(1, before.lines().collect()), &(added.len(), rest))?;
+    }
+    same("the former file", &text, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
 }
 
 fn succeeded(run: Run) -> Result<Run> {

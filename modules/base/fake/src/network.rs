@@ -1,7 +1,6 @@
-//! A kernel that has the network of the file that was loaded last, and an API that applies a staged file. What the API stages by itself is
-//! not modelled: the lab's emulator has that.
+//! A kernel that has the network of the file that was loaded last, and an API that applies a staged file.
 
-use formats::interfaces::{FILE, Interface, Interfaces, Kind, STAGED};
+use formats::interfaces::{self, FILE, Interface, Interfaces, Kind, STAGED};
 use serde_json::{Value, json};
 
 use super::printed;
@@ -36,7 +35,6 @@ impl Fake {
                     std::fs::rename(machine.path(STAGED), machine.path(FILE)).expect("a file is staged");
                     load(machine)
                 }
-                ["env", _, "pvesh", _, path, ..] if path.contains("/network") => String::new(),
                 _ => return None,
             };
             Some(Ok(printed(stdout)))
@@ -80,7 +78,8 @@ fn routes(file: &Interfaces, family: usize) -> Value {
     let of_one = |(name, one): (&String, &Interface)| {
         let default = one.gateways[family]
             .map(|via| json!({"dst": "default", "protocol": "kernel", "gateway": via, "dev": name}));
-        let further = one.routes[family].iter();
+        let further = [one.routes.concat(), one.own_routes(name)].concat().into_iter();
+        let further = further.filter(|route| interfaces::family(route.to.addr()) == family);
         let further =
             further.map(|route| json!({"dst": route.to.to_string(), "gateway": route.via, "dev": name}));
         default.into_iter().chain(further).collect::<Vec<_>>()

@@ -81,8 +81,8 @@ impl<'a> Subject<'a> {
 
     /// /etc/network/interfaces in the end.
     pub fn network(&self) -> anyhow::Result<Interfaces> {
-        let (own, Adoption { mut file, links, .. }) = self.adoption()?;
-        let after = network::foresee(&mut file, self.interfaces, self.bridge, &links)?;
+        let (own, Adoption { file, links, .. }) = self.adoption()?;
+        let after = network::foresee(&file, self.interfaces, self.bridge, &links)?;
         let is_lost = file.owner(own.address).is_some() && after.owner(own.address).is_none();
         anyhow::ensure!(!is_lost, "the node would lose its address {}", own.address);
         Ok(after)

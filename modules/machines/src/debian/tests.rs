@@ -45,7 +45,7 @@ fn a_lease_in_a_sourced_file_becomes_a_fixed_address_and_the_router_keeps_its_ow
     assert_eq!(
         adopted(&fake),
         "auto lo\niface lo inet loopback\n\nauto eth0\niface eth0 inet static\naddress 10.88.0.11/24\ngateway 10.88.0.1\nmtu \
-         1450\npost-up ip route replace 192.0.2.9/32 via 10.88.0.3 dev eth0\npost-up true\n\nsource /etc/network/interfaces.d/*\n"
+         1450\npost-up ip route replace 192.0.2.9/32 via 10.88.0.3 dev eth0 # sddc.pve\npost-up true\n\nsource /etc/network/interfaces.d/*\n"
     );
     assert_eq!(fake.machine().read(cloud), "iface wg0 inet manual\n\n");
 }
@@ -79,6 +79,6 @@ fn a_vlan_on_a_bond_is_read_from_the_kernel_and_docker_s_links_are_not() {
         "auto lo\niface lo inet loopback\n\nauto eno1\niface eno1 inet manual\n\nauto bond0\niface bond0 inet manual\nbond-slaves \
          eno1\nbond-miimon 100\nbond-mode 802.3ad\nbond-xmit-hash-policy layer3+4\nbond-lacp-rate fast\n\nauto public\niface public \
          inet static\naddress 10.88.0.11/24\ngateway 10.88.0.1\nvlan-id 20\nvlan-raw-device bond0\npost-up ip route replace \
-         192.0.2.9/32 via 10.88.0.3 dev public\n\nsource /etc/network/interfaces.d/*\n"
+         192.0.2.9/32 via 10.88.0.3 dev public # sddc.pve\n\nsource /etc/network/interfaces.d/*\n"
     );
 }

@@ -4,14 +4,16 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Interface, STAGED};
+use formats::interfaces::{Interface, Interfaces, STAGED};
 use host::Node;
+use ipnet::IpNet;
 use observe::gather::is_ha_active;
 use operation::audit;
 use tools::links::{self, Link};
-use tools::{cfgtool, names, packages};
+use tools::{cfgtool, guests, names, packages};
 
-use super::{Change, files};
+use super::numbers::is_without_ports;
+use super::{Change, files, load, plan};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -26,7 +28,7 @@ pub(super) fn ensure_harmless(node: &Node, change: &Change, links: &[Link]) -> a
         !packages::versions(node, &["ifupdown2"])?.is_empty(),
         "Proxmox VE changes a running network only with the package ifupdown2: install it first"
     );
-    for (path, file) in files::sourced(node, &change.before)? {
+    for (path, file) in files::sourced(node, &Interfaces::parse(&change.text)?)? {
         let is_configured =
             |name: &&String| file.all.get(*name).is_some_and(|one| *one != Interface::default());
         if let Some(name) = change.touched.iter().find(is_configured) {
@@ -35,6 +37,7 @@ pub(super) fn ensure_harmless(node: &Node, change: &Change, links: &[Link]) -> a
             );
         }
     }
+    let own = names::own_name(node)?;
     for name in change.touched.iter().filter(|name| !change.after.all.contains_key(*name)) {
         let is_guest = |link: &&Link| {
             link.master.as_ref() == Some(name) && !change.before.below(name).contains(&&*link.name)
@@ -42,12 +45,91 @@ pub(super) fn ensure_harmless(node: &Node, change: &Change, links: &[Link]) -> a
         if let Some(guest) = links.iter().find(is_guest) {
             bail!("{name} has a guest's port, {}: move that guest to another bridge first", guest.name);
         }
+        if let Some(guest) = guest_on(node, &own, name)? {
+            bail!(
+                "{guest} has a network card on {name}, and would not start: move it to another bridge first"
+            );
+        }
     }
-    keeps_addresses(node, change)
+    for name in &change.touched {
+        for member in plan::new_members(&change.after, &change.before, name) {
+            let master =
+                links.iter().find(|link| link.is_named(&member)).and_then(|link| link.master.as_ref());
+            if let Some(master) =
+                master.filter(|master| *master != name && change.before.holder(&member).is_none())
+            {
+                bail!(
+                    "{member} belongs to {master}, though the file does not name it there: name another card for {name}"
+                );
+            }
+        }
+    }
+    keeps_addresses(node, &own, change)?;
+    keeps_networks(node, change)
 }
 
-fn keeps_addresses(node: &Node, change: &Change) -> anyhow::Result<()> {
-    let own = names::own_name(node)?;
+/// A guest of this node that has the bridge, running or not.
+fn guest_on(node: &Node, own: &str, bridge: &str) -> anyhow::Result<Option<String>> {
+    for kind in [guests::Kind::Qemu, guests::Kind::Lxc] {
+        let files = node.list(&format!("/etc/pve/nodes/{own}/{}", kind.directory()))?;
+        for vmid in files.iter().filter_map(|file| file.strip_suffix(".conf")?.parse().ok()) {
+            if guests::config(node, own, kind, vmid)?.bridges.iter().any(|used| used == bridge) {
+                return Ok(Some(format!("{} {vmid}", kind.word())));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Networks in which the node needs some address.
+fn keeps_networks(node: &Node, change: &Change) -> anyhow::Result<()> {
+    let networks = |path: &str, keys: &[&str]| {
+        let text = node.read(path)?.unwrap_or_default();
+        let lines =
+            text.lines().filter(|line| keys.iter().any(|key| line.trim().replace(' ', "_").starts_with(key)));
+        let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
+        anyhow::Ok(words.filter_map(|word| word.parse().ok()).collect::<Vec<IpNet>>())
+    };
+    let addresses = |file: &Interfaces| {
+        let all =
+            file.all.iter().flat_map(|(name, one)| [one.addresses.concat(), file.beside(name)].concat());
+        all.collect::<Vec<IpNet>>()
+    };
+    let (had, has) = (addresses(&change.before), addresses(&change.after));
+    let mut needed =
+        vec![("guests migrate over", networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?)];
+    if !node.list("/var/lib/ceph/osd")?.is_empty() {
+        needed
+            .push(("its OSDs use", networks("/etc/pve/ceph.conf", &["public_network", "cluster_network"])?));
+    }
+    for (why, networks) in needed {
+        for network in networks {
+            let is_in = |all: &[IpNet]| all.iter().any(|own| network.contains(&own.addr()));
+            ensure!(
+                !is_in(&had) || is_in(&has),
+                "the node would have no address in {network}, which {why}: keep one, on any interface"
+            );
+        }
+    }
+    let mounts = node.read("/proc/mounts")?.unwrap_or_default();
+    let routes =
+        change.after.all.iter().flat_map(|(name, one)| [one.routes.concat(), one.own_routes(name)].concat());
+    let reached: Vec<IpNet> = routes.map(|route| route.to).chain(has).collect();
+    for mount in mounts.lines() {
+        let server =
+            mount.split([' ', ',']).find_map(|word| word.strip_prefix("addr=")?.parse::<IpAddr>().ok());
+        let Some(server) = server else { continue };
+        let reaches = |all: &[IpNet]| all.iter().any(|network| network.contains(&server));
+        ensure!(
+            !reaches(&had) || reaches(&reached),
+            "the node would leave the network of {server}, from which {} is mounted: keep an address there, or give it a route",
+            mount.split(' ').nth(1).unwrap_or_default()
+        );
+    }
+    Ok(())
+}
+
+fn keeps_addresses(node: &Node, own: &str, change: &Change) -> anyhow::Result<()> {
     let of_corosync =
         cfgtool::query(node, TIMEOUT)?.unwrap_or_default().links.into_iter().map(|link| link.address);
     let of_corosync: Vec<String> = of_corosync.collect();
@@ -55,24 +137,30 @@ fn keeps_addresses(node: &Node, change: &Change) -> anyhow::Result<()> {
     let of_ceph = ceph.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
     let needed = [
         ("this connection uses", ends(node).map(|(_, near)| near.to_string()).into_iter().collect()),
-        ("the node's name stands for", names::resolve(node, &own, TIMEOUT)?),
+        ("the node's name stands for", names::resolve(node, own, TIMEOUT)?),
         ("corosync uses", of_corosync.clone()),
         ("a monitor of Ceph uses", of_ceph.map(|address| address.trim().to_owned()).collect()),
     ];
     for (why, addresses) in needed {
         for address in addresses.iter().filter_map(|text| text.parse::<IpAddr>().ok()) {
-            let Some(owner) = change.before.owner(address) else { continue };
+            // A bridge without ports that repeats the address of a card does not stand in for it.
+            let [had, has] = [&change.before, &change.after].map(|file| {
+                file.owners(address).into_iter().map(|name| (!is_without_ports(file, name), name)).max()
+            });
+            let Some((had_cable, owner)) = had else { continue };
             ensure!(
-                change.after.owner(address).is_some(),
+                has.is_some_and(|(has_cable, _)| has_cable || !had_cable)
+                    || change.after.owners(address).contains(&owner),
                 "{owner} would lose {address}, which {why}: keep that address, on this interface or another one"
             );
         }
     }
-    let owners = of_corosync.iter().filter_map(|text| change.before.owner(text.parse().ok()?));
+    let owners =
+        of_corosync.iter().filter_map(|text| text.parse().ok()).flat_map(|one| change.before.owners(one));
     let mut carrying = owners.flat_map(|owner| change.before.below(owner).into_iter().chain([owner]));
     if let Some(name) = carrying.find(|name| change.touched.iter().any(|touched| touched == name)) {
         ensure!(
-            !is_ha_active(node, &own)?,
+            !is_ha_active(node, own)?,
             "{name} carries corosync, and high availability resets {own} if that fails: disarm high availability \
              with the module pve_ha_disarm first"
         );
@@ -91,6 +179,10 @@ fn ends(node: &Node) -> Option<(IpAddr, IpAddr)> {
 pub(super) fn may_cut_the_way(node: &Node, change: &Change) -> anyhow::Result<bool> {
     let Some((far, _)) = ends(node) else { return Ok(false) };
     let Some((link, hop)) = links::way_to(node, far)? else { return Ok(true) };
+    // Loading the file also loads what somebody has written into it, and never loaded.
+    if !load::faults(node, &Interfaces::parse(&change.text)?)?.is_empty() {
+        return Ok(true);
+    }
     let is_risky = |name: &String| {
         let (old, Some(new)) = (change.before.all.get(name), change.after.all.get(name)) else { return true };
         let was_used =

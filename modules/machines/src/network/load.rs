@@ -3,29 +3,31 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::interfaces::{FILE, Interface, Interfaces, Kind, STAGED};
+use formats::interfaces::{FILE, Interface, Interfaces, Kind, STAGED, without_alias};
 use host::{Cmd, Deadline, Node, Progress};
 use tools::links::{self, Link, Route};
-use tools::pvesh::Change;
+use tools::pvesh;
+
+use super::{Change, foreign};
 
 const RELOAD: Duration = Duration::from_secs(120);
 const SETTLE: Duration = Duration::from_secs(5);
+const DOWN: &str = "did not come up";
 
-/// Applies the staged file, and waits until the interfaces of these names are as it says.
-pub(super) fn by_api(
-    node: &Node,
-    path: &str,
-    before: &Interfaces,
-    after: &Interfaces,
-    names: &[String],
-) -> anyhow::Result<()> {
-    let output = Change::new("apply the network", "set", path).run(node)?;
+/// Applies the staged file, and waits until the interfaces that change are as it says, and no other has a fault but those it `had`.
+pub(super) fn by_api(node: &Node, path: &str, change: &Change, had: &[String]) -> anyhow::Result<()> {
+    let output = pvesh::Change::new("apply the network", "set", path).run(node)?;
     anyhow::ensure!(!node.exists(STAGED), "Proxmox VE did not apply the staged file: {}", output.tail());
-    retire(node, before, after)?;
-    let is_named = |fault: &Fault| names.contains(&fault.name);
+    let after = Interfaces::parse(&change.edited)?;
+    retire(node, &Interfaces::parse(&change.text)?, &after)?;
+    let counts = |fault: &Fault| change.touched.contains(&fault.name) || !had.contains(&fault.text);
+    // One that was down may come up by half.
+    let was_up = |fault: &Fault| {
+        change.touched.contains(&fault.name) || !had.contains(&format!("{} {DOWN}", fault.name))
+    };
     let settled = Deadline::after(node, SETTLE).wait(node, "the network", Duration::from_millis(200), || {
-        let faults: Vec<String> =
-            faults(node, after)?.into_iter().filter(is_named).map(|one| one.text).collect();
+        let faults = faults(node, &after)?.into_iter().filter(counts).filter(was_up);
+        let faults: Vec<String> = faults.map(|one| one.text).collect();
         Ok(if faults.is_empty() { Progress::Done(()) } else { Progress::Pending(faults.join("; ")) })
     });
     let complaints = output.stdout.lines().chain(output.stderr.lines()).map(str::trim);
@@ -40,6 +42,7 @@ pub(super) fn by_api(
 /// file says, but for the faults that it `had` before.
 pub(super) fn former(node: &Node, text: &str, tried: &str, had: &[String]) -> anyhow::Result<Vec<String>> {
     node.remove(STAGED)?;
+    // 1.0.0 noted the new file only once it was staged.
     if node.read(FILE)?.as_deref() == Some(text) && tried.is_empty() {
         return Ok(Vec::new());
     }
@@ -68,8 +71,9 @@ fn retire(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()>
         let ip = |kind: &str, what: String| {
             node.run_ok(&Cmd::new("ip", [kind, "delete", &what, "dev", &link.name], SETTLE)).map(drop)
         };
-        for route in was.routes.iter().flatten() {
-            let is_wanted = is.routes.iter().flatten().any(|kept| kept.to == route.to);
+        let routes = |one: &Interface| [one.routes.concat(), one.own_routes(name)].concat();
+        for route in routes(was).into_iter().filter(|route| route.to.prefix_len() > 0) {
+            let is_wanted = routes(is).iter().any(|kept| kept.to == route.to);
             if !is_wanted
                 && links::routes(node)?.iter().any(|live| live.to == route.to && live.link == link.name)
             {
@@ -79,7 +83,8 @@ fn retire(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()>
         // The last first: the kernel removes the further addresses of a network with its first one.
         for address in link.addresses.iter().rev() {
             let has = |one: &Interface| one.addresses.iter().flatten().any(|own| own == address);
-            if has(was) && !has(is) {
+            let is_kept = has(is) || new.beside(without_alias(name)).contains(address);
+            if (has(was) || old.beside(name).contains(address)) && !is_kept {
                 ip("address", address.to_string())?;
             }
         }
@@ -99,7 +104,7 @@ pub(super) fn faults(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Fault
     let started = file.all.iter().filter(|(name, one)| one.is_auto && one.kind(name) != Kind::Loopback);
     let of_one = |(name, one): (&String, &Interface)| {
         let name = name.clone();
-        let texts = differences(name.split(':').next().unwrap_or_default(), one, &links, &routes);
+        let texts = differences(without_alias(&name), one, &links, &routes);
         texts.into_iter().map(move |text| Fault { name: name.clone(), text: format!("{name} {text}") })
     };
     Ok(started.flat_map(of_one).collect())
@@ -107,11 +112,11 @@ pub(super) fn faults(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Fault
 
 fn differences(name: &str, one: &Interface, links: &[Link], routes: &[Route]) -> Vec<String> {
     let find = |name: &str| links.iter().find(|link| link.is_named(name));
-    let Some(link) = find(name).filter(|link| link.is_up) else { return vec!["did not come up".to_owned()] };
+    let Some(link) = find(name).filter(|link| link.is_up) else { return vec![DOWN.to_owned()] };
     let mut found = Vec::new();
     let is_held =
         |member: &&str| find(member).is_some_and(|own| own.is_up && own.master.as_ref() == Some(&link.name));
-    let is_of_linux = ["bond", "bridge"].contains(&link.kind.as_str());
+    let is_of_linux = ["bond", "bridge"].contains(&link.kind.as_str()) && !foreign::has_pattern(one);
     found.extend(
         one.members().into_iter().filter(|m| is_of_linux && !is_held(m)).map(|m| format!("did not get {m}")),
     );

@@ -1,37 +1,45 @@
-//! A node's networks: bonds, VLANs, bridges, addresses and routes. Proxmox VE's API stages the file, ifupdown2 loads it, and the node
-//! undoes the change by itself unless somebody still gets in.
+//! A node's networks: bonds, VLANs, bridges, addresses and routes. Only the lines that differ change in the file. Proxmox VE's API has
+//! ifupdown2 load it, and the node undoes the change by itself unless somebody still gets in.
+//!
+//! The API's calls for single interfaces are not used: each rewrites the whole file, with losses, and refuses files that ifupdown2 takes.
 
-mod calls;
 pub mod files;
+mod foreign;
 mod guards;
 mod load;
+mod mtus;
+mod needs;
+mod numbers;
 mod plan;
 pub mod trial;
 mod wanted;
 
-use std::time::Duration;
-
-use anyhow::{Context, ensure};
-use formats::interfaces::{FILE, Interfaces, STAGED};
+use anyhow::Context;
+use formats::interfaces::{FILE, Interface, Interfaces, STAGED, edit};
 use host::Node;
-use tools::{links, names, pvesh};
+use operation::audit::trail;
+use tools::{links, names};
 
 use trial::Trial;
 pub use wanted::Wanted;
 
-/// What a call of the API may take while the file is staged.
-const CALL: Duration = Duration::from_secs(20);
+/// The operation in the audit trail.
+pub const OPERATION: &str = "network";
+/// Its method there. 1.0.0 noted none.
+pub const METHOD: &str = "edit";
 
 /// What is to change.
 #[derive(Debug)]
 pub struct Change {
     /// The file as it is.
     pub text: String,
+    /// The file as it will be.
+    pub edited: String,
     /// Names of the interfaces that differ.
     pub touched: Vec<String>,
-    /// The file as it will be.
-    pub after: Interfaces,
+    /// With the interfaces of sourced files, as `after` is.
     before: Interfaces,
+    after: Interfaces,
     /// Whether it may cut the connection that asks for it.
     is_risky: bool,
 }
@@ -40,28 +48,28 @@ pub struct Change {
 /// route.
 pub fn look(node: &Node, wanted: &[Wanted], bridge: Option<&str>) -> anyhow::Result<Change> {
     let links = links::links(node)?;
-    let (text, mut before) = files::read(node, FILE)?;
-    let after = foresee(&mut before, wanted, bridge, &links)?;
-    let mut touched: Vec<String> = before.all.keys().chain(after.all.keys()).cloned().collect();
-    touched.retain(|name| before.all.get(name) != after.all.get(name));
-    touched.sort();
-    touched.dedup();
-    let mut change = Change { text, touched, after, before, is_risky: false };
+    let (text, _) = files::read(node, FILE)?;
+    let mut before = files::whole(node, &text)?;
+    claim_routes(node, &mut before);
+    let after = foresee(&before, wanted, bridge, &links)?;
+    let touched = before.differing(&after);
+    let mut change = Change { edited: text.clone(), text, touched, before, after, is_risky: false };
     if !change.touched.is_empty() {
         guards::ensure_harmless(node, &change, &links)?;
+        change.edited = edit(&change.text, &change.after, &change.touched)
+            .with_context(|| format!("cannot change {FILE}"))?;
         change.is_risky = guards::may_cut_the_way(node, &change)?;
     }
     Ok(change)
 }
 
-/// The file that `before` becomes. It gets what Proxmox VE adds to every file.
+/// The interfaces that `before` becomes.
 pub fn foresee(
-    before: &mut Interfaces,
+    before: &Interfaces,
     wanted: &[Wanted],
     bridge: Option<&str>,
     links: &[links::Link],
 ) -> anyhow::Result<Interfaces> {
-    plan::add_hardware(before, links);
     let after = plan::plan(before, wanted, links)?;
     // A card that is named with an address gets it first, and then gives it to the bridge.
     match bridge.and_then(|name| plan::first_bridge(&after, name)) {
@@ -70,38 +78,57 @@ pub fn foresee(
     }
 }
 
-/// What the API writes beside the file (PVE/API2/Network.pm).
-pub const EFFECTS: &str = "/etc/network/interfaces.d/sdn, /etc/network/.pve-interfaces.lock: Proxmox VE writes them when it loads networks\n";
+/// The routes of 1.0.0 look like people's own. They count as such, unless that release was the last to change their interface.
+fn claim_routes(node: &Node, file: &mut Interfaces) {
+    let mut claimed = file.clone();
+    claimed.all.iter_mut().for_each(|(name, one)| one.claim_routes(name));
+    let names = file.differing(&claimed);
+    if names.is_empty() {
+        return;
+    }
+    // Without a trail they stay, and nothing is lost.
+    let entries = trail::read(node).unwrap_or_default().entries;
+    for name in names {
+        let last = entries.iter().rfind(|entry| {
+            let is_about =
+                entry["subjects"].as_array().is_some_and(|all| all.iter().any(|one| *one == *name));
+            is_about && entry["operation"] == OPERATION && entry["result"] == "succeeded"
+        });
+        if last.is_some_and(|entry| entry["method"].is_null()) {
+            file.entry(&name).claim_routes(&name);
+        }
+    }
+}
+
+/// What is written beside the file (PVE/API2/Network.pm).
+pub fn effects() -> String {
+    format!(
+        "{}: a copy of the former file\n/etc/network/interfaces.d/sdn: Proxmox VE writes it when it loads networks\n",
+        files::FORMER
+    )
+}
 
 impl Change {
+    /// The interfaces that differ, but for cards that only get an empty stanza.
+    pub fn subjects(&self) -> Vec<String> {
+        let is_empty = |name: &String| {
+            !self.before.all.contains_key(name) && self.after.all.get(name) == Some(&Interface::default())
+        };
+        self.touched.iter().filter(|name| !is_empty(name)).cloned().collect()
+    }
+
     /// Makes the change. Returns whether it is on trial: then it is undone in `seconds`, unless [`trial::settle`] is reached by a new
     /// connection.
     pub fn apply(&self, node: &Node, attempt: &str, seconds: u64) -> anyhow::Result<bool> {
         let path = format!("/nodes/{}/network", names::own_name(node)?);
-        let calls = calls::calls(&path, &self.before, &self.after);
         // A staged file would be loaded by the next boot, so the trial begins before there is one.
-        let staging = CALL.as_secs() * calls.len() as u64;
-        let mut trial = Trial::begin(node, attempt, &self.text, &self.after, staging + seconds)?;
-        let done = self.stage(node, &calls).and_then(|()| {
-            trial.prolong(node, seconds)?;
-            load::by_api(node, &path, &self.before, &self.after, &self.touched)
-        });
-        match done {
+        let mut trial = Trial::begin(node, attempt, &self.text, &self.edited, seconds)?;
+        let staged = node.write_like(STAGED, self.edited.as_bytes(), FILE);
+        match staged.and_then(|_| load::by_api(node, &path, self, trial.faults())) {
             Ok(()) if self.is_risky => trial.await_connection(node).map(|()| true),
             Ok(()) => trial.confirm(node).map(|()| false),
             Err(error) => Err(trial.fail(node, &error)),
         }
-    }
-
-    fn stage(&self, node: &Node, calls: &[pvesh::Change]) -> anyhow::Result<()> {
-        for call in calls {
-            let output = call.run(node)?;
-            ensure!(output.is_success(), "Proxmox VE failed to {}: {}", call.line, pvesh::reason(&output));
-        }
-        let (text, staged) = files::read(node, STAGED)?;
-        // The API has no field for some lines, drops a second address of any interface, and lets everybody read the file.
-        let text = if staged.all == self.after.all { text } else { self.after.to_string() };
-        node.write_like(STAGED, text.as_bytes(), FILE).context("cannot complete the staged file").map(drop)
     }
 }
 

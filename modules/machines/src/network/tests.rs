@@ -1,4 +1,6 @@
-//! Plans, and the calls that stage them.
+//! Plans, and the files that they make.
+
+mod generated;
 
 use fake::{Fake, golden};
 use serde_json::{Value, json};
@@ -10,32 +12,57 @@ const INSTALLED: &str = "auto lo\niface lo inet loopback\n\niface eno1 inet manu
 const RENTED: &str = "auto eno1\niface eno1 inet static\n address 10.88.0.11/24\n gateway 10.88.0.1\n pre-up ethtool -K eno1 tso off\n \
                       up ip route add 10.9.0.0/16 dev eno1\n\nauto eno1:0\niface eno1:0 inet static\n address 192.0.2.7/32\n";
 
-fn planned(text: &str, wanted: Value, bridge: Option<&str>) -> anyhow::Result<(Interfaces, Interfaces)> {
-    let links = links::links(&Fake::standalone("pve1", "10.88.0.11").with_network(text).node())?;
-    let mut before = Interfaces::parse(text)?;
+const ROUTED: &str =
+    "auto eno1\niface eno1 inet static\n address 10.88.0.11/24\n gateway 10.88.0.1\n pointopoint 10.88.0.1\n";
+const UPLINKS: &str = "auto eno1\niface eno1 inet static\n address 10.88.0.11/24\n gateway 10.88.0.1\n metric 100\n\nauto eno2\n\
+                       iface eno2 inet static\n address 10.89.0.11/24\n gateway 10.89.0.1\n metric 10\n";
+
+fn links_of(text: &str) -> Vec<links::Link> {
+    links::links(&Fake::standalone("pve1", "10.88.0.11").with_network(text).node()).unwrap()
+}
+
+/// The file afterwards, which a second run leaves as it is.
+fn planned_on(
+    links: &[links::Link],
+    text: &str,
+    wanted: Value,
+    bridge: Option<&str>,
+) -> anyhow::Result<String> {
     let wanted: Vec<Wanted> = serde_json::from_value(wanted)?;
-    let after = foresee(&mut before, &wanted, bridge, &links)?;
-    let again = foresee(&mut Interfaces::parse(&after.to_string())?, &wanted, bridge, &links);
-    // But for a card that got an address, and gave it to the first bridge.
-    assert!(bridge.is_some() || again?.all == after.all, "the second run changes it again");
-    Ok((before, after))
+    let run = |text: &str, links: &[links::Link]| {
+        let before = Interfaces::parse(text)?;
+        let after = foresee(&before, &wanted, bridge, links)?;
+        edit(text, &after, &before.differing(&after))
+    };
+    let edited = run(text, links)?;
+    if edited != text {
+        assert_eq!(run(&edited, &links_of(&edited)).unwrap(), edited, "the second run changes it again");
+    }
+    Ok(edited)
+}
+
+fn planned(text: &str, wanted: Value, bridge: Option<&str>) -> anyhow::Result<String> {
+    planned_on(&links_of(text), text, wanted, bridge)
 }
 
 fn stanza(text: &str, wanted: Value, name: &str) -> String {
-    let body = planned(text, wanted, None).unwrap().1.body();
-    let own = body.split("\n\n").filter(|part| part.contains(&format!("iface {name} ")));
-    own.collect::<Vec<_>>().join("\n").replace('\t', "")
+    let edited = planned(text, wanted, None).unwrap();
+    let own = edited.split("\n\n").filter(|part| part.contains(&format!("iface {name} ")));
+    own.flat_map(str::lines).map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
-fn calls_of(text: &str, wanted: Value) -> Vec<String> {
-    let (before, after) = planned(text, wanted, None).unwrap();
-    let fake = Fake::standalone("pve1", "10.88.0.11").with_network(text);
-    calls::calls("/network", &before, &after).iter().for_each(|call| drop(call.run(&fake.node())));
-    fake.calls().iter().map(|line| line.replace("env LC_ALL=C.UTF-8 pvesh ", "")).collect()
+fn refusal(text: &str, wanted: Value) -> String {
+    planned(text, wanted, None).unwrap_or_else(|error| error.to_string())
+}
+
+#[track_caller]
+fn assert_refused(text: &str, wanted: Value, reason: &str) {
+    let message = refusal(text, wanted);
+    assert!(message.contains(reason), "{message}");
 }
 
 #[test]
-fn the_file_is_foreseen_as_proxmox_ve_writes_it() {
+fn the_file_says_what_proxmox_ve_would_have_written() {
     let recorded = golden::stdout("01-standalone/hostname").replace("nic0", "eno1").replace("nic1", "eno2");
     let wanted = json!([
         {"name": "vmbr0", "ports": ["bond0"], "vlans": ["20", "100-200"], "address": "fd00:1::11/64", "gateway": "10.88.0.1"},
@@ -43,27 +70,21 @@ fn the_file_is_foreseen_as_proxmox_ve_writes_it() {
         {"name": "bond0.30", "address": "10.89.0.11/24", "mtu": 9000},
         {"name": "storage", "parent": "bond0", "vlan_id": 40},
     ]);
-    let (_, mut after) = planned(&recorded[recorded.find("auto lo").unwrap()..], wanted, None).unwrap();
-    after.all.remove("eno3");
+    let edited = planned(&recorded[recorded.find("auto lo").unwrap()..], wanted, None).unwrap();
+    let mut after = Interfaces::parse(&edited.replace("eno1", "nic0").replace("eno2", "nic1")).unwrap();
     assert_eq!(after.entry("bond0").lines[0].remove(0), "bond-lacp-rate fast");
-    assert_eq!(
-        after.to_string().replace("eno1", "nic0").replace("eno2", "nic1"),
-        golden::stdout("70-network/bond-and-vlans")
-    );
+    assert_eq!(after.all, Interfaces::parse(&golden::stdout("70-network/bond-and-vlans")).unwrap().all);
 }
 
 #[test]
 fn the_first_bridge_takes_over_addresses_routes_and_the_mac_address_of_its_card() {
-    let (_, after) = planned(RENTED, json!([]), Some("vmbr0")).unwrap();
     assert_eq!(
-        after.body().replace('\t', ""),
-        "auto lo\niface lo inet loopback\n\nauto eno1\niface eno1 inet manual\npre-up ethtool -K eno1 tso off\n\niface eno2 inet \
-         manual\n\niface eno3 inet manual\n\nauto vmbr0\niface vmbr0 inet static\naddress 10.88.0.11/24\ngateway 10.88.0.1\n\
-         bridge-ports eno1\nbridge-stp off\nbridge-fd 0\npost-up ip address replace 192.0.2.7/32 dev vmbr0\nup ip route add \
-         10.9.0.0/16 dev vmbr0\nhwaddress 52:54:00:00:00:00\n\n"
+        planned(RENTED, json!([]), Some("vmbr0")).unwrap().replace('\t', ""),
+        "auto eno1\niface eno1 inet manual\n pre-up ethtool -K eno1 tso off\n\nauto vmbr0\niface vmbr0 inet static\naddress \
+         10.88.0.11/24\ngateway 10.88.0.1\nbridge-ports eno1\nbridge-stp off\nbridge-fd 0\npost-up ip address replace \
+         192.0.2.7/32 dev vmbr0\nup ip route add 10.9.0.0/16 dev vmbr0\nhwaddress 52:54:00:00:00:00\n"
     );
-    let (before, after) = planned(INSTALLED, json!([]), Some("vmbr7")).unwrap();
-    assert_eq!(before.all, after.all);
+    assert_eq!(planned(INSTALLED, json!([]), Some("vmbr7")).unwrap(), INSTALLED);
 }
 
 #[test]
@@ -82,32 +103,12 @@ fn a_card_s_addresses_pass_through_a_bond_to_the_bridge() {
 
 #[test]
 fn the_gateway_follows_an_address_to_a_vlan() {
-    let wanted =
-        json!([{"name": "vmbr0", "vlan_aware": true}, {"name": "vmbr0.20", "address": "10.88.0.11/24"}]);
+    let wanted = json!([{"name": "vmbr0.20", "address": "10.88.0.11/24"}]);
     assert_eq!(
-        calls_of(INSTALLED, wanted),
-        [
-            "set /network/vmbr0 --delete cidr,gateway --type bridge --autostart 1 --bridge_ports eno1",
-            "set /network/vmbr0 --type bridge --autostart 1 --bridge_ports eno1 --bridge_vlan_aware 1 --bridge_vids 2-4094",
-            "create /network --iface vmbr0.20 --type vlan --autostart 1 --cidr 10.88.0.11/24 --gateway 10.88.0.1",
-        ]
+        stanza(INSTALLED, wanted.clone(), "vmbr0"),
+        "auto vmbr0\niface vmbr0 inet manual\nbridge-ports eno1"
     );
-}
-
-#[test]
-fn a_port_is_released_before_a_bond_gets_it_and_mtus_rise_from_the_cards() {
-    let wanted =
-        json!([{"name": "vmbr0", "ports": ["bond0"], "mtu": 9000}, {"name": "bond0", "slaves": ["eno1"]}]);
-    let address = "--autostart 1 --cidr 10.88.0.11/24 --gateway 10.88.0.1";
-    assert_eq!(
-        calls_of(INSTALLED, wanted),
-        [
-            format!("set /network/vmbr0 --delete bridge_ports --type bridge {address}"),
-            "set /network/eno1 --type eth --autostart 1 --mtu 9000".to_owned(),
-            "create /network --iface bond0 --type bond --autostart 1 --slaves eno1 --bond_mode active-backup --mtu 9000".to_owned(),
-            format!("set /network/vmbr0 --type bridge {address} --bridge_ports bond0 --mtu 9000"),
-        ]
-    );
+    assert!(stanza(INSTALLED, wanted, "vmbr0.20").ends_with("address 10.88.0.11/24\ngateway 10.88.0.1"));
 }
 
 #[test]
@@ -115,9 +116,8 @@ fn what_is_left_out_stays() {
     let text =
         INSTALLED.replace("\tbridge-ports", "\tbridge-vlan-aware yes\n\tbridge-stp on\n\tbridge-ports");
     assert_eq!(
-        stanza(&text, json!([{"name": "vmbr0", "address": "fd00::11/64"}]), "vmbr0"),
-        "auto vmbr0\niface vmbr0 inet static\naddress 10.88.0.11/24\ngateway 10.88.0.1\nbridge-ports eno1\nbridge-stp on\n\
-         bridge-vlan-aware yes\nbridge-vids 2-4094\niface vmbr0 inet6 static\naddress fd00::11/64"
+        planned(&text, json!([{"name": "vmbr0", "address": "fd00::11/64"}]), None).unwrap(),
+        text.replace("\nsource", "\niface vmbr0 inet6 static\n\taddress fd00::11/64\n\nsource")
     );
 }
 
@@ -125,15 +125,148 @@ fn what_is_left_out_stays() {
 fn interfaces_are_removed_from_the_top_in_any_order() {
     let text = format!("{INSTALLED}iface bond0 inet manual\n bond-slaves eno2\niface bond0.7 inet manual\n");
     let gone = |name: &str| json!({"name": name, "state": "absent"});
-    let calls = calls_of(&text, json!([gone("bond0"), gone("bond0.7"), gone("vmbr9")]));
-    assert_eq!(calls, ["delete /network/bond0.7", "delete /network/bond0"]);
-    let error = planned(&text, json!([gone("bond0")]), None).unwrap_err().to_string();
-    assert_eq!(error, "bond0.7 is built on bond0: change or remove it too");
+    assert_eq!(
+        planned(&text, json!([gone("bond0"), gone("bond0.7"), gone("vmbr9")]), None).unwrap(),
+        INSTALLED
+    );
+    assert_eq!(refusal(&text, json!([gone("bond0")])), "bond0.7 is built on bond0: change or remove it too");
 }
 
 #[test]
-fn what_the_api_can_t_name_is_not_sent_to_it() {
-    assert_eq!(calls_of(INSTALLED, json!([{"name": "br-lan", "ports": ["eno2"]}])), [""; 0]);
+fn a_routed_bridge_repeats_the_address_of_the_card() {
+    let wanted = json!([{"name": "vmbr1", "ports": [], "address": "10.88.0.11/32"}]);
+    let edited = planned(ROUTED, wanted, None).unwrap();
+    assert!(
+        edited.starts_with(ROUTED) && edited.contains("\taddress 10.88.0.11/32\n\tbridge-ports none"),
+        "{edited}"
+    );
+}
+
+#[test]
+fn cards_share_an_address_or_pass_it_on_only_if_both_are_named() {
+    let card = |name: &str| json!({"name": name, "address": "10.88.0.11/24"});
+    assert_refused(ROUTED, json!([card("eno2")]), "name eno1 too");
+    let shared = planned(ROUTED, json!([card("eno2"), card("eno1")]), None).unwrap();
+    assert_eq!(shared, format!("{ROUTED}\nauto eno2\niface eno2 inet static\n\taddress 10.88.0.11/24\n"));
+    let moved = json!([card("eno2"), {"name": "eno1", "addresses": []}]);
+    assert!(stanza(ROUTED, moved, "eno2").ends_with("gateway 10.88.0.1\npointopoint 10.88.0.1"));
+}
+
+#[test]
+fn a_gateway_takes_no_other_away() {
+    let changed = planned(UPLINKS, json!([{"name": "eno1", "gateway": "10.88.0.2"}]), None).unwrap();
+    assert_eq!(changed, UPLINKS.replace("10.88.0.1\n", "10.88.0.2\n"));
+    let bridged = planned(UPLINKS, json!([]), Some("vmbr0")).unwrap();
+    assert!(
+        bridged.contains("gateway 10.88.0.1\n metric 100") && bridged.contains("bridge-ports eno2"),
+        "{bridged}"
+    );
+    let second = json!({"name": "eno2", "address": "10.89.0.11/24", "gateway": "10.89.0.1"});
+    assert_refused(INSTALLED, json!([second]), "eno2 would have a second default gateway beside vmbr0");
+    assert!(
+        !stanza(INSTALLED, json!([second, {"name": "vmbr0", "gateway": ""}]), "vmbr0").contains("gateway")
+    );
+    assert_refused(
+        UPLINKS,
+        json!([{"name": "bond0", "slaves": ["eno1", "eno2"]}]),
+        "give it the one that stays",
+    );
+}
+
+#[test]
+fn a_vlan_may_be_in_a_vlan() {
+    let wanted = json!([{"name": "eno2.10"}, {"name": "eno2.10.20"}]);
+    assert_eq!(stanza(INSTALLED, wanted, "eno2.10.20"), "auto eno2.10.20\niface eno2.10.20 inet manual");
+}
+
+#[test]
+fn own_routes_and_comments_stay_where_they_are() {
+    let text = "auto eno2\niface eno2 inet static\n\taddress 10.89.0.11/24\n\tpost-up ip route replace 198.51.100.0/24 via 10.89.0.1 \
+                dev eno2\n\n\t# off until the audit is over\n\t#post-up iptables -F\n\tpost-up true\n";
+    let routes = |to: &str, via: &str| json!([{"name": "eno2", "routes": [{"to": to, "via": via}]}]);
+    let edited = planned(text, routes("203.0.113.0/24", "10.89.0.1"), None).unwrap();
+    let added = "\n\tpost-up ip route replace 203.0.113.0/24 via 10.89.0.1 dev eno2 # sddc.pve\n\n";
+    assert_eq!(edited, text.replace("\n\n", added));
+    assert_eq!(planned(&edited, json!([{"name": "eno2", "routes": []}]), None).unwrap(), text);
+    assert_refused(
+        text,
+        routes("198.51.100.0/24", "10.89.0.2"),
+        "a line of your own gives eno2 another route",
+    );
+}
+
+#[test]
+fn a_new_bridge_or_bond_has_the_mtu_of_its_card() {
+    let over_a_bond =
+        json!([{"name": "vmbr0", "ports": ["bond0"]}, {"name": "bond0", "slaves": ["eno1", "eno2"]}]);
+    for mtu in [1450, 9000] {
+        let text = format!("{ROUTED} mtu {mtu}\n");
+        let mtus = |wanted: Value, bridge| {
+            let file = Interfaces::parse(&planned(&text, wanted, bridge).unwrap()).unwrap();
+            file.all.values().map(|one| one.mtu()).collect::<Vec<_>>()
+        };
+        assert_eq!(mtus(json!([]), Some("vmbr0")), [Some(mtu); 2]);
+        assert_eq!(mtus(over_a_bond.clone(), None), [Some(mtu); 4]);
+    }
+    let from_dhcp = links_of(&format!("{ROUTED} mtu 1450\n"));
+    assert!(planned_on(&from_dhcp, ROUTED, json!([]), Some("vmbr0")).unwrap().contains("\tmtu 1450"));
+}
+
+#[test]
+fn a_bridge_with_a_larger_mtu_than_its_port_is_refused() {
+    let text = format!("{INSTALLED}auto eno2.7\niface eno2.7 inet manual\n mtu 1400\n");
+    assert!(stanza(&text, json!([{"name": "vmbr1", "ports": ["eno2.7"]}]), "vmbr1").ends_with("mtu 1400"));
+    for wanted in [
+        json!({"name": "vmbr0", "ports": ["eno2.7"]}),
+        json!({"name": "vmbr1", "ports": ["eno2.7"], "mtu": 1500}),
+        json!({"name": "eno1", "mtu": 1400}),
+    ] {
+        assert_refused(&text, json!([wanted]), "does not suit the MTU 1500 of vmbr");
+    }
+}
+
+#[test]
+fn what_another_interface_needs_stays() {
+    let nat = format!(
+        "{ROUTED}\nauto vmbr1\niface vmbr1 inet manual\n bridge-ports none\n post-up iptables -t nat -A POSTROUTING -o eno1 -j \
+         MASQUERADE\n post-up ethtool -K eno2 tso off\n post-up iptables -A FORWARD -o vmbr2 -j DROP\n\niface vmbr2\n \
+         bridge-ports none\n\niface eno3.20 inet manual\n"
+    );
+    assert_refused(&nat, json!([{"name": "vmbr0", "ports": ["eno1"]}]), "MASQUERADE\" of vmbr1 needs it");
+    assert_refused(&nat, json!([{"name": "vmbr2", "state": "absent"}]), "vmbr2 would be gone");
+    assert_refused(&nat, json!([{"name": "bond0", "slaves": ["eno3"]}]), "put the VLAN on bond0");
+    planned(&nat, json!([{"name": "vmbr0", "ports": ["eno2"]}]), None).unwrap();
+}
+
+#[test]
+fn what_is_made_in_other_ways_may_be_described_and_is_not_changed() {
+    let text = "auto vmbr0\niface vmbr0\n ovs_type OVSBridge\n ovs_ports eno1\n\nauto vmbr1\niface vmbr1\n bridge-ports glob eno[2-3]\n\n\
+                auto br0\niface br0\n pre-up ip link add br0 type bridge\n";
+    let link = |name: &str, kind: &str, master: Option<&str>| links::Link {
+        name: name.to_owned(),
+        kind: kind.to_owned(),
+        mac: "52:54:00:00:00:01".to_owned(),
+        master: master.map(str::to_owned),
+        altnames: vec![format!("{name}s0")],
+        ..links::Link::default()
+    };
+    let bridges = ["vmbr1", "br0", "docker0"].map(|name| link(name, "bridge", None));
+    let links = [&bridges[..], &[link("eno2", "", Some("vmbr1")), link("eno4", "", None)]].concat();
+    let ports = |name: &str, ports: &[&str]| json!({"name": name, "ports": ports});
+    let as_it_is = json!([ports("vmbr0", &["eno1"]), ports("vmbr1", &["eno2"]), ports("br0", &[])]);
+    assert_eq!(planned_on(&links, text, as_it_is, None).unwrap(), text);
+    for (wanted, reason) in [
+        (ports("vmbr0", &["eno4"]), "belongs to Open vSwitch"),
+        (json!({"name": "vmbr0", "address": "10.1.0.1/24"}), "belongs to Open vSwitch"),
+        (ports("vmbr1", &["eno4"]), "has a pattern"),
+        (ports("br0", &["eno4"]), "made by lines that are not understood"),
+        (json!({"name": "docker0", "mtu": 1400}), "made by another program"),
+        (ports("eno4", &[]), "is no bridge"),
+        (json!({"name": "vmbr1s0"}), "is called vmbr1"),
+    ] {
+        let error = planned_on(&links, text, json!([wanted]), None).unwrap_err().to_string();
+        assert!(error.contains(reason), "{wanted}: {error}");
+    }
 }
 
 #[test]
@@ -165,7 +298,6 @@ fn what_makes_no_sense_is_refused() {
         (json!([{"name": "vmbr0", "vlans": ["20; up reboot"]}]), "must be ids"),
         (json!([{"name": "vmbr0", "mtu": 9000}, {"name": "eno1", "mtu": 1500}]), "does not suit"),
     ] {
-        let error = planned(INSTALLED, wanted.clone(), None).map(drop).unwrap_err().to_string();
-        assert!(error.contains(reason), "{wanted}: {error}");
+        assert_refused(INSTALLED, wanted, reason);
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use formats::interfaces::Interfaces;
+use formats::interfaces::{FILE, Interfaces};
 use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{Deadline, FileMode, Lock, Node, Progress};
 use operation::journal::unix_seconds;
@@ -12,7 +12,7 @@ use operation::{Deferred, audit};
 use serde::{Deserialize, Serialize};
 use tools::cfgtool;
 
-use super::load;
+use super::{files, load};
 
 /// The program's word for loading the former file again.
 pub const COMMAND: &str = "__undo-network";
@@ -40,10 +40,8 @@ pub(super) struct Trial {
     /// SSH_CONNECTION of who made the change, once the node has loaded it.
     connection: Option<String>,
     former: String,
-    /// The new file, once the node may have loaded it.
+    /// The new file.
     tried: String,
-    #[serde(skip)]
-    wanted: String,
     /// In what the kernel differed from the former file.
     faults: Vec<String>,
     /// corosync's links that were connected: number, and the other node's id.
@@ -117,7 +115,7 @@ impl Trial {
         node: &Node,
         attempt: &str,
         former: &str,
-        wanted: &Interfaces,
+        tried: &str,
         seconds: u64,
     ) -> anyhow::Result<Self> {
         let faults = load::faults(node, &Interfaces::parse(former)?)?;
@@ -125,7 +123,7 @@ impl Trial {
             version: 1,
             attempt: attempt.to_owned(),
             former: former.to_owned(),
-            wanted: wanted.to_string(),
+            tried: tried.to_owned(),
             faults: faults.into_iter().map(|fault| fault.text).collect(),
             links: connected(node)?,
             ..Self::default()
@@ -135,11 +133,9 @@ impl Trial {
         Ok(trial)
     }
 
-    /// The new file is about to be loaded, and has so many seconds.
-    pub(super) fn prolong(&mut self, node: &Node, seconds: u64) -> anyhow::Result<()> {
-        self.tried = std::mem::take(&mut self.wanted);
-        self.save(node)?;
-        UNDO.set(node, unix_seconds(node) + seconds, seconds)
+    /// In what the kernel differed from the former file.
+    pub(super) fn faults(&self) -> &[String] {
+        &self.faults
     }
 
     /// The new file is loaded.
@@ -166,6 +162,9 @@ impl Trial {
                 })
             });
         if let Err(error) = wait {
+            return Err(self.fail(node, &error));
+        }
+        if let Err(error) = node.write_like(files::FORMER, self.former.as_bytes(), FILE) {
             return Err(self.fail(node, &error));
         }
         node.remove(STATE)?;

@@ -1,5 +1,6 @@
 //! An interface as people ask for it, and what of it makes no sense by itself. Pure.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{Context, bail, ensure};
@@ -20,7 +21,7 @@ pub struct Wanted {
     pub(super) ports: Option<Vec<String>>,
     vlan_aware: Option<bool>,
     vlans: Option<Vec<String>>,
-    slaves: Option<Vec<String>>,
+    pub(super) slaves: Option<Vec<String>>,
     mode: Option<String>,
     primary: Option<String>,
     hash_policy: Option<String>,
@@ -54,14 +55,39 @@ impl Wanted {
         Self { name: name.to_owned(), ports: Some(vec![port.to_owned()]), ..Self::default() }
     }
 
-    /// Gives an interface its shape: all but addresses and routes.
-    pub(super) fn shape(&self, one: &mut Interface) -> anyhow::Result<()> {
-        let name = &self.name;
+    /// Its own name, and those of what it is built on.
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
         let lower = self.ports.iter().chain(&self.slaves).flatten().chain(&self.parent).chain(&self.primary);
-        if let Some(wrong) = std::iter::once(name).chain(lower).find(|name| !is_name(name)) {
+        std::iter::once(&self.name).chain(lower)
+    }
+
+    /// Whether anything of a bridge, a bond or a VLAN is given.
+    pub(super) fn has_shape(&self) -> bool {
+        self.names().count() > 1
+            || self.ports.is_some()
+            || self.slaves.is_some()
+            || self.vlan_aware == Some(true)
+            || self.vlans.is_some()
+            || self.mode.is_some()
+            || self.hash_policy.is_some()
+            || self.vlan_id.is_some()
+    }
+
+    /// Gives an interface its shape: all but addresses and routes. Of one that `is_there`, only what changes is judged.
+    pub(super) fn shape(&self, one: &mut Interface, is_there: bool) -> anyhow::Result<()> {
+        let name = &self.name;
+        if let Some(wrong) = self.names().find(|name| !is_name(name)) {
             bail!("{wrong:?} is not the name of an interface");
         }
+        let former = one.clone();
         let former_mode = one.settings.get("bond-mode").cloned();
+        let has_vlans =
+            |ids: &String| former.settings.get("bridge-vids").is_some_and(|had| each(had) == each(ids));
+        let has_by_default = |policy: &str| {
+            policy == "layer2"
+                && former_mode.is_some()
+                && !former.settings.contains_key("bond-xmit-hash-policy")
+        };
         let is_aware = self.vlan_aware.or(self.vlans.as_ref().map(|_| true));
         let mode = self.mode.as_deref().map(|mode| if mode == "lacp" { LACP } else { mode });
         // It asks nothing of the switch.
@@ -72,21 +98,27 @@ impl Wanted {
                 "bridge-vlan-aware",
                 is_aware.filter(|_| self.is_bridge(one)).map(|is| yes_or_no(is).to_owned()),
             ),
-            ("bridge-vids", self.vlans.as_ref().map(|ids| vlans(ids)).transpose()?),
+            (
+                "bridge-vids",
+                self.vlans.as_ref().map(|ids| vlans(ids)).transpose()?.filter(|ids| !has_vlans(ids)),
+            ),
             (SLAVES, self.slaves.as_ref().map(|slaves| slaves.join(" "))),
             ("bond-mode", mode.map(str::to_owned)),
             ("bond-primary", self.primary.clone()),
-            ("bond-xmit-hash-policy", self.hash_policy.clone()),
+            ("bond-xmit-hash-policy", self.hash_policy.clone().filter(|policy| !has_by_default(policy))),
             (PARENT, self.parent.clone().filter(|_| dotted(name).is_none())),
             ("vlan-id", self.vlan_id.filter(|_| id_in(name).is_none()).map(|id| id.to_string())),
             (MTU, self.mtu.map(|mtu| mtu.to_string())),
         ];
         one.settings.extend(given.into_iter().filter_map(|(key, value)| Some((key, value?))));
-        one.is_auto = true;
-        self.check_kind(one, is_aware == Some(true))?;
         one.complete();
-        if one.kind(name) == Kind::Bond {
-            self.shape_bond(one, former_mode.as_deref())?;
+        self.check_options(one, is_aware == Some(true))?;
+        let differs = |key: &&str| *key != MTU && one.settings.get(key) != former.settings.get(key);
+        if !is_there || one.settings.keys().any(differs) {
+            self.check_kind(one, is_there && former.kind(name) == one.kind(name))?;
+            if one.kind(name) == Kind::Bond {
+                self.shape_bond(one, former_mode.as_deref())?;
+            }
         }
         Ok(())
     }
@@ -95,7 +127,22 @@ impl Wanted {
         self.ports.is_some() || one.settings.contains_key(PORTS)
     }
 
-    fn check_kind(&self, one: &Interface, is_aware: bool) -> anyhow::Result<()> {
+    fn check_options(&self, one: &Interface, is_aware: bool) -> anyhow::Result<()> {
+        let name = &self.name;
+        ensure!(
+            self.is_bridge(one) || !is_aware,
+            "{name} is not a bridge, so it passes on no VLANs: give it ports"
+        );
+        let is_of_bond = self.mode.is_some() || self.primary.is_some() || self.hash_policy.is_some();
+        ensure!(one.settings.contains_key(SLAVES) || !is_of_bond, "{name} is not a bond: give it slaves");
+        let is_same = self.vlan_id.is_none_or(|given| id_in(name).is_none_or(|id| given == id))
+            && self.parent.as_deref().is_none_or(|given| Some(given) == one.parent(name));
+        ensure!(is_same, "the name {name} contradicts its parent or vlan_id: leave those out");
+        Ok(())
+    }
+
+    /// One that `keeps_kind` keeps its name, too.
+    fn check_kind(&self, one: &Interface, keeps_kind: bool) -> anyhow::Result<()> {
         let name = &self.name;
         let is_bond = one.settings.contains_key(SLAVES);
         let is_vlan = one.parent(name).is_some();
@@ -104,19 +151,13 @@ impl Wanted {
             kinds.iter().filter(|is| **is).count() < 2,
             "{name} can be only one of bridge, bond and VLAN"
         );
-        ensure!(kinds[0] || !is_aware, "{name} is not a bridge, so it passes on no VLANs: give it ports");
-        let is_of_bond = self.mode.is_some() || self.primary.is_some() || self.hash_policy.is_some();
-        ensure!(is_bond || !is_of_bond, "{name} is not a bond: give it slaves");
         let is_numbered = name.strip_prefix("bond").is_some_and(|number| number.parse::<u16>().is_ok());
-        ensure!(is_bond == is_numbered, "{name}: a bond has slaves, and a name such as bond0");
+        ensure!(keeps_kind || is_bond == is_numbered, "{name}: a bond has slaves, and a name such as bond0");
         ensure!(is_vlan || id_in(name).or(self.vlan_id).is_none(), "VLAN {name} needs a parent");
         if is_vlan {
             let id = id_in(name).or_else(|| one.settings.get("vlan-id")?.parse().ok());
             let id = id.with_context(|| format!("VLAN {name} needs a vlan_id, or a name such as vlan20"))?;
             ensure!((1..=4094).contains(&id), "VLAN {name} has the id {id}: it must be from 1 to 4094");
-            let is_same = self.vlan_id.is_none_or(|given| given == id)
-                && self.parent.as_deref().is_none_or(|given| Some(given) == one.parent(name));
-            ensure!(is_same, "the name {name} contradicts its parent or vlan_id: leave those out");
         }
         Ok(())
     }
@@ -138,7 +179,8 @@ impl Wanted {
             one.settings.remove("bond-xmit-hash-policy");
         }
         if former_mode != Some(&mode) {
-            one.lines.iter_mut().for_each(|lines| lines.retain(|line| !line.contains("lacp")));
+            let is_of_lacp = |line: &String| line.replace('_', "-").starts_with("bond-lacp");
+            one.lines.iter_mut().for_each(|lines| lines.retain(|line| !is_of_lacp(line)));
             one.lines[0].extend((mode == LACP).then(|| FAST.to_owned()));
         }
         Ok(())
@@ -154,6 +196,13 @@ impl Wanted {
             found.extend(Some(address).filter(|address| !found.contains(address)));
         }
         Ok(found)
+    }
+
+    /// Whether what is given leaves it without this address.
+    pub(super) fn gives_up(&self, address: IpAddr) -> anyhow::Result<bool> {
+        let given: Vec<IpAddr> = self.addresses()?.iter().map(IpNet::addr).collect();
+        let is_decided = self.addresses.is_some() || given.iter().any(|own| family(*own) == family(address));
+        Ok(self.state == State::Absent || is_decided && !given.contains(&address))
     }
 
     /// The gateway of each family: not given, given as empty, or an address.
@@ -189,31 +238,66 @@ impl Wanted {
         Ok(Route { to: to.trunc(), via })
     }
 
-    /// Gives an interface its addresses, gateways and routes. Gateways go with the last address of their family.
-    pub(super) fn number(&self, one: &mut Interface) -> anyhow::Result<()> {
-        let (addresses, gateways) = (self.addresses()?, self.gateways()?);
+    /// Gives an interface its addresses, gateways and routes, but for those that it has `beside` them or by people's own lines. Gateways
+    /// go with the last address of their family.
+    pub(super) fn number(&self, one: &mut Interface, beside: &[IpNet]) -> anyhow::Result<()> {
+        let (name, addresses, own_routes) = (&self.name, self.addresses()?, one.own_routes(&self.name));
         let routes = self.routes.iter().flatten().map(|route| self.route(route));
-        let routes: Vec<Route> = routes.collect::<anyhow::Result<_>>()?;
-        for (own, gateway) in gateways.into_iter().enumerate() {
-            let given: Vec<IpNet> =
-                addresses.iter().copied().filter(|one| family(one.addr()) == own).collect();
-            if self.addresses.is_some() || !given.is_empty() {
-                if given.is_empty() && !one.addresses[own].is_empty() {
+        let mut routes: Vec<Route> = routes.collect::<anyhow::Result<_>>()?;
+        routes.retain(|route| !own_routes.contains(route));
+        if let Some(route) = routes.iter().find(|route| own_routes.iter().any(|own| own.to == route.to)) {
+            bail!(
+                "a line of your own gives {name} another route to {}: change or remove that line",
+                route.to
+            );
+        }
+        for (own, gateway) in self.gateways()?.into_iter().enumerate() {
+            let is_of_family = |address: &IpNet| family(address.addr()) == own;
+            let is_new = |address: &IpNet| !beside.contains(address) || one.addresses[own].contains(address);
+            let given: Vec<IpNet> = addresses.iter().copied().filter(is_of_family).filter(is_new).collect();
+            let had = &one.addresses[own];
+            let is_same = given.first() == had.first() && has_same(&given, had);
+            let is_replaced = (self.addresses.is_some() || !given.is_empty()) && !is_same;
+            if is_replaced || self.addresses.is_some() && addresses.is_empty() {
+                one.methods[own].take_if(|method| ["dhcp", "dhcp6", "auto"].contains(&method.as_str()));
+            }
+            if is_replaced {
+                if given.is_empty() {
                     one.gateways[own] = None;
                     one.routes[own].clear();
                 }
-                (one.addresses[own], one.methods[own]) = (given, None);
+                one.addresses[own] = given;
             }
-            let is_usable = gateway.flatten().is_none() || !one.addresses[own].is_empty();
-            ensure!(is_usable, "{} has a gateway, and no address of the same family", self.name);
-            one.gateways[own] = gateway.unwrap_or(one.gateways[own]);
-            if self.routes.is_some() {
-                one.routes[own] =
-                    routes.iter().copied().filter(|route| family(route.to.addr()) == own).collect();
+            let is_own =
+                |via: IpAddr| own_routes.iter().any(|own| own.to.prefix_len() == 0 && own.via == Some(via));
+            if let Some(gateway) = gateway.filter(|via| *via != one.gateways[own] && !via.is_some_and(is_own))
+            {
+                let is_usable =
+                    gateway.is_none() || !one.addresses[own].is_empty() || beside.iter().any(is_of_family);
+                ensure!(is_usable, "{name} has a gateway, and no address of the same family");
+                one.gateways[own] = gateway;
+            }
+            let given: Vec<Route> = routes.iter().copied().filter(|route| is_of_family(&route.to)).collect();
+            if self.routes.is_some() && !has_same(&given, &one.routes[own]) {
+                one.routes[own] = given;
             }
         }
         Ok(())
     }
+}
+
+/// In any order.
+pub(super) fn has_same<T: PartialEq>(one: &[T], other: &[T]) -> bool {
+    one.iter().all(|item| other.contains(item)) && other.iter().all(|item| one.contains(item))
+}
+
+/// Each id of `bridge-vids`.
+fn each(ids: &str) -> BTreeSet<u16> {
+    let range = |word: &str| {
+        let (first, last) = word.split_once('-').unwrap_or((word, word));
+        Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
+    };
+    ids.split([',', ' ']).filter_map(range).flatten().collect()
 }
 
 fn yes_or_no(is: bool) -> &'static str {

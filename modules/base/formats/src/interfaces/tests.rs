@@ -32,9 +32,9 @@ fn a_hoster_s_file_keeps_its_masks_and_lines() {
 #[test]
 fn further_addresses_and_routes_become_lines_that_proxmox_ve_keeps() {
     let text = "iface eno1\n address 10.0.0.1/24\n address fd00::1/64\niface eno1 inet static\n address 10.0.0.2\n post-up ip \
-                route replace 10.9.0.0/16 via 10.1.0.1 dev eno1\n";
+                route replace 10.9.0.0/16 via 10.1.0.1 dev eno1 # sddc.pve\n";
     let written = "iface eno1 inet static\n\taddress 10.0.0.1/24\n\tpost-up ip address replace 10.0.0.2/32 dev eno1\n\tpost-up \
-                   ip route replace 10.9.0.0/16 via 10.1.0.1 dev eno1 onlink\n\niface eno1 inet6 static\n\taddress fd00::1/64\n\n";
+                   ip route replace 10.9.0.0/16 via 10.1.0.1 dev eno1 onlink # sddc.pve\n\niface eno1 inet6 static\n\taddress fd00::1/64\n\n";
     assert_eq!((body(text), body(written)), (written.to_owned(), written.to_owned()));
 }
 
@@ -53,4 +53,47 @@ fn old_spellings_are_understood_and_no_is_no() {
 fn an_address_that_is_not_understood_is_an_error() {
     let error = Interfaces::parse("iface eno1 inet static\n address ${mine}\n").unwrap_err();
     assert_eq!(error.to_string(), "\"address ${mine}\" of eno1 is not understood");
+}
+
+fn edited(text: &str, change: impl Fn(&mut Interfaces)) -> anyhow::Result<String> {
+    let before = Interfaces::parse(text)?;
+    let mut after = before.clone();
+    change(&mut after);
+    edit(text, &after, &before.differing(&after))
+}
+
+#[test]
+fn an_edit_changes_only_the_lines_that_differ() {
+    let text = "# mine\nauto lo eno1 old\niface eno1 inet static\n  address 192.0.2.70\n  netmask 255.255.255.192\n  \
+                up true \\\n    || false\n\n  # off\n  up date\n\niface old inet manual\n#gone\n\niface eno1 inet6 static\n  \
+                address 2001:db8::2/64\n\n# the rest\nsource more";
+    let written = edited(text, |file| {
+        file.all.remove("old");
+        let one = file.entry("eno1");
+        one.addresses = [vec!["192.0.2.71/26".parse().unwrap(), "192.0.2.9/32".parse().unwrap()], Vec::new()];
+        one.settings.insert(MTU, "1400".to_owned());
+        file.entry("eno2").is_auto = true;
+    });
+    assert_eq!(
+        written.unwrap(),
+        "# mine\nauto lo eno1\niface eno1 inet static\n  address 192.0.2.71/26\n  mtu 1400\n  post-up ip address replace \
+         192.0.2.9/32 dev eno1\n  up true \\\n    || false\n\n  # off\n  up date\n\nauto eno2\niface eno2 inet manual\n\n\
+         # the rest\nsource more"
+    );
+}
+
+#[test]
+fn a_file_with_a_template_or_a_range_is_not_edited() {
+    for text in ["%for id in range(9):\niface v${id}\n%endfor\n", "iface eno[1-4] inet manual\n"] {
+        let error = edited(text, |file| file.entry("eno2").is_auto = true).unwrap_err();
+        assert!(error.to_string().ends_with("is not understood: write it out"), "{error}");
+    }
+}
+
+#[test]
+fn each_address_has_its_own_mask() {
+    let file = Interfaces::parse(
+        "iface a\n address 10.0.0.1\n netmask 8\n address 10.1.0.1 # two\n netmask 255.255.0.0\n",
+    );
+    assert_eq!(format!("{:?}", file.unwrap().all["a"].addresses[0]), "[10.0.0.1/8, 10.1.0.1/16]");
 }

@@ -31,7 +31,7 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     if is_check {
         let change = look()?;
         let is_due = !change.touched.is_empty() || trial::is_open(node)?;
-        return Ok(outcome(&change, "it would get", change.after.to_string()).with("is_due", is_due));
+        return Ok(outcome(&change, "it would get", change.edited.clone()).with("is_due", is_due));
     }
     let _lock = trial::lock(node)?;
     let is_confirmed = match trial::settle(node, &args.attempt)? {
@@ -54,8 +54,9 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
         steps.attempt(node, "set up the networks", || change.apply(node, &args.attempt, args.undo_after));
     let entry = Entry {
         cluster: args.cluster_name.clone(),
-        operation: "network".to_owned(),
-        subjects: change.touched.clone(),
+        operation: network::OPERATION.to_owned(),
+        method: Some(network::METHOD.to_owned()),
+        subjects: change.subjects(),
         duration: steps.elapsed(node),
         ..Entry::default()
     };
@@ -67,9 +68,9 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
 fn outcome(change: &Change, verb: &str, after: String) -> Outcome {
     let outcome = match change.touched.is_empty() {
         true => Outcome::unchanged("the node has all networks"),
-        false => Outcome::changed(format!("{verb} {}", change.touched.join(", ")))
+        false => Outcome::changed(format!("{verb} {}", change.subjects().join(", ")))
             .diff(Diff::text(FILE, &change.text, after))
-            .diff(Diff::text(SIDE_EFFECTS, "", network::EFFECTS)),
+            .diff(Diff::text(SIDE_EFFECTS, "", network::effects())),
     };
     outcome.with("on_trial", 0)
 }

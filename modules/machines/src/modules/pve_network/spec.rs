@@ -75,12 +75,12 @@ pub(crate) const INTERFACE: &[Opt] = &[
     ),
     Opt::new("addresses", Kind::List, &["All of its addresses, of both families. An empty list removes them."])
         .elements(Kind::Str),
-    Opt::new("gateway", Kind::Str, &["The node's default gateway. An empty text removes it."]),
+    Opt::new("gateway", Kind::Str, &["The default gateway over it. An empty text removes it. Those of other interfaces stay."]),
     Opt::new("gateway6", Kind::Str, &["The same for IPv6."]),
-    Opt::new("routes", Kind::List, &["All further routes over it. Lines of your own in the file stay."])
+    Opt::new("routes", Kind::List, &["All further routes over it. Their lines in the file end with C(# sddc.pve); lines of your own stay."])
         .elements(Kind::Dict)
         .options(ROUTE),
-    Opt::new("mtu", Kind::Int, &["Longest packet in bytes. What it is built on is raised to that."]).range(576..=65520),
+    Opt::new("mtu", Kind::Int, &["Longest packet in bytes. What it is built on is raised to that. A new bridge or bond has that of its cards."]).range(576..=65520),
 ];
 
 const TABLE: Spec = Spec {
@@ -107,11 +107,13 @@ const TABLE: Spec = Spec {
     ],
     notes: &[
         "A card that becomes a port or a slave gives its addresses, gateways and routes to the interface on top. An \
-         address that you give to another interface takes them along too.",
+         address that moves to another interface on the same cards takes them along too. Several interfaces may have one address.",
+        "Only the lines that differ change. The former file is kept as C(/etc/network/interfaces.before-sddc-pve).",
         "The node undoes a change that does not come up, that lets no new connection in, or that costs corosync a link. \
          It needs no controller for that. With the module in a role's C(library), reset the connection and run the task again.",
         "Refused is a change that removes the address of this connection, of the node's name, of corosync or of a monitor \
-         of Ceph; a bridge with guests; and corosync's interfaces while high availability is active on the node.",
+         of Ceph; the network of OSDs, of migrations or of a mounted storage; a bridge with guests; what a line of your own \
+         needs; and corosync's interfaces while high availability is active on the node.",
     ],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_preflight",
@@ -123,7 +125,7 @@ const TABLE: Spec = Spec {
         "pve_network",
         "Manage bonds, VLANs, bridges, addresses and routes of a Proxmox VE node",
         &[
-            "Stages C(/etc/network/interfaces) by Proxmox VE's API, adds the lines for which the API has no field, and applies it.",
+            "Changes the interfaces that are named in C(/etc/network/interfaces), and applies the file by Proxmox VE's API.",
         ],
     )
 };

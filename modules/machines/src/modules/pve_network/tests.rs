@@ -52,6 +52,46 @@ fn a_bridge_beside_the_way_needs_no_second_connection() {
     assert_eq!((&first["msg"], &first["on_trial"]), (&json!("it got vmbr1"), &json!(0)));
     assert!(!fake.path(UNIT).exists());
     assert_eq!(call(&fake, &beside(), "")["changed"], false);
+    assert_eq!(fake.machine().read(network::files::FORMER), INSTALLED);
+}
+
+#[test]
+fn a_route_without_a_mark_is_one_s_own_unless_the_first_release_wrote_it() {
+    let text =
+        INSTALLED.replace("eno1\n", "eno1\n\tpost-up ip route replace 10.9.0.0/16 via 10.88.0.2 dev vmbr0\n");
+    for (method, is_ours) in [(None, true), (Some(network::METHOD.to_owned()), false)] {
+        let fake = node();
+        fake.write(FILE, &text);
+        let entry = Entry {
+            operation: "network".to_owned(),
+            result: "succeeded".to_owned(),
+            method,
+            ..Entry::about("oracle", vec!["vmbr0".to_owned()])
+        };
+        operation::audit::append(&fake.node(), entry).unwrap();
+        let listed = json!({"name": "vmbr0", "routes": [{"to": "10.9.0.0/16", "via": "10.88.0.2"}]});
+        assert_eq!(call(&fake, &listed, "a")["changed"], false);
+        assert_eq!(call(&fake, &json!({"name": "vmbr0", "routes": []}), "a")["changed"], is_ours);
+        assert_eq!(fake.machine().read(FILE), if is_ours { INSTALLED } else { &text });
+    }
+}
+
+#[test]
+fn a_file_that_was_never_loaded_puts_any_change_on_trial() {
+    let fake = node();
+    fake.write(FILE, INSTALLED.replace("10.88.0.1\n", "10.88.0.2\n"));
+    assert_eq!(call(&fake, &beside(), "a")["on_trial"], 45);
+}
+
+#[test]
+fn a_change_that_costs_another_interface_its_gateway_is_undone() {
+    let fake = node();
+    fake.on(|machine, cmd| {
+        let is_lost = cmd.line() == "ip -json -4 route" && machine.read(FILE).contains("vmbr1");
+        is_lost.then(|| Ok(Output { code: Some(0), ..Output::default() }))
+    });
+    assert!(call(&fake, &beside(), "")["msg"].to_string().contains("vmbr0 did not get the gateway"));
+    assert_eq!(fake.machine().read(FILE), INSTALLED);
 }
 
 #[test]
@@ -120,7 +160,81 @@ fn a_run_that_is_killed_with_a_staged_file_leaves_none_for_the_boot() {
 #[test]
 fn what_would_break_the_node_is_refused_and_changes_nothing() {
     type Spoil = fn(&Fake);
-    let cases: [(Spoil, Value, &str); 4] = [
+    fn second(fake: &Fake) {
+        fake.write(
+            FILE,
+            format!("{INSTALLED}auto vmbr1\niface vmbr1\n address 10.89.0.11/24\n bridge-ports eno2\n"),
+        );
+    }
+    let gone = || json!({"name": "vmbr1", "state": "absent"});
+    let cases: [(Spoil, Value, &str); 12] = [
+        (
+            |fake| {
+                second(fake);
+                fake.write(
+                    "/etc/pve/nodes/pve1/qemu-server/100.conf",
+                    "net0: virtio=BC:24:11:00:00:01,bridge=vmbr1\n",
+                );
+            },
+            gone(),
+            "VM 100 has a network card on vmbr1",
+        ),
+        (
+            |fake| {
+                second(fake);
+                fake.write("/etc/network/interfaces.d/sdn", "auto web\niface web\n bridge_ports vmbr1.20\n");
+            },
+            gone(),
+            "web is built on vmbr1",
+        ),
+        (
+            |fake| {
+                second(fake);
+                fake.write("/var/lib/ceph/osd/ceph-0/whoami", "0");
+                fake.write("/etc/pve/ceph.conf", "[global]\n\tcluster network = 10.89.0.11/24\n");
+            },
+            gone(),
+            "which its OSDs use",
+        ),
+        (
+            |fake| {
+                second(fake);
+                fake.write("/etc/pve/datacenter.cfg", "migration: secure,network=10.89.0.0/24\n");
+            },
+            gone(),
+            "which guests migrate over",
+        ),
+        (
+            |fake| {
+                second(fake);
+                fake.write(
+                    "/proc/mounts",
+                    "nas:/pve /mnt/pve/nas nfs4 rw,clientaddr=10.89.0.11,addr=10.89.0.5 0 0\n",
+                );
+            },
+            gone(),
+            "from which /mnt/pve/nas is mounted",
+        ),
+        (
+            |fake| fake.write("/etc/network/interfaces.d/own", "iface br0\n bridge-ports eno2\n"),
+            beside(),
+            "eno2 belongs to br0 on this node",
+        ),
+        (
+            |fake| fake.answer("ip -json -details address", 0, r#"[{"ifname": "eno2", "master": "virbr0"}]"#),
+            beside(),
+            "eno2 belongs to virbr0",
+        ),
+        (
+            |fake| {
+                fake.write(
+                    FILE,
+                    format!("{INSTALLED}iface vmbr1\n address 10.88.0.11/32\n bridge-ports none\n"),
+                )
+            },
+            json!({"name": "vmbr0", "addresses": []}),
+            "vmbr0 would lose 10.88.0.11",
+        ),
         (|fake| fake.write("/etc/network/interfaces.new", INSTALLED), beside(), "apply or revert them first"),
         (
             |fake| {
