@@ -8,11 +8,12 @@ kernel=6.17.2-1-pve
 mkdir -p "$pool/dists/trixie/pve-no-subscription/binary-amd64" /tmp/packages
 cd /tmp/packages
 
-# package NAME VERSION [DEPENDS], of the files in the folder NAME. Its postinst is the standard input.
+# package NAME VERSION [DEPENDS [RECOMMENDS]], of the files in the folder NAME. Its postinst is the standard input.
 package() {
     mkdir -p "$1/DEBIAN"
     printf 'Package: %s\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDepends: %s\nDescription: stands in for Proxmox\n' \
         "$1" "$2" "${3:-base-files}" >"$1/DEBIAN/control"
+    [ -z "${4:-}" ] || echo "Recommends: $4" >>"$1/DEBIAN/control"
     { printf '#!/bin/sh\nset -e\n'; cat; } >"$1/DEBIAN/postinst"
     chmod 0755 "$1/DEBIAN/postinst"
     dpkg-deb --build -Znone "$1" "$pool/$1.deb" >/dev/null
@@ -30,8 +31,11 @@ if ! ls /boot/vmlinuz-* >/dev/null 2>&1; then
     mkdir -p linux-image-amd64/boot
     echo none >linux-image-amd64/boot/vmlinuz-6.12.48+deb13-amd64
     package linux-image-amd64 6.12.48-1 </dev/null
-    dpkg --install "$pool/linux-image-amd64.deb" >/dev/null
-    rm "$pool/linux-image-amd64.deb"
+    package linux-headers-amd64 6.12.48-1 linux-image-amd64 </dev/null
+    dpkg --install "$pool"/linux-*.deb >/dev/null
+    rm "$pool"/linux-*.deb
+    # As it does on a cloud image, where no disk is chosen.
+    echo 'exit 1' | package grub-pc 2.12-9
     install "$here/debian/grub-probe" /usr/sbin/grub-probe
     mkdir -p /boot/grub
     update-grub 2>/dev/null
@@ -40,7 +44,10 @@ fi
 
 mkdir -p proxmox-default-kernel/boot
 echo none >"proxmox-default-kernel/boot/vmlinuz-$kernel"
-echo update-grub | package proxmox-default-kernel 2.0.2
+loaders='grub-pc | grub-efi-amd64 | grub-efi-ia32 | grub-efi-arm64'
+echo update-grub | package proxmox-default-kernel 2.0.2 base-files "$loaders"
+# The kernel of a later update.
+package proxmox-kernel-6.17.4-1-pve-signed 6.17.4-1 base-files "$loaders" </dev/null
 
 units=/usr/lib/systemd/system
 for path in /usr/lib/pve-lab/pve-lab /usr/share/perl5/PVE $units/corosync.service.d \

@@ -40,7 +40,7 @@ argument_specs:
       pve_debian_undo_after:
         type: int
         default: 300
-        description: Seconds after a boot in which Ansible must get in, or the machine goes back.
+        description: Seconds after the packages, and after a boot, in which Ansible must get in, or the machine goes back.
       pve_install_boot_timeout:
         type: int
         default: 900

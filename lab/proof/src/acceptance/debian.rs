@@ -15,7 +15,7 @@ use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "debian",
-    what: "servers with plain Debian become a cluster; one that a reboot cuts off goes back, and a killed run goes on",
+    what: "servers with plain Debian become a cluster; one that a package or a reboot cuts off goes back, and a killed run goes on",
     run: rented,
 }];
 
@@ -97,6 +97,9 @@ fn rented(scene: &Scene<'_>) -> Result<()> {
         nodes[0],
         "systemctl is-active shop && grep -q kept /srv/shop && ip address show vmbr0 | grep fd00:42::11/64",
     )?;
+    let later = scene
+        .sh(nodes[0], "apt-get --simulate --install-recommends install proxmox-kernel-6.17.4-1-pve-signed")?;
+    ensure!(!later.contains("Inst grub"), "a later kernel brings another boot loader:\n{later}");
     let again = servers.play("deploy.yml", "again", &[])?;
     ensure!(again.is_success, "the second run failed: {}", again.messages());
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
@@ -157,7 +160,7 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
     servers.scene.still(&before)
 }
 
-/// The second server lets nobody in under the new kernel, then under the new network; dpkg is killed between the two.
+/// The second server lets nobody in under the new kernel, after a package's script, then under the new network. dpkg is killed in between.
 fn goes_back(servers: &Servers<'_>) -> Result<()> {
     let (scene, node) = (servers.scene, servers.nodes[1]);
     let play = |label: &str| servers.play("provision.yml", label, &["--limit", &node.name()]);
@@ -176,6 +179,14 @@ fn goes_back(servers: &Servers<'_>) -> Result<()> {
     scene.lab.write(node, "/root/strike", strike)?;
     scene.sh(node, "chmod +x /root/strike")?;
     failed(&play("killed")?, &["ended in the middle"])?;
+    scene.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
+    let strike = format!(
+        "#!/bin/sh\nif grep -q 'proxmox-ve.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; {SHUT_OUT}; fi; cat >/dev/null"
+    );
+    scene.lab.write(node, "/root/strike", &strike)?;
+    scene.sh(node, "chmod +x /root/strike")?;
+    failed(&play("package-cuts-off")?, &["after the packages were installed", "went back to the network"])?;
+    same("the network", &state, &scene.sh(node, STATE)?)?;
     failed(&play("network-cuts-off")?, &["went back to the network that it had before"])?;
     same("the network", &state, &scene.sh(node, STATE)?)?;
     scene.sh(node, "systemctl is-active systemd-networkd && rm /var/lib/pve-lab/at-boot").map(drop)

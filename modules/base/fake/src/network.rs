@@ -30,6 +30,9 @@ impl Fake {
                 ["ip", "-json", family @ ("-4" | "-6"), "route"] => {
                     routes(&loaded(), usize::from(family == "-6")).to_string()
                 }
+                ["ip", "-json", _, "rule"] | ["ip", "-json", _, "route", "show", "table", "all"] => {
+                    String::new()
+                }
                 ["ifreload", "-a"] => load(machine),
                 ["env", _, "pvesh", "set", path] if path.ends_with("/network") => {
                     std::fs::rename(machine.path(STAGED), machine.path(FILE)).expect("a file is staged");

@@ -51,6 +51,17 @@ pub struct Route {
     pub via: Option<IpAddr>,
     /// The link.
     pub link: String,
+    /// Whether a router has advertised it, and will again.
+    pub is_advertised: bool,
+}
+
+/// Something by which the kernel routes, and that a [`Route`] can't say.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Special {
+    /// What it is, for a person.
+    pub text: String,
+    /// The link that it leads over.
+    pub link: Option<String>,
 }
 
 impl Link {
@@ -88,6 +99,17 @@ pub fn routes(node: &Node) -> anyhow::Result<Vec<Route>> {
     let mut found = Vec::new();
     for (family, default) in [("-4", "0.0.0.0/0"), ("-6", "::/0")] {
         found.extend(ip(node, &[family, "route"])?.iter().filter_map(|listed| route(listed, default)));
+    }
+    Ok(found)
+}
+
+/// Rules, routes of further tables, routes that reject, and those with several next hops.
+pub fn specials(node: &Node) -> anyhow::Result<Vec<Special>> {
+    let mut found = Vec::new();
+    for family in ["-4", "-6"] {
+        // A kernel without rules, or without the family, refuses the question.
+        found.extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(special_rule));
+        found.extend(ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(special_route));
     }
     Ok(found)
 }
@@ -156,5 +178,31 @@ fn route(listed: &Value, default: &str) -> Option<Route> {
     let to = listed["dst"].as_str().map(|to| if to == "default" { default } else { to })?;
     let to = to.parse().or_else(|_| to.parse::<IpAddr>().map(IpNet::from)).ok()?;
     let hop = items(&listed["nexthops"]).next().unwrap_or(listed);
-    Some(Route { to, via: parsed(&hop["gateway"]), link: text(&hop["dev"])? })
+    Some(Route {
+        to,
+        via: parsed(&hop["gateway"]),
+        link: text(&hop["dev"])?,
+        is_advertised: listed["protocol"] == "ra",
+    })
+}
+
+fn special_rule(listed: &Value) -> Option<Special> {
+    let (priority, table) = (listed["priority"].as_u64()?, listed["table"].as_str().unwrap_or("none"));
+    let is_of_kernel = [(0, "local"), (32766, "main"), (32767, "default")].contains(&(priority, table));
+    let text =
+        format!("the rule {priority} from {} to table {table}", listed["src"].as_str().unwrap_or("all"));
+    (!is_of_kernel).then_some(Special { text, link: None })
+}
+
+fn special_route(listed: &Value) -> Option<Special> {
+    let (to, hops) = (listed["dst"].as_str()?, items(&listed["nexthops"]).count());
+    let text = match (listed["table"].as_str().unwrap_or("main"), listed["type"].as_str()) {
+        _ if listed["protocol"] == "ra" => return None,
+        ("local", _) => return None,
+        ("main", None | Some("unicast")) if hops < 2 => return None,
+        ("main", None | Some("unicast")) => format!("the further next hops to {to}"),
+        ("main", Some(kind)) => format!("the {kind} route to {to}"),
+        (table, _) => format!("the route to {to} in table {table}"),
+    };
+    Some(Special { text, link: self::text(&listed["dev"]).filter(|link| link != "lo") })
 }

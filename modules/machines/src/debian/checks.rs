@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use formats::check::Check;
 use formats::finding::Finding;
-use formats::interfaces::Interfaces;
+use formats::interfaces::edit;
 use host::{Cmd, Node};
-use tools::apt::Change;
 use tools::{grub, packages};
 
 use super::adoption::Adoption;
 use super::name::Name;
+use super::sources::Rehearsed;
 use super::usage::Usage;
 use super::{Request, running_kernel, sources};
 use crate::network::{self, Wanted};
@@ -33,7 +33,11 @@ pub const CHECKS: &[Check<Look>] = &[
     Check::error("debian-space", "There is room for the packages and the kernel.", space),
     Check::guard("debian-name", "The node has a valid name and an address.", name),
     Check::guard("debian-network", "The networks that are asked for can be made of its cards.", networks),
-    Check::error("debian-links", "No interface goes with the program that manages the network now.", links),
+    Check::error(
+        "debian-links",
+        "No interface, route or rule goes with the program that manages the network now.",
+        links,
+    ),
     Check::warning("debian-lease", "No address is from DHCP: Proxmox VE needs fixed ones.", lease),
     Check::guard("debian-ports", "Proxmox VE's ports are free.", ports),
     Check::error(
@@ -47,6 +51,11 @@ pub const CHECKS: &[Check<Look>] = &[
         installable,
     ),
     Check::error("debian-removals", "apt removes only what Proxmox VE replaces.", removals),
+    Check::guard(
+        "debian-kernels",
+        "No package but their headers needs Debian's kernels, which go in the end.",
+        kernels,
+    ),
 ];
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,8 +63,8 @@ const EFI: &str = "/sys/firmware/efi";
 /// MiB for packages, for their archives, and for a kernel.
 const ROOM: [(&str, u64); 3] = [("/usr", 3072), ("/var", 1024), ("/boot", 200)];
 /// Beginnings of the names of packages that Proxmox VE has its own of.
-const REPLACED: [&str; 8] =
-    ["ifupdown", "ifenslave", "vlan", "systemd-timesyncd", "ntp", "firmware-", "grub", "shim"];
+const REPLACED: [&str; 9] =
+    ["ifupdown", "ifenslave", "vlan", "systemd-timesyncd", "ntp", "firmware-", "grub", "shim", "qemu-utils"];
 
 /// A machine, and what it is to become.
 pub struct Subject<'a> {
@@ -64,7 +73,7 @@ pub struct Subject<'a> {
     interfaces: &'a [Wanted],
     bridge: Option<&'a str>,
     usage: &'a Usage,
-    rehearsed: OnceCell<Result<Vec<Change>, String>>,
+    rehearsed: OnceCell<Result<Rehearsed, String>>,
 }
 
 impl<'a> Subject<'a> {
@@ -80,12 +89,12 @@ impl<'a> Subject<'a> {
     }
 
     /// /etc/network/interfaces in the end.
-    pub fn network(&self) -> anyhow::Result<Interfaces> {
-        let (own, Adoption { file, links, .. }) = self.adoption()?;
+    pub fn network(&self) -> anyhow::Result<String> {
+        let (own, Adoption { file, text, links, .. }) = self.adoption()?;
         let after = network::foresee(&file, self.interfaces, self.bridge, &links)?;
         let is_lost = file.owner(own.address).is_some() && after.owner(own.address).is_none();
         anyhow::ensure!(!is_lost, "the node would lose its address {}", own.address);
-        Ok(after)
+        edit(&text, &after, &file.differing(&after))
     }
 
     fn adoption(&self) -> anyhow::Result<(Name, Adoption)> {
@@ -93,7 +102,7 @@ impl<'a> Subject<'a> {
         Adoption::look(self.node, name.address).map(|adoption| (name, adoption))
     }
 
-    fn rehearsed(&self) -> &Result<Vec<Change>, String> {
+    fn rehearsed(&self) -> &Result<Rehearsed, String> {
         self.rehearsed
             .get_or_init(|| sources::rehearse(self.node, self.request).map_err(|error| format!("{error:#}")))
     }
@@ -254,10 +263,14 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (_, adoption) = subject.adoption()?;
-    let manager = adoption.managers.join(" and ");
-    let left: Vec<String> =
-        adoption.left_behind().iter().map(|link| format!("{link} may be gone with {manager}")).collect();
-    Finding::failed_if_any(&left, "if another service makes it, or you do not need it, ignore this check")
+    let manager =
+        if adoption.managers.is_empty() { "DHCP".to_owned() } else { adoption.managers.join(" and ") };
+    let left = adoption.left_behind(subject.node)?;
+    let left: Vec<String> = left.iter().map(|one| format!("{one} may be gone with {manager}")).collect();
+    Finding::failed_if_any(
+        &left,
+        "if another service makes it, you do not need it, or you add it afterwards, ignore this check",
+    )
 }
 
 fn lease(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -296,13 +309,15 @@ fn installable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("the release is not known");
     }
     match subject.rehearsed() {
-        Ok(changes) => Finding::passed(format!("{} packages change", changes.len())),
+        Ok(Rehearsed { changes, .. }) => Finding::passed(format!("{} packages change", changes.len())),
         Err(error) => Finding::failed(error, "correct the source that it names, or set pve_mirror"),
     }
 }
 
 fn removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Ok(changes) = subject.rehearsed() else { return Finding::skipped("apt has no plan") };
+    let Ok(Rehearsed { changes, .. }) = subject.rehearsed() else {
+        return Finding::skipped("apt has no plan");
+    };
     let gone = changes.iter().filter(|change| change.to.is_none()).map(|change| &*change.name);
     match gone.filter(|name| !REPLACED.iter().any(|start| name.starts_with(start))).collect::<Vec<_>>()[..] {
         [] => Finding::passed(""),
@@ -311,4 +326,13 @@ fn removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "they can't be installed beside Proxmox VE: if they may go, ignore this check",
         ),
     }
+}
+
+fn kernels(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Ok(Rehearsed { dependants, .. }) = subject.rehearsed() else {
+        return Finding::skipped("apt has no plan");
+    };
+    let lines: Vec<String> =
+        dependants.iter().map(|name| format!("{name} needs Debian's kernel or os-prober")).collect();
+    Finding::failed_if_any(&lines, "remove that package first")
 }

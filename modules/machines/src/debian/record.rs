@@ -32,7 +32,9 @@ pub struct Record {
     pub(super) stage: Stage,
     /// The stage is done but for its reboot, after which somebody must get in.
     pub(super) is_on_trial: bool,
-    /// Seconds for that.
+    /// Packages of the stage may have run their scripts, and nobody has got in since.
+    pub(super) is_installing: bool,
+    /// Seconds in which somebody must get in.
     pub(super) patience: u64,
     /// Why the last trial failed, until somebody has heard it.
     pub(super) undone: Option<String>,

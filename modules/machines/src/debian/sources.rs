@@ -46,6 +46,9 @@ const RELEASES: [Release; 2] = [
 const FILE: &str = "/etc/apt/sources.list.d/pve-install-repo.sources";
 const COMPONENT: &str = "pve-no-subscription";
 pub(super) const KERNEL: &str = "proxmox-default-kernel";
+const PIN: &str = "/etc/apt/preferences.d/sddc-pve-grub";
+/// Each of Proxmox's kernels recommends one of them (pve-kernel, `debian/control.in`).
+const LOADERS: [&str; 3] = ["grub-pc", "grub-efi-amd64", "grub-efi-ia32"];
 const FETCH: Duration = Duration::from_secs(600);
 
 /// The release that the machine runs.
@@ -69,6 +72,30 @@ pub(super) fn packages(node: &Node) -> anyhow::Result<Vec<&'static str>> {
     let all = ["proxmox-ve", "ifupdown2", "open-iscsi", "chrony", "postfix"];
     let has_postfix = !packages::versions(node, &["postfix"])?.is_empty();
     Ok(all.into_iter().filter(|name| *name != "postfix" || has_postfix || !has_mail).collect())
+}
+
+/// What goes once Proxmox's kernel runs. Headers depend on their image, and os-prober would put the disks of guests into GRUB's menu.
+pub(super) fn retired(node: &Node) -> anyhow::Result<Vec<String>> {
+    Ok(packages::names(node)?.into_iter().filter(|name| is_retired(name)).collect())
+}
+
+fn is_retired(name: &str) -> bool {
+    let is_of_kernel = ["linux-image-", "linux-headers-"].iter().any(|start| name.starts_with(start));
+    name == "os-prober" || is_of_kernel && !name.contains("-pve")
+}
+
+/// Where another package keeps GRUB, as on cloud images, a later kernel must not bring one that fails for want of a chosen disk.
+pub(super) fn keep_boot_loader(node: &Node) -> anyhow::Result<()> {
+    if !packages::versions(node, &LOADERS)?.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "# Written by sddc.pve: Proxmox's kernels recommend these, and this machine keeps its boot loader in another way.\n\
+         Package: {}\nPin: version *\nPin-Priority: -1\n",
+        LOADERS.join(" ")
+    );
+    node.create_public_dir("/etc/apt/preferences.d")?;
+    node.write(PIN, text.as_bytes(), FileMode::Public).map(drop)
 }
 
 /// Proxmox's source for a machine.
@@ -141,8 +168,15 @@ impl Proxmox {
     }
 }
 
-/// What apt would do for the whole installation. Nothing of the machine changes.
-pub(super) fn rehearse(node: &Node, request: &Request) -> anyhow::Result<Vec<Change>> {
+/// What apt would do for the whole installation.
+pub(super) struct Rehearsed {
+    pub(super) changes: Vec<Change>,
+    /// Packages that need what is [`retired`] in the end.
+    pub(super) dependants: Vec<String>,
+}
+
+/// Nothing of the machine changes.
+pub(super) fn rehearse(node: &Node, request: &Request) -> anyhow::Result<Rehearsed> {
     let rehearsal = Rehearsal::begin(node)?;
     for path in apt::files(node)?.into_iter().filter(|path| path != FILE) {
         node.read_bytes(&path)?.map_or(Ok(()), |text| rehearsal.add(&path, &text))?;
@@ -151,5 +185,13 @@ pub(super) fn rehearse(node: &Node, request: &Request) -> anyhow::Result<Vec<Cha
         rehearsal.add(FILE, source.text(&source.fetch_key(node, &rehearsal)?).as_bytes())?;
     }
     rehearsal.refresh(FETCH)?;
-    rehearsal.simulate(&[&["dist-upgrade", KERNEL][..], &packages(node)?].concat(), FETCH)
+    let mut command = [&["dist-upgrade", KERNEL][..], &packages(node)?].concat();
+    let changes = rehearsal.simulate(&command, FETCH)?;
+    let removals: Vec<String> = retired(node)?.into_iter().map(|name| name + "-").collect();
+    command.extend(removals.iter().map(String::as_str));
+    let is_dependant =
+        |change: &Change| change.to.is_none() && !is_retired(&change.name) && !changes.contains(change);
+    let dependants = rehearsal.simulate(&command, FETCH)?.into_iter().filter(is_dependant);
+    let dependants = dependants.map(|change| change.name).collect();
+    Ok(Rehearsed { changes, dependants })
 }

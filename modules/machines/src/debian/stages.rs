@@ -85,6 +85,12 @@ impl Request {
     fn next_stage(&self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let mut record = Record::read(run.node)?.unwrap_or_default();
         record.patience = self.undo_after;
+        match record.stage {
+            _ if record.is_on_trial => {}
+            Stage::Kernel => self.before_the_kernel(run, &mut record)?,
+            Stage::Packages => self.before_the_packages(run, &mut record)?,
+            Stage::Cleanup | Stage::Done => {}
+        }
         if !packages::unfinished(run.node)?.is_empty() {
             // It fails for packages that wait for others which were not unpacked yet. apt takes those up, or fails in turn.
             run.step("finish what dpkg had begun", |run| {
@@ -102,7 +108,8 @@ impl Request {
         Ok(Value::Null)
     }
 
-    fn kernel(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
+    /// All that the way back needs comes before any script of a package.
+    fn before_the_kernel(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         record.save(run.node)?;
         step(run, "name the node", |node, _| Name::find(node, self)?.apply(node, &self.cluster_name))?;
         step(run, "keep the cards' names and Debian's kernel for every boot", |node, _| {
@@ -113,20 +120,25 @@ impl Request {
             }
             grub::choose(node, Some(&super::running_kernel(node)?))
         })?;
+        step(run, "set up the way back", |node, _| boot::watch(node, record))
+    }
+
+    fn kernel(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         step(run, "add Proxmox's source and key", |node, limit| {
+            sources::keep_boot_loader(node)?;
             Proxmox::lacking(node, self)?.map_or(Ok(()), |source| source.install(node))?;
             apt::refresh(node, limit)
         })?;
         step(run, "update the packages", apt::complete)?;
         step(run, "install Proxmox's kernel", |node, limit| {
-            // It recommends a GRUB that can't be set up unattended on cloud images. Ansible's reboot needs Python.
+            // Ansible's reboot needs Python.
             apt::install(node, &["--no-install-recommends", sources::KERNEL, "python3"], limit)?;
             record.kernel = restarts::next_kernel(node)?.context("no kernel of Proxmox is in /boot")?;
             boot::arm(node, record)
         })
     }
 
-    fn packages(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
+    fn before_the_packages(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         let name = Name::find(run.node, self)?;
         step(run, "keep Proxmox's kernel for every boot", |node, _| {
             grub::choose(node, Some(&record.kernel))
@@ -134,7 +146,17 @@ impl Request {
         step(run, "write down the network", |node, _| {
             Adoption::look(node, name.address)?.write(node, record)
         })?;
+        step(run, "set up the way back", |node, _| {
+            // Without it, Proxmox's ifupdown2 fails to install, and blames another instance of itself.
+            node.create_public_dir("/run/network")?;
+            boot::watch(node, record)
+        })
+    }
+
+    fn packages(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
+        let name = Name::find(run.node, self)?;
         step(run, "install Proxmox VE", |node, limit| {
+            sources::keep_boot_loader(node)?;
             if packages::versions(node, &["postfix"])?.is_empty() {
                 let answers = format!(
                     "postfix postfix/main_mailer_type select Local only\npostfix postfix/mailname string {}\n",
@@ -142,8 +164,6 @@ impl Request {
                 );
                 node.run_ok(&Cmd::new("debconf-set-selections", [""; 0], TIMEOUT).stdin(answers.into()))?;
             }
-            // Without it, Proxmox's ifupdown2 fails to install, and blames another instance of itself.
-            node.create_public_dir("/run/network")?;
             apt::install(node, &sources::packages(node)?, limit)?;
             boot::arm(node, record)
         })
@@ -171,11 +191,7 @@ fn cleanup(run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
     step(run, "remove Debian's kernels and os-prober", |node, limit| {
         let kernel = super::running_kernel(node)?;
         ensure!(kernel.ends_with("-pve"), "the machine runs the kernel {kernel}: reboot it into Proxmox's");
-        // os-prober would put the disks of guests into GRUB's menu.
-        let is_due =
-            |name: &String| name == "os-prober" || name.starts_with("linux-image-") && !name.contains("-pve");
-        let due: Vec<String> = packages::names(node)?.into_iter().filter(is_due).collect();
-        apt_get::remove(node, &due, limit)?;
+        apt_get::remove(node, &sources::retired(node)?, limit)?;
         grub::choose(node, None)
     })?;
     record.stage = Stage::Done;

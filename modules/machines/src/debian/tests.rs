@@ -44,16 +44,110 @@ fn a_lease_in_a_sourced_file_becomes_a_fixed_address_and_the_router_keeps_its_ow
     fake.write(cloud, "auto eth0\niface eth0 inet dhcp\n post-up true\n\niface wg0 inet manual\n");
     assert_eq!(
         adopted(&fake),
-        "auto lo\niface lo inet loopback\n\nauto eth0\niface eth0 inet static\naddress 10.88.0.11/24\ngateway 10.88.0.1\nmtu \
-         1450\npost-up ip route replace 192.0.2.9/32 via 10.88.0.3 dev eth0 # sddc.pve\npost-up true\n\nsource /etc/network/interfaces.d/*\n"
+        "source /etc/network/interfaces.d/*\n\nauto lo\niface lo inet loopback\n\nauto eth0\niface eth0 inet static\naddress \
+         10.88.0.11/24\ngateway 10.88.0.1\nmtu 1450\npost-up ip route replace 192.0.2.9/32 via 10.88.0.3 dev eth0 # sddc.pve\n\
+         post-up true\n"
     );
-    assert_eq!(fake.machine().read(cloud), "iface wg0 inet manual\n\n");
+    assert_eq!(fake.machine().read(cloud), "\niface wg0 inet manual\n");
+}
+
+#[test]
+fn the_first_bridge_has_the_mtu_of_the_lease() {
+    let fake = leased();
+    fake.write(FILE, "auto eth0\niface eth0 inet dhcp\n");
+    let Adoption { file, links, .. } = Adoption::look(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    assert_eq!(
+        crate::network::foresee(&file, &[], Some("vmbr0"), &links).unwrap().all["vmbr0"].mtu(),
+        Some(1450)
+    );
+}
+
+/// A bond of two cards that has the MAC address of the second.
+fn bonded() -> Fake {
+    let mac = |last: u8| format!("52:54:00:00:00:0{last}");
+    let card = |last: u8| {
+        json!({"ifname": format!("eno{last}"), "link_type": "ether", "address": mac(2), "mtu": 1500, "master": "bond0",
+            "linkinfo": {"info_slave_data": {"perm_hwaddr": mac(last)}}})
+    };
+    let bond = json!({"ifname": "bond0", "link_type": "ether", "address": mac(2), "mtu": 1500,
+        "linkinfo": {"info_kind": "bond", "info_data": {"mode": "active-backup"}},
+        "addr_info": [{"local": "10.88.0.11", "prefixlen": 24}]});
+    machine(json!([bond, card(1), card(2)]))
+}
+
+#[test]
+fn a_bond_of_cloud_init_names_its_cards_and_keeps_its_mac_address() {
+    let fake = bonded();
+    let card = |name: &str| {
+        format!("auto {name}\niface {name} inet manual\nbond-master bond0\nbond-mode active-backup\n\n")
+    };
+    let bond =
+        "auto bond0\niface bond0 inet static\naddress 10.88.0.11/24\nbond-mode active-backup\nbond-slaves";
+    let lo = "auto lo\niface lo inet loopback\n\n";
+    fake.write(FILE, format!("{lo}{}{}{bond} none\n", card("eno1"), card("eno2")));
+    assert_eq!(
+        adopted(&fake),
+        format!(
+            "{lo}auto eno1\niface eno1 inet manual\n\nauto eno2\niface eno2 inet manual\n\n{bond} eno1 eno2\nhwaddress \
+             52:54:00:00:00:02\n"
+        )
+    );
+}
+
+#[test]
+fn second_gateways_rules_and_tables_of_a_manager_are_named() {
+    let fake = bonded();
+    fake.on(|_, cmd| {
+        let listed = match cmd.line().strip_prefix("ip -json ")? {
+            "-4 rule" => json!([{"priority": 100, "src": "10.88.0.11", "table": "7"}, {"priority": 32766, "table": "main"}]),
+            "-4 route show table all" => json!([
+                {"dst": "default", "gateway": "10.88.0.9", "dev": "bond0", "table": "7"},
+                {"dst": "10.88.0.11", "type": "local", "dev": "bond0", "table": "local"},
+                {"dst": "10.0.0.0/8", "type": "blackhole"},
+            ]),
+            "-6 rule" | "-6 route show table all" | "-6 route" => json!([]),
+            _ => return None,
+        };
+        Some(Ok(host::Output { code: Some(0), stdout: listed.to_string(), stderr: String::new() }))
+    });
+    let mut adoption = Adoption::look(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    adoption.managers.push("systemd-networkd");
+    assert_eq!(
+        adoption.left_behind(&fake.node()).unwrap(),
+        [
+            "the route to 0.0.0.0/0 via 10.88.0.2 over bond0",
+            "the rule 100 from 10.88.0.11 to table 7",
+            "the route to default in table 7",
+            "the blackhole route to 10.0.0.0/8",
+        ]
+    );
+}
+
+#[test]
+fn going_back_beside_a_manager_keeps_the_uplink_of_ifupdown_in_its_fixed_form() {
+    let (main, cloud) = ("source /etc/network/interfaces.d/*\n", "/etc/network/interfaces.d/50-cloud-init");
+    for is_of_ifupdown in [true, false] {
+        let fake = leased();
+        fake.write(FILE, main);
+        fake.write(cloud, if is_of_ifupdown { "auto eth0\niface eth0 inet dhcp\n" } else { "" });
+        fake.on(|_, cmd| {
+            cmd.line().contains("unmask").then(|| Ok(host::Output { code: Some(0), ..Default::default() }))
+        });
+        let (node, mut record) = (fake.node(), Record::default());
+        let mut adoption = Adoption::look(&node, "10.88.0.11".parse().unwrap()).unwrap();
+        adoption.managers.push("systemd-networkd");
+        adoption.write(&node, &mut record).unwrap();
+        adoption::go_back(&node, &record).unwrap();
+        let text = fake.machine().read(FILE);
+        assert_eq!(text.contains("address 10.88.0.11/24\n\tgateway 10.88.0.1"), is_of_ifupdown, "{text}");
+        assert!(text.starts_with(main) && fake.machine().read(adoption::FAILED) == adoption.text);
+    }
 }
 
 #[test]
 fn a_static_file_stays_byte_for_byte() {
     let fake = leased();
-    let text = "# mine\nauto lo\niface lo inet loopback\nallow-hotplug eth0\niface eth0 inet static\n  address 10.88.0.11/24\n";
+    let text = "# mine\nauto lo\niface lo inet loopback\nallow-hotplug eth0\niface eth0 inet static\n  address 10.88.0.11/24\n  mtu 1450\n";
     fake.write(FILE, text);
     assert_eq!(adopted(&fake), text);
 }

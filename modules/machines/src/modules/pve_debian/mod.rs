@@ -25,6 +25,7 @@ pub static MODULE: Module =
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::is_root(node)?;
     let outcome = match debian::next_stage(node)? {
+        _ if args.confirm && !is_check => confirm(node)?,
         None | Some(Stage::Done) => Outcome::unchanged("Proxmox VE is installed").with("reboot", false),
         Some(_) => install(node, is_check, args)?,
     };
@@ -35,9 +36,21 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         .with("is_member", node.exists("/etc/corosync/corosync.conf")))
 }
 
+/// Tells the machine that a connection gets in; fails if it has gone back already.
+fn confirm(node: &Node) -> anyhow::Result<Outcome> {
+    let is_at_work = boot::got_in(node)?;
+    let is_reboot_due = !is_at_work && boot::settle(node)?;
+    let msg = if is_at_work { "the packages are still being installed" } else { "a connection got in" };
+    Ok(Outcome::unchanged(msg).with("reboot", is_reboot_due).with("is_at_work", is_at_work))
+}
+
 fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let request = args.request();
     request.ensure_no_login()?;
+    // Now, since the connection may be gone once a running stage was waited for.
+    if !is_check {
+        boot::got_in(node)?;
+    }
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| debian::TARGET.to_owned())?;
     session.audit = args.audit;
@@ -94,7 +107,7 @@ fn look(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcom
         return Ok(found);
     }
     let before = session.node.read(FILE)?.unwrap_or_default();
-    Ok(found.diff(Diff::text(FILE, before, subject.network()?.to_string())))
+    Ok(found.diff(Diff::text(FILE, before, subject.network()?)))
 }
 
 #[cfg(test)]

@@ -41,9 +41,12 @@ pub struct Args {
     /// Checks that may fail, by id.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Seconds after a reboot in which this must run again, or the machine goes back.
+    /// Seconds after the packages, and after a reboot, in which this must run again, or the machine goes back.
     #[option(default = 300, range = 20..=3600)]
     pub undo_after: u64,
+    /// Only shows the machine that a new connection gets in. The collection does so by itself after the packages.
+    #[option(default = false)]
+    pub confirm: bool,
     #[option(like = AUDIT)]
     pub audit: Audit,
     /// Seconds until the next reboot.
@@ -82,6 +85,12 @@ const TABLE: Spec = Spec {
             &["Whether the node gets or got Proxmox VE from this module."],
         ),
         Ret::new("is_member", Kind::Bool, &["Whether it is in a cluster."]),
+        Ret::new(
+            "is_at_work",
+            Kind::Bool,
+            &["Whether packages are still being installed, so that this must be repeated."],
+        )
+        .returned("with O(confirm)"),
         CHECKS.returned(AT_FIRST),
         Ret::new("services", Kind::List, &["Services of the machine, with their ports. They stay."])
             .elements(Kind::Str)
@@ -102,6 +111,8 @@ const TABLE: Spec = Spec {
         "The first sets the name, switches cloud-init off, updates all packages, and installs Proxmox's kernel for one boot. \
          The second writes the running network into C(/etc/network/interfaces), and installs Proxmox VE. The third removes \
          Debian's kernels and C(os-prober).",
+        "A package may cut the machine off. With C(async), or with the module in a role's C(library), reboot or run the task \
+         again within O(undo_after), or the machine goes back and reboots.",
         "A node that has Proxmox VE already is left alone.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Adds the first bridge afterwards.")],

@@ -35,7 +35,7 @@ fn debian() -> Fake {
     fake.write(FILE, NETWORK);
     fake.write(STATUS, "");
     std::fs::remove_file(fake.path("/etc/apt/sources.list.d/pve.sources")).unwrap();
-    installed(&fake.machine(), &["linux-image-amd64", "os-prober"]);
+    installed(&fake.machine(), &["linux-headers-amd64", "linux-image-amd64", "os-prober"]);
     with_kernel(&fake.machine(), DEBIAN);
     fake.write("/etc/os-release", "ID=debian\nVERSION_CODENAME=trixie\n");
     fake.write("/etc/hosts", "127.0.0.1 localhost\n127.0.1.1 pve1\n");
@@ -58,7 +58,9 @@ fn debian() -> Fake {
                 machine.write(&cmd.args[3], "key");
                 ""
             }
-            "env" if line.contains("--simulate") => "Remv ifupdown [0.8]\nInst proxmox-ve (9.1.0 P [all])\n",
+            "env" if line.contains("--simulate") => {
+                "Remv ifupdown [0.8]\nRemv qemu-utils [10]\nInst proxmox-ve (9.1.0 P [all])\n"
+            }
             "env" if line.contains(" install ") => {
                 with_kernel(machine, PROXMOX);
                 if line.contains("proxmox-ve") {
@@ -127,7 +129,10 @@ fn debian_s_kernel_is_the_default_until_somebody_got_in_and_goes_last() {
         (Some(&json!(false)), Some(&json!(true))),
         "{last:?}"
     );
-    assert!(has_run("dpkg --remove -- linux-image-amd64 os-prober") && !fake.path(CHOICE).exists());
+    assert!(
+        has_run("dpkg --remove -- linux-headers-amd64 linux-image-amd64 os-prober")
+            && !fake.path(CHOICE).exists()
+    );
     assert!(read("/etc/apt/sources.list").starts_with("# deb"));
     assert_eq!(call(&fake)["changed"], false);
 }
@@ -143,6 +148,86 @@ fn a_kernel_that_does_not_start_or_lets_nobody_in_is_reported_and_tried_again() 
         boot(&fake, DEBIAN);
         assert!(call(&fake)["msg"].to_string().contains(reason));
         asks_for_a_reboot(&fake);
+    }
+}
+
+fn confirmed(fake: &Fake) -> Map<String, Value> {
+    fields(called(
+        run,
+        &fake.node(),
+        &invocation(&MODULE, json!({"cluster_name": "oracle", "confirm": true})),
+    ))
+}
+
+fn has_rebooted(fake: &Fake) -> bool {
+    fake.calls().contains(&"systemctl reboot".to_owned())
+}
+
+#[test]
+fn the_way_back_runs_before_any_package_and_is_taken_if_nobody_gets_in() {
+    for stage in 0..2 {
+        let fake = debian();
+        if stage == 1 {
+            asks_for_a_reboot(&fake);
+            boot(&fake, PROXMOX);
+        }
+        let status = fake.machine().read(STATUS);
+        fake.write(STATUS, status + "Package: a\nStatus: install ok half-configured\nVersion: 1\n\n");
+        let earlier = fake.calls().len();
+        asks_for_a_reboot(&fake);
+        let first = |part: &str| fake.calls()[earlier..].iter().position(|line| line.contains(part)).unwrap();
+        assert!(first("start --no-block sddc-pve-undo-boot") < first("--configure -a").min(first("--yes")));
+        boot::undo_as_unit(&fake.node()).unwrap();
+        assert!(has_rebooted(&fake));
+        boot(&fake, [DEBIAN, PROXMOX][stage]);
+        assert!(confirmed(&fake)["msg"].to_string().contains("nobody got in for 300 s after the packages"));
+        asks_for_a_reboot(&fake);
+    }
+}
+
+#[test]
+fn only_a_login_after_the_packages_counts() {
+    for is_early in [true, false] {
+        let (fake, unit) = (debian(), "/run/systemd/transient/sddc-pve-operation.service");
+        asks_for_a_reboot(&fake);
+        if is_early {
+            fake.write(unit, "");
+        }
+        assert_eq!(confirmed(&fake)["is_at_work"], is_early);
+        fake.node().remove(unit).unwrap();
+        boot::undo_as_unit(&fake.node()).unwrap();
+        assert_eq!(has_rebooted(&fake), is_early);
+    }
+}
+
+#[test]
+fn a_boot_in_the_middle_of_the_packages_is_on_trial_unless_somebody_got_in_before() {
+    for has_got_in in [true, false] {
+        let (fake, staged) = (debian(), "/etc/network/interfaces.new");
+        asks_for_a_reboot(&fake);
+        boot(&fake, PROXMOX);
+        fake.on(move |machine, cmd| {
+            cmd.line().contains("install proxmox-ve").then(|| machine.write(staged, ""))?;
+            Some(Ok(Output { code: Some(100), ..Output::default() }))
+        });
+        assert!(call(&fake).contains_key("failed"));
+        if has_got_in {
+            confirmed(&fake);
+        }
+        boot(&fake, PROXMOX);
+        boot::undo_as_unit(&fake.node()).unwrap();
+        assert_eq!((has_rebooted(&fake), fake.path(staged).exists()), (!has_got_in, false));
+        assert!(fake.machine().read(FILE).contains("address 10.88.0.11/24"));
+    }
+}
+
+#[test]
+fn later_kernels_bring_no_second_boot_loader() {
+    for (loader, is_pinned) in [("grub-cloud-amd64", true), ("grub-efi-amd64", false)] {
+        let fake = debian();
+        installed(&fake.machine(), &[loader]);
+        asks_for_a_reboot(&fake);
+        assert_eq!(fake.path("/etc/apt/preferences.d/sddc-pve-grub").exists(), is_pinned);
     }
 }
 
@@ -166,7 +251,13 @@ fn what_can_t_end_well_is_refused_before_the_first_change() {
         let output = Output { code: Some(code), stdout: text.to_owned(), stderr: text.to_owned() };
         fake.on(move |_, cmd| cmd.line().contains(word).then(|| Ok(output.clone())));
     }
-    let cases: [(Spoil, &str); 19] = [
+    let cases: [(Spoil, &str); 20] = [
+        (
+            |fake| {
+                says(fake, "linux-image-amd64-", 0, "Remv linux-headers-amd64 [1]\nRemv raid-modules [1]\n")
+            },
+            "debian-kernels] raid-modules needs Debian's kernel",
+        ),
         (|fake| fake.write("/var/lib/mysql/ibdata1", ""), "has data in /var/lib/mysql"),
         (|fake| fake.write("/home/jane/thesis.tex", ""), "has data in /home"),
         (
