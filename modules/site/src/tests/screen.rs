@@ -247,3 +247,20 @@ fn behind_closed_ports_the_password_is_tried_once_they_are_open() {
     run.api_status = Some(401);
     assert_eq!(run.on("pve2", "claim", json!({ "password": "Secret123!" }))["failed"], true);
 }
+
+#[test]
+fn storages_that_a_join_takes_or_brings_are_shown_with_their_remedy() {
+    let mut run = Run::fresh(2);
+    run.everywhere("look", json!({}));
+    for (host, storage) in [("pve1", "storage nas"), ("pve2", "storage fast")] {
+        let mut look: Value = serde_json::from_str(run.results[host]["share"].as_str().unwrap()).unwrap();
+        look["settings"] = json!({ storage: "digest" });
+        run.results[host]["share"] = look.to_string().into();
+    }
+    let hosts = ["pve1", "pve2"].map(|host| json!({ "host": host, "reached_at": address(host) }));
+    let shown = run.once("plan", json!({ "hosts": hosts }))["shown"].to_string();
+    assert!(
+        shown.contains("The data on fast stays.") && shown.contains("pve2 gets the cluster's storages nas."),
+        "{shown}"
+    );
+}

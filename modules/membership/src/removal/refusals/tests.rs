@@ -130,3 +130,9 @@ fn a_job_to_a_node_that_is_off_goes_only_by_force() {
     facts.standing.online.insert(request().name);
     assert!(advice(&facts).contains("(pvesr delete JOB)"));
 }
+
+#[test]
+fn guests_of_a_lost_node_can_be_given_up_by_the_variable_that_is_named() {
+    let refusal = refusals(&Facts { guests: vec![100], ..facts() }, &request()).remove(0).to_string();
+    assert!(refusal.contains("has guests (100)") && refusal.contains("pve_leave_guests"), "{refusal}");
+}
