@@ -29,7 +29,7 @@ pub(crate) struct Look {
     pub is_script_due: bool,
     /// What it has in /etc/pve: of a member, only what a new node may have too.
     pub settings: Settings,
-    /// What would come along with its guests, where it has any and is in no cluster.
+    /// What would come along with its guests, where some are to come along and it is in no cluster.
     pub luggage: Option<Luggage>,
     /// What guests of others could collide with, where some are to come along.
     pub holdings: Option<Holdings>,
@@ -66,7 +66,7 @@ fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failu
     let variables = args.variables.clone().unwrap_or_default();
     let is_asked =
         Variables::read(&variables).is_ok_and(|of| of.cluster.is_some_and(|of| !of.with_guests().is_empty()));
-    let has_guests = facts.state == ClusterState::Standalone && !facts.guests.is_empty();
+    let has_guests = is_asked && facts.state == ClusterState::Standalone && !facts.guests.is_empty();
     let mut result = sharing(Look {
         luggage: has_guests.then(|| Luggage::of(node, &facts.node)).transpose()?,
         holdings: (is_asked && facts.pmxcfs.mounted).then(|| Holdings::read(node)).transpose()?,

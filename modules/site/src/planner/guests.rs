@@ -10,13 +10,17 @@ use crate::plan::Method;
 /// The cluster's files that change by them, or every collision.
 pub(super) fn take_in(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Result<Vec<Diff>, Failure> {
     let host = |name: &String| hosts.iter().find(|host| host.name == *name);
-    let Some(before) =
-        decided.primary.as_ref().and_then(host).and_then(|primary| primary.look.holdings.as_ref())
-    else {
-        return Ok(Vec::new());
-    };
+    let joiners = Vec::from_iter(decided.with_guests.iter().filter_map(host));
+    let before = decided.primary.as_ref().and_then(host).and_then(|primary| primary.look.holdings.as_ref());
+    // A node reports them only where it has the variable.
+    let is_unasked = |host: &&Host| host.look.facts.pmxcfs.mounted && host.look.holdings.is_none();
+    if joiners.iter().any(|host| before.is_none() || is_unasked(host)) {
+        let reason = "only some nodes have pve_join_with_guests: set it for the whole group, or with -e";
+        return Err(check::refusal(cluster_name, &[reason.to_owned()]));
+    }
+    let Some(before) = before else { return Ok(Vec::new()) };
     let (mut after, mut reasons) = (before.clone(), Vec::new());
-    for host in decided.with_guests.iter().filter_map(host) {
+    for host in joiners {
         let Some(luggage) = &host.look.luggage else { continue };
         let mut faults = after.take_in(luggage);
         if host.variables.cluster.as_ref().is_some_and(|of| of.pve_join_method != Method::Brokered) {

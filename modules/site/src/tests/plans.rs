@@ -282,3 +282,12 @@ fn the_plan_grows_with_the_nodes_and_its_waves_with_their_logarithm() {
         many["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
     assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
 }
+
+#[test]
+fn guests_come_along_only_where_every_node_has_reported_what_could_collide() {
+    let mut run = Run::fresh(2);
+    run.host("pve2").1["cluster"]["pve_join_with_guests"] = json!(["pve2"]);
+    assert!(run.plan_after("look")["shown"].to_string().contains("set it for the whole group"));
+    let plan = Run::fresh(2).with("pve_join_with_guests", json!(["pve2"])).plan_after("look");
+    assert_eq!(plan["with_guests"], json!(["pve2"]));
+}
