@@ -153,6 +153,7 @@ impl Cfs {
     }
 
     /// Takes over what other members wrote; true when corosync.conf changed by it.
+    #[must_use]
     fn refresh(&self, state: &mut State) -> bool {
         if !state.is_quorate {
             return false;
@@ -197,7 +198,12 @@ impl Cfs {
             Some(shared) if self.in_cluster => Some(shared.lock().map_err(|_| Errno::EIO)?),
             _ => None,
         };
-        self.refresh(&mut state);
+        // Another member's corosync.conf reaches this node's corosync also where a write is the first to see it.
+        if self.refresh(&mut state) {
+            drop((lock, state));
+            self.spread_conf(false);
+            return self.change(edit);
+        }
         let stamp = self.stamp(&state);
         let mut tree = state.tree.clone();
         let result = edit(&mut tree, stamp)?;
