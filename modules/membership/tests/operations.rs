@@ -196,6 +196,15 @@ fn a_systemd_that_does_not_answer_ends_no_wait() {
 }
 
 #[test]
+fn an_operation_is_not_taken_for_dead_while_systemd_starts_anew() {
+    let (fake, lines) = with_units(|_| {}, "");
+    unended_join(&fake);
+    fake.write(&format!("/run/systemd/transient/{UNIT}"), "");
+    let error = settle_earlier(&fake.node(), "create", "x", Duration::from_secs(60), false).unwrap_err();
+    assert!(error.to_string().contains("is in progress") && lines.lock().unwrap().is_empty(), "{error}");
+}
+
+#[test]
 fn beside_another_operation_that_runs_nothing_is_begun() {
     let (fake, lines) = with_units(|_| {}, "active");
     unended_join(&fake);

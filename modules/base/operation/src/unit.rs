@@ -116,7 +116,7 @@ fn close_if_not_begun(node: &Node, mut journal: Journal, error: &anyhow::Error) 
 
 /// Waits until systemd has cleared a transient unit away: it takes no second one of the name.
 pub fn until_gone(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
-    let path = format!("/run/systemd/transient/{name}");
+    let path = transient(name);
     deadline.wait(node, "the unit before this one to end", Duration::from_millis(5), || {
         Ok(match node.exists(&path) {
             true => Progress::Pending(format!("systemd still has {name}")),
@@ -167,7 +167,16 @@ pub(super) fn is_alive(node: &Node) -> anyhow::Result<bool> {
         return Ok(false);
     }
     let output = node.run(&Cmd::new("systemctl", ["is-active", NAME], Duration::from_secs(10)))?;
-    Ok(matches!(output.stdout.trim(), "active" | "activating" | "deactivating" | "reloading"))
+    Ok(match output.stdout.trim() {
+        // systemd is starting anew, as after each update of itself or of libc. Its file of the unit stays meanwhile.
+        "" => node.exists(&transient(NAME)),
+        state => matches!(state, "active" | "activating" | "deactivating" | "reloading"),
+    })
+}
+
+/// systemd's file of a transient unit, which goes with the unit.
+fn transient(name: &str) -> String {
+    format!("/run/systemd/transient/{name}")
 }
 
 /// Whether the unit has ended, as far as systemd reports: on a node that is short of processor time it may not answer for a while, which
