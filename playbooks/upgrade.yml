@@ -3,6 +3,7 @@
 # every finding is settled or accepted. Stops at the first doubt; run again, it goes on.
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade --check      # shows all that prevents it, or the plan
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade
+#   ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle    # only Ceph, to that release
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 

@@ -2,6 +2,7 @@
 //! folder there.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
@@ -13,15 +14,17 @@ use command::Cmd;
 
 /// Where the packages lie on a node.
 const FOLDER: &str = "/srv/repository";
-/// Lists them for apt, as dpkg-scanpackages would.
+/// Lists those of the folder `$1` for apt, as dpkg-scanpackages would.
 const INDEX: &str = r#"
-    cd /srv/repository
+    cd "$1"
     for file in *.deb; do
         dpkg-deb --field "$file"
         printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' "$file" "$(stat -c %s "$file")" "$(sha256sum "$file" | cut -d' ' -f1)"
     done >Packages
+"#;
+const SOURCE: &str = r#"
     rm -f /etc/apt/sources.list.d/*.sources
-    echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list.d/lab.list
+    echo "deb [trusted=yes] file:$1 ./" >/etc/apt/sources.list.d/lab.list
     apt-get -qq update
 "#;
 
@@ -29,14 +32,35 @@ impl Lab<'_> {
     /// Has apt on these nodes, which are alike, know of packages and all that they need.
     pub fn offer(&self, nodes: &[Node], packages: &[&str]) -> Result<()> {
         let [first, ..] = nodes else { return Ok(()) };
-        let dir = self.dir.join("apt");
+        let archives = self.fetch(*first, SUITE, packages)?;
+        for node in nodes {
+            self.put(*node, &archives, FOLDER)?;
+            self.succeed(*node, &["sh", "-ec", SOURCE, "sh", FOLDER])?;
+        }
+        Ok(())
+    }
+
+    /// Makes a folder of a node a repository with packages of another suite of Debian, and all that they need. No source names it.
+    pub fn stock(&self, node: Node, folder: &str, suite: &str, packages: &[&str]) -> Result<()> {
+        self.put(node, &self.fetch(node, suite, packages)?, folder)
+    }
+
+    fn put(&self, node: Node, archives: &Path, folder: &str) -> Result<()> {
+        self.succeed(node, &["mkdir", "-p", folder])?;
+        client(["cp"]).arg(archives).arg(format!("{}:{folder}", node.container())).read()?;
+        self.succeed(node, &["sh", "-ec", INDEX, "sh", folder]).map(drop)
+    }
+
+    /// Fetches what the node lacks, and returns where it lies.
+    fn fetch(&self, node: Node, suite: &str, packages: &[&str]) -> Result<PathBuf> {
+        let dir = self.dir.join("apt").join(suite);
         for part in ["state/lists/partial", "cache/archives/partial"] {
             fs::create_dir_all(dir.join(part)).with_context(|| format!("can't make {}", dir.display()))?;
         }
         let status = dir.join("status");
-        client(["cp", &format!("{}:/var/lib/dpkg/status", first.container())]).arg(&status).read()?;
+        client(["cp", &format!("{}:/var/lib/dpkg/status", node.container())]).arg(&status).read()?;
         let source = dir.join("sources.list");
-        fs::write(&source, format!("deb [signed-by={KEYRING}] {} {SUITE} main\n", base::mirror()?))?;
+        fs::write(&source, format!("deb [signed-by={KEYRING}] {} {suite} main\n", base::mirror()?))?;
         let settings = [
             ("Dir::Etc::sourcelist", source.display().to_string()),
             ("Dir::Etc::sourceparts", "/dev/null".to_owned()),
@@ -54,13 +78,9 @@ impl Lab<'_> {
             cmd.args(args.iter().copied())
         };
         apt(&["update"]).read()?;
+        // What an earlier run has fetched may be outdated.
+        apt(&["autoclean"]).read()?;
         apt(&["install", "--download-only", "--yes"]).args(packages.iter().copied()).read()?;
-        for node in nodes {
-            self.succeed(*node, &["mkdir", "-p", FOLDER])?;
-            let archives = dir.join("cache/archives/.");
-            client(["cp"]).arg(&archives).arg(format!("{}:{FOLDER}", node.container())).read()?;
-            self.succeed(*node, &["sh", "-ec", INDEX])?;
-        }
-        Ok(())
+        Ok(dir.join("cache/archives/."))
     }
 }

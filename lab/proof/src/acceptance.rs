@@ -10,6 +10,7 @@ mod ceph_disk;
 mod ceph_filesystem;
 mod ceph_killed;
 mod ceph_leave;
+mod ceph_next;
 mod ceph_volumes;
 mod commands;
 mod concurrent;
@@ -384,6 +385,7 @@ const LISTS: &[&[Scenario]] = &[
     ceph_leave::SCENARIOS,
     ceph_filesystem::SCENARIOS,
     ceph_volumes::SCENARIOS,
+    ceph_next::SCENARIOS,
     major::SCENARIOS,
     ha::SCENARIOS,
     ha_disarm::SCENARIOS,

@@ -18,12 +18,24 @@ use tools::{ceph, disks, mounts};
 use super::did::Did;
 use super::look::{conf, status};
 use super::place::REALLY;
-use super::{Service, ceph_json, firewall, last_lines, leave, osds, pveceph, run_ceph};
+use super::{Service, ceph_json, firewall, keys, last_lines, leave, osds, pveceph, run_ceph};
 
 const LISTS: Duration = Duration::from_secs(60);
 const STORAGES: &str = "/etc/pve/storage.cfg";
 /// By it a node makes OSDs; `pveceph` fetches it only where there is none, so the next Ceph's would not be taken.
 const BOOTSTRAP: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
+/// What `pveceph purge` may leave of the cluster's Ceph. Since pve-manager 9.1.12 it keeps its files, and ends with 0, where `mon_host`
+/// spells the last monitor otherwise than its section does, as for IPv6 (PVE/Ceph/Tools.pm, `purge_all_ceph_files`). It does not know
+/// the journal of the keys, with which the next Ceph could replace none.
+const OF_CLUSTER: [&str; 7] = [
+    keys::JOURNAL,
+    BOOTSTRAP,
+    "/etc/ceph/ceph.conf",
+    "/etc/pve/ceph/ceph.client.crash.keyring",
+    "/etc/pve/priv/ceph.mon.keyring",
+    "/etc/pve/priv/ceph.client.admin.keyring",
+    ceph::CONF,
+];
 /// The manager's own pool, which it makes again while it runs.
 const OF_MANAGER: &str = ".mgr";
 
@@ -185,7 +197,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
             Ok(String::new())
         })?;
     } else {
-        did.step(run, "forget Ceph".to_owned(), purge)?;
+        did.step(run, "forget Ceph".to_owned(), |run| purge(run, is_last))?;
     }
     Ok(did.into_result())
 }
@@ -235,7 +247,7 @@ fn destroy_daemon(run: &Run<'_>, service: Service, id: &str) -> anyhow::Result<S
     Ok(String::new())
 }
 
-fn purge(run: &mut Run<'_>) -> anyhow::Result<String> {
+fn purge(run: &mut Run<'_>, had_last_monitor: bool) -> anyhow::Result<String> {
     let output = pveceph(run, &["purge"])?;
     let left = ceph::here(run.node)?;
     ensure!(
@@ -244,6 +256,9 @@ fn purge(run: &mut Run<'_>) -> anyhow::Result<String> {
         left.join(", "),
         last_lines(&output)
     );
+    if had_last_monitor {
+        OF_CLUSTER.iter().try_for_each(|path| run.node.remove(path).map(drop))?;
+    }
     firewall::close(run)?;
     Ok(String::new())
 }

@@ -8,6 +8,7 @@ pub mod destroy;
 mod did;
 mod firewall;
 pub mod former;
+pub mod keys;
 pub mod leave;
 pub mod look;
 pub mod lost;
@@ -50,6 +51,8 @@ pub enum Change {
     Forget(lost::Request),
     /// Takes all of Ceph away, with its data.
     End(destroy::Request),
+    /// Replaces keys of the old type.
+    Keys(keys::Request),
 }
 
 impl Change {
@@ -60,6 +63,7 @@ impl Change {
             Self::Leave(request) => (&request.cluster_name, &request.own),
             Self::Forget(request) => (&request.cluster_name, &request.own),
             Self::End(request) => (&request.cluster_name, &request.own),
+            Self::Keys(request) => (&request.cluster_name, &request.own),
         }
     }
 }
@@ -97,6 +101,7 @@ impl Operation for Change {
             Self::Leave(_) => leave_target(own),
             Self::Forget(_) => forget_target(own),
             Self::End(_) => end_target(own),
+            Self::Keys(_) => keys::target(own),
         }
     }
 
@@ -125,6 +130,7 @@ fn phases(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
         Change::Leave(request) => leave::phases(run, request),
         Change::Forget(request) => lost::phases(run, request),
         Change::End(request) => destroy::phases(run, request),
+        Change::Keys(request) => keys::phases(run, request),
     }
 }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::ceph::{CephFacts, Conf, Disk, Status, parse_conf};
+use formats::ceph::{CephFacts, Conf, Disk, Status, default_copies, parse_conf};
 use formats::inventory::node_name;
 use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks, names, network, packages, time_sync};
 
-use super::{CONF, ceph_json, firewall, osds, succession};
+use super::{CONF, ceph_json, firewall, keys, osds, succession};
 
 /// Packages of a node with Ceph (PVE/CLI/pveceph.pm, `install`); `ceph-common` is on every Proxmox VE node.
 const PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
@@ -25,10 +25,14 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
         Some(status) => osds::unlisted(node, &silent(status, &own, &disks))?,
         None => Vec::new(),
     };
-    let mut pools = if status.is_some() { osds::pools(node)? } else { Vec::new() };
+    let pools = if status.is_some() { osds::pools(node)? } else { Vec::new() };
     // `.mgr`, `.rgw.root`
-    pools.retain(|pool| !pool.name.starts_with('.'));
+    let (own_pools, pools): (Vec<_>, Vec<_>) = pools.into_iter().partition(|pool| pool.name.starts_with('.'));
+    let on_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
+        own_copies: own_pools.into_iter().map(on_nodes).collect(),
+        default_copies: node.read(CONF)?.and_then(|text| default_copies(&text)),
+        staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
         copies: pools
             .into_iter()
@@ -128,4 +132,25 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
         metadata_servers: hosts("mds"),
         osds: of_hosts,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_releases_are_understood() {
+        for release in fake::ceph::RELEASES {
+            let (fake, _) = fake::ceph::member(release);
+            let (status, map) = (status(&fake.node()).unwrap(), osds::Map::look(&fake.node()).unwrap());
+            let all = ["pve1", "pve2", "pve3"].map(String::from).to_vec();
+            assert_eq!((status.release, &status.quorum, &status.managers), (Some(release), &all, &all));
+            assert_eq!((status.working.len(), status.metadata_servers.len()), (3, 2));
+            assert!(map.osds.iter().all(|osd| status.osds[&osd.host] == [osd.id] && osd.weight > 0.0));
+            let pools = map.pools.iter().filter(|pool| pool.size == 3 && pool.domain == "host");
+            assert_eq!((pools.count(), map.homeless(&[0]).len(), map.shortage(&[0])), (4, 4, None));
+            // Proxmox's API for Ceph has other types since 9.1.18, and nothing here depends on it.
+            assert!(fake.calls().iter().all(|line| line.starts_with("ceph ")));
+        }
+    }
 }

@@ -35,7 +35,7 @@ fn tables() -> [(&'static str, Vec<Check>); 10] {
         ("pve_cluster_findings_info", causes::CHECKS.to_vec()),
         ("pve_ceph_plan_info", ceph::plan::checks()),
         ("pve_ha", [describe(ha::checks::OF_ALL_NODES), describe(ha::checks::CHECKS)].concat()),
-        ("pve_upgrade_info", describe(servicing::upgrade::checks::CHECKS)),
+        ("pve_upgrade_info", servicing::upgrade::checks::all()),
         ("pve_datacenter", describe(datacenter::checks::CHECKS)),
         ("pve_api_address", describe(datacenter::address::checks::CHECKS)),
     ]

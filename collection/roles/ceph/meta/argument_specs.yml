@@ -63,6 +63,13 @@ argument_specs:
         type: str
         default: ""
         description: Id of the cluster's Ceph, as C(ceph fsid) prints it. Removes all of Ceph, B(with its data).
+      pve_ceph_keys:
+        type: str
+        choices: ["", daemons, clients, clients-refreshed]
+        default: ""
+        description: >-
+          A step in replacing the keys that Ceph calls insecure, see M(sddc.pve.pve_ceph_keys). The run then does nothing else.
+          V(clients-refreshed) B(locks out each client that still has its old key).
       pve_ceph_repository:
         type: str
         choices: [auto, enterprise, no-subscription, test, manual]
@@ -78,13 +85,14 @@ argument_specs:
       pve_ceph_ignore:
         type: list
         elements: str
-        choices: [ceph-nodes, ceph-reinstalled, ceph-networks, ceph-clocks, ceph-memory, ceph-hosts, ceph-encryption]
+        choices: [ceph-nodes, ceph-reinstalled, ceph-networks, ceph-clocks, ceph-memory, ceph-hosts, ceph-short-pools,
+                  ceph-staged-keys, ceph-encryption]
         default: []
         description: Checks that may fail, by id.
       pve_ceph_timeout:
         type: int
         default: 1800
-        description: Seconds that one node may take for its packages, or for its OSDs.
+        description: Seconds that one node may take for its packages, or for its OSDs. A step of O(pve_ceph_keys) has four times as many.
       pve_audit:
         type: str
         choices: [required, best_effort]

@@ -35,6 +35,10 @@
   ansible.builtin.include_tasks: destroy.yml
   when: pve_ceph_destroy | length > 0
 
+- name: Replace old keys
+  ansible.builtin.include_tasks: keys.yml
+  when: pve_ceph_destroy | length == 0 and pve_ceph_keys | length > 0
+
 - name: Set up Ceph on the nodes
   ansible.builtin.include_tasks: converge.yml
-  when: pve_ceph_destroy | length == 0
+  when: pve_ceph_destroy | length == 0 and pve_ceph_keys | length == 0

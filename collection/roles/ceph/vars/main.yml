@@ -11,6 +11,11 @@ __pve_ceph_services: "{{ __pve_ceph_plan.services[__pve_name] | default([]) }}"
 __pve_ceph_is_first: "{{ __pve_ceph_plan.first == __pve_name }}"
 __pve_ceph_lines: "{{ __pve_ceph_plan.steps + ['', '# Disks that could be used, for the variables of the group:', 'pve_ceph_osds:'] + __pve_ceph_plan.disks }}"
 
+# The host that replaces keys: the first with a daemon.
+__pve_ceph_keeper: >-
+  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_ceph.ceph.daemons') | dict2items | selectattr('value')
+  | map(attribute='key') | list + ansible_play_hosts) | first }}
+
 # What leaves this node.
 __pve_ceph_leaving: "{{ __pve_ceph_plan.leaving[__pve_name] | default({'osds': [], 'services': [], 'successor': 'none'}) }}"
 # What is wrong with Ceph in the end. Copies alone may be missing: Ceph makes them by itself, and filling a disk may take hours.

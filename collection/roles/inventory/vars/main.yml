@@ -61,7 +61,7 @@ __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type
 
 # For who changes the cluster: Ceph or high availability that recovers, as after a boot, says nothing against that. check.yml tells how
 # they are.
-__pve_ceph_checks: [ceph-monitors, ceph-osds, ceph-data, ceph-copies, ceph-space, ceph-health]
+__pve_ceph_checks: [ceph-monitors, ceph-osds, ceph-data, ceph-copies, ceph-space, ceph-keys, ceph-health]
 __pve_ha_checks:
   [ha-manager, ha-votes, ha-links, ha-networks, ha-timeouts, ha-services, ha-rules, ha-guests, ha-memory, ha-mail]
 __pve_upper_checks: "{{ __pve_ceph_checks + __pve_ha_checks }}"

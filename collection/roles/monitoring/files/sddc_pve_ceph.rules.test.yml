@@ -123,6 +123,24 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 62m, exp_samples: *both}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 110m, exp_samples: []}
 
+  - name: old keys are one warning, though Ceph has six checks of them and calls two an error
+    interval: 30s
+    input_series:
+      - {series: 'up{job="ceph", instance="a"}', values: 1x120}
+      - {series: 'ceph_health_status', values: 2x60 1x60}
+      - {series: 'ceph_health_detail{name="AUTH_INSECURE_SERVICE_KEY_TYPE", severity="HEALTH_ERR"}', values: 1x60 0x60}
+      - {series: 'ceph_health_detail{name="AUTH_INSECURE_SERVICE_TICKETS", severity="HEALTH_ERR"}', values: 1x60 0x60}
+      - {series: 'ceph_health_detail{name="AUTH_INSECURE_CLIENT_KEY_TYPE", severity="HEALTH_WARN"}', values: 1x60 0x60}
+      - {series: 'ceph_health_detail{name="AUTH_INSECURE_KEYS_ALLOWED", severity="HEALTH_WARN"}', values: 1x60 0x60}
+      - {series: 'ceph_health_detail{name="AUTH_INSECURE_KEYS_CREATABLE", severity="HEALTH_WARN"}', values: 1x60 0x60}
+      - {series: 'ceph_health_detail{name="AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE", severity="HEALTH_WARN"}', values: 1x120}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="CephOldKeys", alertstate="firing", severity="warning", check="ceph-keys"}', value: 1}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 59m, exp_samples: []}
+
   - name: while a node stays off, a disk and a monitor that fail elsewhere are reported, and disks that fill up
     interval: 30s
     input_series:

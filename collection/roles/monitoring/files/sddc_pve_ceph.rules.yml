@@ -389,10 +389,19 @@ groups:
           summary: Ceph is behind with deep scrubbing
           description: *look
 
+      - alert: CephOldKeys
+        # Ceph has six health checks of this one cause. That of its rotating keys ends by itself.
+        expr: group(sddc_pve:ceph_health{name=~"AUTH_INSECURE_(SERVICE|CLIENT|KEYS)_.*"})
+        for: 15m
+        labels: {severity: warning, check: ceph-keys}
+        annotations:
+          summary: Ceph has keys of a type that can be forged (CVE-2025-30156)
+          description: '"ansible-playbook -i hosts.ini sddc.pve.check" says which, and how to replace them.'
+
       # All else that Ceph warns of, under its own id; or its bare state, if it names nothing.
       - record: sddc_pve:ceph_other_fault
         expr: >-
-          sddc_pve:ceph_fault{name!~"MON_DOWN|OSD_SCRUB_ERRORS"}
+          sddc_pve:ceph_fault{name!~"MON_DOWN|OSD_SCRUB_ERRORS|AUTH_INSECURE_(SERVICE|CLIENT|KEYS|ROTATING)_.*"}
           unless on (name) ALERTS{alertname=~"Ceph.+", alertname!~"CephHealth.+"}
           or ((label_replace(max(ceph_health_status) == 2, "severity", "HEALTH_ERR", "", "") or max(ceph_health_status) == 1)
           unless on () sddc_pve:ceph_named unless on () sddc_pve:ceph_disturbed)

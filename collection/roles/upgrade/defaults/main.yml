@@ -1,5 +1,6 @@
 ---
 pve_upgrade_to: 9
+pve_upgrade_ceph: ""
 pve_upgrade_nodes: []
 pve_upgrade_accept: []
 pve_upgrade_timeout: 7200

@@ -12,6 +12,12 @@ argument_specs:
         type: int
         default: 9
         description: The major release.
+      pve_upgrade_ceph:
+        type: raw
+        default: ""
+        description: >-
+          A release of Ceph, as in V(tentacle) or V(20). Only Ceph is upgraded then: Proxmox VE keeps its release, no guest moves, and no
+          node reboots.
       pve_upgrade_nodes:
         type: list
         elements: str

@@ -32,7 +32,7 @@
     loop_var: __pve_updating
   vars:
     __pve_is_rebooted: "{{ __pve_upgrade_stages[__pve_updating] == 'rebooted' }}"
-  when: not ansible_check_mode
+  when: not ansible_check_mode and __pve_upgrade_only_ceph == ''
 
 - name: Validate the cluster before anything changes
   ansible.builtin.include_role:
@@ -56,6 +56,7 @@
   sddc.pve.pve_upgrade_info:
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
+    ceph: "{{ __pve_upgrade_only_ceph or omit }}"
     accept: "{{ pve_upgrade_accept }}"
     nodes: "{{ __pve_nodes_with_room }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
@@ -74,6 +75,7 @@
 - name: Plan the upgrade
   sddc.pve.pve_upgrade_plan_info:
     to: "{{ pve_upgrade_to }}"
+    ceph: "{{ __pve_upgrade_only_ceph or omit }}"
     nodes: "{{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_readiness') }}"
     only: "{{ __pve_found.values() | list }}"
     controllers: "{{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_controller') | list }}"
@@ -119,4 +121,4 @@
       {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_left')
       | combine({'the cluster': __pve_completed.left | default(['Keep the time with two releases short.'])}) }}
   run_once: true
-  when: not ansible_check_mode
+  when: not ansible_check_mode and __pve_upgrade_only_ceph == ''

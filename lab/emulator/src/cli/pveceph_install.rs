@@ -44,6 +44,14 @@ pub fn run(host: &Host, args: &[String]) -> Status {
             return 255;
         }
     }
+    // As pve-manager 9.1.10 without a terminal.
+    let is_allowed = params.get("allow-experimental").is_some_and(|allowed| allowed == "1");
+    if repository != "manual" && version == "tentacle" && !is_allowed {
+        eprintln!(
+            "Refusing to install tech-preview Ceph release 20.2 Tentacle without 'allow-experimental' parameter!"
+        );
+        return 255;
+    }
     println!("update available package list");
     let updated = host.run(&["apt-get", "update", "-q"]);
     eprint!("{}", updated.stderr);

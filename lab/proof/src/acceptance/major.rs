@@ -55,7 +55,7 @@ fn upgrade(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
         .run()
 }
 
-fn says(run: &Run, is_success: bool, words: &[&str]) -> Result<()> {
+pub(super) fn says(run: &Run, is_success: bool, words: &[&str]) -> Result<()> {
     ensure!(run.is_success == is_success, "success is {}:\n{}", run.is_success, run.output);
     // Ansible wraps long lines.
     let output = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -71,14 +71,10 @@ fn whole(scene: &Scene<'_>) -> Result<()> {
     undisturbed(&scene, &nodes, || {
         // A run first finishes what the one before left, and is struck at the next step.
         for step in CEPH_STEPS {
-            // The standby restarts by itself when it may no longer replay.
-            let is_active =
-                |node: &&Node| scene.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
-            let serving = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
-            killed(&scene, *serving.unwrap_or(&nodes[0]), "ceph_upgrade", step)?;
+            killed_in_ceph(&scene, &nodes, step, &[])?;
         }
         for step in NODE_STEPS {
-            killed(&scene, nodes[0], "upgrade", step)?;
+            killed(&scene, nodes[0], "upgrade", step, &[])?;
         }
         let first = upgrade(&scene, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
         says(&first, true, &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"])?;
@@ -196,9 +192,15 @@ const NODE_STEPS: [&str; 7] = [
 ];
 
 /// A run whose operation is killed once `await_it` returns.
-fn struck(scene: &Scene<'_>, node: Node, label: &str, await_it: impl FnOnce() -> Result<()>) -> Result<()> {
+fn struck(
+    scene: &Scene<'_>,
+    node: Node,
+    label: &str,
+    args: &[&str],
+    await_it: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     let run = thread::scope(|threads| {
-        let play = threads.spawn(|| upgrade(scene, &label.replace(' ', "-"), &[]));
+        let play = threads.spawn(|| upgrade(scene, &label.replace(' ', "-"), args));
         await_it()?;
         stop_at_step::kill(&scene.lab, node)?;
         play.join().map_err(|_| anyhow!("the play panicked"))?
@@ -207,9 +209,17 @@ fn struck(scene: &Scene<'_>, node: Node, label: &str, await_it: impl FnOnce() ->
     says(&run, false, &["killed"])
 }
 
-fn killed(scene: &Scene<'_>, node: Node, kind: &str, step: &str) -> Result<()> {
+/// A run that is killed at a step of Ceph's upgrade, on the first node that has it.
+pub(super) fn killed_in_ceph(scene: &Scene<'_>, nodes: &[Node], step: &str, args: &[&str]) -> Result<()> {
+    // The standby restarts by itself when it may no longer replay.
+    let is_active = |node: &&Node| scene.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
+    let serving = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
+    killed(scene, *serving.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
+}
+
+fn killed(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
     let ahead = stop_at_step::ahead(node, kind, step)?;
-    struck(scene, node, step, || {
+    struck(scene, node, step, args, || {
         ahead.struck()?.map(drop).ok_or_else(|| anyhow!("the operation ended before {step:?}"))
     })
 }
@@ -217,7 +227,7 @@ fn killed(scene: &Scene<'_>, node: Node, kind: &str, step: &str) -> Result<()> {
 /// Killed while a package is half unpacked, where `dpkg --configure -a` is not enough; then a package's script fails.
 fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, "mkfifo /root/unpacking")?;
-    struck(scene, node, "dpkg", || {
+    struck(scene, node, "dpkg", &[], || {
         // Opening returns when pve-manager's preinst reads; that waits as long as the pipe is open.
         let hold = "exec 3>/root/unpacking; rm /root/unpacking; sleep 60 >/dev/null 2>&1 &";
         ensure!(

@@ -7,6 +7,7 @@
 //! locks of this file outlive it.
 
 pub mod calling;
+pub mod ceph;
 mod corosync;
 pub mod forming;
 pub mod golden;

@@ -40,6 +40,12 @@ pub struct CephFacts {
     pub pools: Vec<String>,
     /// Copies of each pool that must be on different nodes.
     pub copies: BTreeMap<String, usize>,
+    /// The same of the pools that Ceph makes for itself; 0 where the copies may share a node.
+    pub own_copies: BTreeMap<String, usize>,
+    /// Copies that a pool gets which nobody describes; `None` where ceph.conf does not say.
+    pub default_copies: Option<usize>,
+    /// Clients that have a new key beside their old one.
+    pub staged_keys: Vec<String>,
 }
 
 /// `[global]` of ceph.conf.
@@ -244,24 +250,11 @@ pub fn parse_conf(text: &str) -> Option<Conf> {
 /// `[global]` of a ceph.conf.
 pub fn parse_global(text: &str) -> Conf {
     let mut conf = Conf::default();
-    let mut section = "";
-    for line in text.lines().map(str::trim) {
-        if let Some(heading) = line.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-            section = heading.trim();
-        }
-        let Some((key, value)) = line.split_once('=').filter(|_| section == "global") else { continue };
-        let value = value.split([';', '#']).next().unwrap_or_default().trim().to_owned();
-        // Ceph reads `mon host`, `mon-host` and `mon_host` alike (its manual, "Configuring Ceph").
-        match key
-            .split([' ', '\t', '-', '_'])
-            .filter(|word| !word.is_empty())
-            .collect::<Vec<_>>()
-            .join("_")
-            .as_str()
-        {
-            "fsid" => conf.fsid = value,
-            "public_network" => conf.public_network = value,
-            "cluster_network" => conf.cluster_network = value,
+    for (key, value) in global(text) {
+        match key.as_str() {
+            "fsid" => value.clone_into(&mut conf.fsid),
+            "public_network" => value.clone_into(&mut conf.public_network),
+            "cluster_network" => value.clone_into(&mut conf.cluster_network),
             "mon_host" => {
                 let addresses = value.split([' ', ',', '\t']).filter(|address| !address.is_empty());
                 conf.monitors = addresses.map(str::to_owned).collect();
@@ -270,6 +263,26 @@ pub fn parse_global(text: &str) -> Conf {
         }
     }
     conf
+}
+
+/// The copies of a pool that nobody describes, where a ceph.conf says so. `pveceph init` writes that.
+pub fn default_copies(text: &str) -> Option<usize> {
+    global(text).into_iter().rfind(|(key, _)| key == "osd_pool_default_size")?.1.parse().ok()
+}
+
+/// The settings of `[global]`.
+fn global(text: &str) -> Vec<(String, &str)> {
+    let (mut settings, mut section) = (Vec::new(), "");
+    for line in text.lines().map(str::trim) {
+        if let Some(heading) = line.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
+            section = heading.trim();
+        }
+        let Some((key, value)) = line.split_once('=').filter(|_| section == "global") else { continue };
+        // Ceph reads `mon host`, `mon-host` and `mon_host` alike (its manual, "Configuring Ceph").
+        let words: Vec<&str> = key.split([' ', '\t', '-', '_']).filter(|word| !word.is_empty()).collect();
+        settings.push((words.join("_"), value.split([';', '#']).next().unwrap_or_default().trim()));
+    }
+    settings
 }
 
 #[cfg(test)]

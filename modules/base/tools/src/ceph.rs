@@ -1,7 +1,7 @@
 //! What of Ceph is on a node, as the node itself or a member of its cluster can tell. Where Ceph is not in use, that costs a look
 //! for a file.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
 use formats::ceph::parse_global;
@@ -205,9 +205,35 @@ pub fn has_old_keys(node: &Node) -> anyhow::Result<bool> {
 
 /// Since 19.2.6 Ceph calls the keys of earlier versions an error, and works on with them. They can be replaced only when all nodes are
 /// updated.
-fn is_of_old_keys(id: &str) -> bool {
+pub fn is_of_old_keys(id: &str) -> bool {
     id.starts_with("AUTH_INSECURE_") && !id.contains("GLOBAL_ID")
 }
+
+/// Restarts of daemons that Proxmox VE is at, and beside which no other may go: its rolling restart, and its change of keys. Each has
+/// an entry in Ceph's store, which stays where it was killed (PVE/Ceph/Services.pm, `acquire_cluster_bulk_restart_lock`).
+pub fn restarts(node: &Node) -> anyhow::Result<Vec<String>> {
+    if !is_used(node)? {
+        return Ok(Vec::new());
+    }
+    // Where Ceph does not answer, Proxmox VE restarts nothing either; `risks` and `needs` report that silence.
+    let entries = ceph_json(node, &["config-key", "dump", RESTARTS]).unwrap_or_default();
+    let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
+    let describe = |(key, text): (&String, &Value)| {
+        let entry: Value = serde_json::from_str(text.as_str()?).ok()?;
+        let (_, counts) = COUNTS
+            .iter()
+            .find(|(kind, _)| key.strip_prefix(RESTARTS).is_some_and(|rest| rest.starts_with(kind)))?;
+        (now.saturating_sub(entry["timestamp"].as_u64()?) < *counts).then(|| {
+            format!("Proxmox VE is restarting daemons of Ceph: wait for it, or, if it was killed, run \"ceph config-key rm {key}\"")
+        })
+    };
+    Ok(entries.as_object().into_iter().flatten().filter_map(describe).take(1).collect())
+}
+
+/// How the entries of these restarts begin.
+const RESTARTS: &str = "pve/ceph-bulk-restart/";
+/// Seconds for which each kind counts: a lock as long as Proxmox VE heeds it, a node's progress as long as one OSD may take.
+const COUNTS: [(&str, u64); 2] = [("lock/", 4 * 3600), ("node/", 1800)];
 
 /// Of a module of its manager, which Ceph calls an error.
 const MODULE_ERROR: &str = "MGR_MODULE_ERROR";
@@ -233,7 +259,13 @@ const RISKS: [&str; 15] = [
 
 /// Why Ceph can't do without this node for a while; nothing where it has no daemon here.
 pub fn needs(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
-    let here = here(node)?;
+    needs_of(node, own, &KINDS)
+}
+
+/// The same for its daemons of some kinds.
+pub fn needs_of(node: &Node, own: &str, kinds: &[&str]) -> anyhow::Result<Vec<String>> {
+    let mut here = here(node)?;
+    here.retain(|daemon| kinds.iter().any(|kind| daemon.starts_with(kind)));
     let osds: Vec<&str> = here.iter().filter_map(|daemon| daemon.strip_prefix("osd.")).collect();
     let mut questions = Vec::new();
     if !osds.is_empty() {
@@ -244,13 +276,16 @@ pub fn needs(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     }
     let mut reasons = Vec::new();
     for question in questions {
-        // Its exit status is the answer.
-        let output = ceph_output(node, &question)?;
-        if !output.is_success() {
-            reasons.push(output.tail().replace('\n', " | "));
-        }
+        reasons.extend(objection(&ceph_output(node, &question)?));
     }
     Ok(reasons)
+}
+
+/// Why `ok-to-stop` says no, as it does by its exit status. Beside its reason it prints every placement group.
+pub fn objection(output: &host::Output) -> Option<String> {
+    let reason =
+        if output.stderr.trim().is_empty() { output.tail() } else { output.stderr.trim().to_owned() };
+    (!output.is_success()).then(|| reason.replace('\n', " | "))
 }
 
 /// Whether Ceph leaves the data of a node where it is while the node is away.
@@ -395,6 +430,46 @@ mod tests {
         let mds = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 mds ok-to-stop pve2";
         fake.answer(mds, 16, "it is the last one");
         assert_eq!(needs(&fake.node(), "pve2").unwrap(), ["5 PGs would be inactive", "it is the last one"]);
+    }
+
+    #[test]
+    fn both_releases_are_understood() {
+        for release in fake::ceph::RELEASES {
+            let (fake, _) = fake::ceph::member(release);
+            let node = fake.node();
+            assert_eq!(on(&node, "pve1").unwrap(), ["osd.0", "mds.pve1", "mgr.pve1", "mon.pve1"]);
+            assert_eq!((osds_up(&node).unwrap(), unavailable(&node).unwrap()), (3, None));
+            // Ceph 20 has HEALTH_ERR.
+            assert!(risks(&node).unwrap().is_empty() && !waits_for(&node, "pve1").unwrap());
+            assert_eq!(has_old_keys(&node).unwrap(), release == 20);
+        }
+    }
+
+    #[test]
+    fn a_restart_of_proxmox_counts_until_it_is_stale() {
+        let (fake, answers) = fake::ceph::member(20);
+        let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        for (key, age, counts) in [
+            ("lock/cluster-mon", 14_000, true),
+            ("lock/cluster-mon", 15_000, false),
+            ("node/pve2", 60, true),
+            ("node/pve2", 2000, false),
+        ] {
+            let entry = serde_json::json!({"host": "pve2", "timestamp": now - age}).to_string();
+            let mut answers = answers.lock().unwrap();
+            answers[format!("config-key dump {RESTARTS}")] =
+                serde_json::json!({format!("{RESTARTS}{key}"): entry});
+            drop(answers);
+            assert_eq!(restarts(&fake.node()).unwrap().concat().contains(key), counts, "{key} {age}");
+        }
+    }
+
+    #[test]
+    fn an_objection_lists_no_placement_groups() {
+        let (stdout, stderr) =
+            (r#"{"unknown_pgs":["1.0"]}"#.to_owned(), "Error EAGAIN: 1 pgs have unknown state\n".to_owned());
+        let output = host::Output { code: Some(11), stdout, stderr };
+        assert_eq!(objection(&output).as_deref(), Some("Error EAGAIN: 1 pgs have unknown state"));
     }
 
     #[test]

@@ -23,10 +23,10 @@ const DISKS: [&str; 5] = ["/dev/sd", "/dev/nvme", "/dev/vd", "/dev/xvd", "/dev/m
 const SYMBOL: &[u8] = b"grub_mod_init";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where a GRUB lies that its package does not renew: on another partition, or left behind already.
+/// A line for each GRUB that its package does not renew: on another partition, or left behind already.
 pub fn unkept(node: &Node) -> anyhow::Result<Vec<String>> {
     let loaders = loaders(node)?.into_iter().filter(|loader| !loader.is_own || !loader.is_current);
-    Ok(loaders.map(|loader| loader.place).collect())
+    Ok(loaders.map(|loader| format!("nothing updates the GRUB in {}", loader.place)).collect())
 }
 
 /// Where a GRUB lies that is not the installed one.

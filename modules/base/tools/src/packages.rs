@@ -31,9 +31,7 @@ pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
         let is_there = match Wanted::read(text).among(&installed) {
             Standing::There => true,
             Standing::Missing => false,
-            Standing::IfLeast(version, least) => {
-                node.run(&Cmd::new("dpkg", ["--compare-versions", version, "ge", least], LOOK))?.is_success()
-            }
+            Standing::IfLeast(version, least) => is_at_least(node, version, least)?,
             Standing::Unknown => is_satisfied(node, text)?,
         };
         if !is_there {
@@ -41,6 +39,11 @@ pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
         }
     }
     Ok(missing)
+}
+
+/// Whether a version is this one or a later one, by dpkg's rules.
+pub fn is_at_least(node: &Node, version: &str, least: &str) -> anyhow::Result<bool> {
+    Ok(node.run(&Cmd::new("dpkg", ["--compare-versions", version, "ge", least], LOOK))?.is_success())
 }
 
 /// Whether apt-get would install nothing for it. It names what it would by lines that begin with "Inst".

@@ -4,9 +4,15 @@ use ansible_module::Module;
 
 pub mod pve_ceph;
 pub mod pve_ceph_info;
+pub mod pve_ceph_keys;
 pub mod pve_ceph_leave;
 pub mod pve_ceph_plan_info;
 
 /// Those of the program for nodes.
-pub static ON_NODES: &[&Module] =
-    &[&pve_ceph::MODULE, &pve_ceph_info::MODULE, &pve_ceph_plan_info::MODULE, &pve_ceph_leave::MODULE];
+pub static ON_NODES: &[&Module] = &[
+    &pve_ceph::MODULE,
+    &pve_ceph_info::MODULE,
+    &pve_ceph_plan_info::MODULE,
+    &pve_ceph_leave::MODULE,
+    &pve_ceph_keys::MODULE,
+];

@@ -8,7 +8,7 @@ use formats::finding::Finding;
 use formats::network::Network;
 
 use super::disks::Refused;
-use super::{Chosen, Host, Plan, Service, Successor, Wanted};
+use super::{Chosen, Host, Plan, Service, Successor, Wanted, short};
 
 type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -33,6 +33,16 @@ pub(super) const CHECKS: &[Check<Look>] = &[
     ),
     Check::warning("ceph-memory", "Each node has 4 GiB of memory for each OSD.", memory),
     Check::error("ceph-hosts", "As many nodes have OSDs as a pool needs copies.", hosts),
+    Check::warning(
+        "ceph-short-pools",
+        "The other pools can become healthy too, as the one that Ceph makes for its managers.",
+        short_pools,
+    ),
+    Check::error(
+        "ceph-staged-keys",
+        "No monitor is added while clients have a new key beside the old one.",
+        staged_keys,
+    ),
     Check::guard("ceph-disks", "Each disk that was named is there, and is empty or has its OSD.", disks),
     Check::error("ceph-encryption", "New OSDs are encrypted where all the others are.", encryption),
     Check::guard(
@@ -59,6 +69,8 @@ pub(super) struct Subject<'a> {
     pub(super) no_release: Option<String>,
     /// How many nodes have OSDs in the end.
     pub(super) hosts: usize,
+    /// Pools that want more copies than that, each with how many.
+    pub(super) short: &'a BTreeMap<String, usize>,
 }
 
 fn leaving(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -118,7 +130,7 @@ fn release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
         subject.no_release.as_slice(),
         "give pve_ceph_version the release that the other nodes have, as in squid: Ceph's release changes on all nodes together, \
-         monitors first",
+         by sddc.pve.upgrade -e pve_upgrade_ceph=RELEASE",
     )
 }
 
@@ -279,7 +291,42 @@ fn encryption(&Subject { wanted, osds, .. }: &Subject<'_>) -> anyhow::Result<Fin
     Finding::failed_if_any(&faults, hint)
 }
 
-fn hosts(&Subject { wanted, plan, hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn short_pools(&Subject { short, hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(most) = short.values().max() else { return Finding::passed("") };
+    let names = Vec::from_iter(short.keys().map(String::as_str)).join(", ");
+    Finding::failed(
+        format!(
+            "Ceph can't become healthy: {most} nodes must have OSDs for the copies of {names}, and {hosts} have"
+        ),
+        format!(
+            "name disks of more nodes in pve_ceph_osds, or afterwards run \"pveceph pool set POOL --size {hosts} --min_size {}\" for each that is not \
+             erasure coded; until then update and upgrade refuse",
+            hosts.min(2)
+        ),
+    )
+}
+
+/// A new monitor may end the old key when it first sees the new one (Proxmox's manual, "Migrate Cephx Keys").
+fn staged_keys(&Subject { wanted, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let mut faults = Vec::new();
+    for (host, facts) in wanted.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?))) {
+        let has_one = facts.daemons.iter().any(|one| one.starts_with("mon."));
+        let gets_one = plan.services.get(&host.name).is_some_and(|own| own.contains(&Service::Mon));
+        if gets_one && !has_one && !facts.staged_keys.is_empty() {
+            faults.push(format!(
+                "{} would get a monitor while {} has two keys",
+                host.name,
+                facts.staged_keys.join(", ")
+            ));
+        }
+    }
+    Finding::failed_if_any(
+        &faults,
+        "refresh the clients, and run sddc.pve.ceph -e pve_ceph_keys=clients-refreshed first",
+    )
+}
+
+fn hosts(&Subject { wanted, plan, hosts, short, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     if plan.is_without_disks {
         return Finding::passed("");
     }
@@ -298,6 +345,11 @@ fn hosts(&Subject { wanted, plan, hosts, .. }: &Subject<'_>) -> anyhow::Result<F
         };
         sizes.extend(size.map(|size| (pool.name.as_str(), size)));
     }
+    // No metadata server would ever serve it.
+    let of_files = short::of_new_filesystem(wanted);
+    let inactive =
+        short.iter().filter(|(name, size)| of_files.contains(name) && short::is_inactive(**size, hosts));
+    sizes.extend(inactive.map(|(name, size)| (name.as_str(), *size)));
     // A pool that has too few nodes today, and keeps them, is none the worse for this.
     let now = there.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
     let is_kept = |name: &str, size: usize| hosts >= now && copies(name) == Some(size);

@@ -3,6 +3,7 @@
 mod checks;
 mod disks;
 mod leaving;
+mod short;
 #[cfg(test)]
 mod tests;
 
@@ -100,6 +101,8 @@ pub struct Plan {
     pub unknown: Vec<String>,
     /// There is no OSD, and none was asked for.
     pub is_without_disks: bool,
+    /// Checks of the running cluster that can't pass with so few nodes, and for which nobody need wait.
+    pub out_of_reach: Vec<&'static str>,
     /// Each step, in a line.
     pub steps: Vec<String>,
     /// Each node's disks that could serve, and why the others can't.
@@ -172,7 +175,15 @@ pub fn plan(wanted: &Wanted) -> Plan {
     let hosts: BTreeSet<&String> =
         hosts.chain(&plan.osd_hosts).chain(refused.iter().map(|(name, _)| name)).collect();
     plan.is_without_disks = hosts.is_empty() && refused.is_empty();
+    // A place that waits for its next disk counts.
+    let places = hosts.iter().copied().chain(status.kept_by_host.keys()).collect::<BTreeSet<_>>().len();
+    let new = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
+    let short = short::pools(wanted, places, status.osds.values().map(Vec::len).chain(new).sum());
+    plan.out_of_reach.extend((!short.is_empty()).then_some("ceph-copies"));
+    plan.out_of_reach
+        .extend(short.values().any(|size| short::is_inactive(*size, places)).then_some("ceph-data"));
     let subject = Subject {
+        short: &short,
         wanted,
         plan: &plan,
         osds: &osds,

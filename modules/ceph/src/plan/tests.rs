@@ -607,3 +607,59 @@ fn without_named_disks_the_plan_says_which_there_are() {
     let plan = plan(&wanted);
     assert!(plan.is_without_disks && fatal_lines(&plan.checks).is_empty());
 }
+
+/// So many nodes with so many OSDs each, and a pool that fits.
+fn small(count: u8, osds: u32) -> Wanted {
+    let mut wanted = wanted(count);
+    wanted.pools[0].size = Some(count.into());
+    wanted.hosts.iter_mut().for_each(|host| host.osds[0].osds = Some(osds));
+    wanted
+}
+
+#[test]
+fn pools_that_can_never_become_healthy_are_named_and_not_waited_for() {
+    let told = |wanted: &Wanted| {
+        let plan = plan(wanted);
+        let found = plan.checks.iter().find(|found| found.id == "ceph-short-pools").unwrap();
+        (found.finding.clone(), plan.out_of_reach, fatal_lines(&plan.checks).concat())
+    };
+    let (finding, out_of_reach, refusal) = told(&small(2, 2));
+    assert_eq!(
+        finding,
+        "Ceph can't become healthy: 3 nodes must have OSDs for the copies of .mgr, and 2 have"
+    );
+    assert_eq!((out_of_reach, refusal.as_str()), (vec!["ceph-copies"], ""));
+    assert_eq!(told(&small(1, 3)).1, ["ceph-copies", "ceph-data"]);
+    // With fewer OSDs than copies the managers make no pool.
+    assert!(told(&small(2, 1)).1.is_empty() && told(&small(3, 2)).1.is_empty());
+
+    let mut mended = small(2, 2);
+    facts(&mut mended, 0).own_copies.insert(".mgr".to_owned(), 2);
+    assert!(told(&mended).1.is_empty());
+    facts(&mut mended, 0).copies.insert("theirs".to_owned(), 3);
+    assert!(told(&mended).0.contains("copies of theirs,"));
+    let mut by_default = small(2, 2);
+    facts(&mut by_default, 0).default_copies =
+        formats::ceph::default_copies("[global]\n\tosd pool default size = 2\n");
+    assert!(told(&by_default).1.is_empty());
+
+    let with_files = |count| told(&Wanted { filesystem: Some("files".to_owned()), ..small(count, 1) });
+    assert!(with_files(2).0.contains("files_data, files_metadata") && with_files(2).2.is_empty());
+    assert!(with_files(1).2.contains("[ERROR ceph-hosts] pool files_data needs 3 copies"));
+}
+
+#[test]
+fn no_monitor_is_added_while_a_client_has_two_keys() {
+    let mut wanted = wanted(3);
+    for index in 0..3 {
+        facts(&mut wanted, index).staged_keys = vec!["client.admin".to_owned()];
+        facts(&mut wanted, index).daemons.extend((index < 2).then(|| format!("mon.pve{}", index + 1)));
+    }
+    let refusal = fatal_lines(&plan(&wanted).checks).concat();
+    assert!(
+        refusal.starts_with("[ERROR ceph-staged-keys] pve3 would get a monitor while client.admin"),
+        "{refusal}"
+    );
+    wanted.monitors = Some(vec!["pve1".to_owned(), "pve2".to_owned()]);
+    assert!(fatal_lines(&plan(&wanted).checks).is_empty());
+}

@@ -137,3 +137,21 @@ fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
     }
     Ok(output)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_releases_say_whether_their_exporter_is_on() {
+        for release in fake::ceph::RELEASES {
+            let (fake, answers) = fake::ceph::member(release);
+            assert!(!is_on(&fake.node()).unwrap() && !settings(&fake.node()).unwrap().is_limited());
+            answers.lock().unwrap()["mgr module ls"]["enabled_modules"]
+                .as_array_mut()
+                .unwrap()
+                .push(MODULE.into());
+            assert!(is_on(&fake.node()).unwrap());
+        }
+    }
+}

@@ -31,6 +31,7 @@ pub(super) const CHECKS: &[Check<Look>] = &[
     Check::error("ceph-space", "No OSD, pool or monitor is nearly full.", |ceph| {
         health(ceph, "ceph-space", "add disks (pve_ceph_osds), or remove what is not needed")
     }),
+    Check::warning("ceph-keys", "Ceph has no keys of the type that it calls insecure.", keys),
     Check::warning("ceph-health", "Ceph has no other warnings.", |ceph| health(ceph, "ceph-health", DETAIL)),
 ];
 
@@ -140,14 +141,47 @@ fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
     ceph.warnings(status, id, hint).unwrap_or_else(|| Finding::passed(""))
 }
 
+/// Ceph has six health checks of this one cause.
+fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    let has = |name: &str| status["health"]["checks"].get(name).is_some_and(|check| check["muted"] != true);
+    let next = |step: &str| format!("sddc.pve.ceph -e pve_ceph_keys={step}");
+    if has("AUTH_INSECURE_SERVICE_KEY_TYPE") || has("AUTH_INSECURE_SERVICE_TICKETS") {
+        let finding = "Ceph's daemons have old keys: anybody with a key who reaches Ceph's network can become its administrator \
+                       (CVE-2025-30156). Ceph works, and shows HEALTH_ERR";
+        return Finding::failed(finding, format!("{} replaces them, and no client notices", next("daemons")));
+    }
+    if has("AUTH_INSECURE_CLIENT_KEY_TYPE") {
+        let finding = "clients of Ceph have old keys, whose messages can be forged (CVE-2025-30156)";
+        return Finding::failed(
+            finding,
+            format!("{} gives them new ones, and says what follows", next("clients")),
+        );
+    }
+    if has("AUTH_INSECURE_KEYS_ALLOWED") || has("AUTH_INSECURE_KEYS_CREATABLE") {
+        let finding =
+            "Ceph still lets in keys of the old type, whose messages can be forged (CVE-2025-30156)";
+        return Finding::failed(
+            finding,
+            format!("{} ends that, and locks out who has one", next("clients-refreshed")),
+        );
+    }
+    // AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE: those keys expire within hours, and nobody need do anything.
+    Finding::passed("")
+}
+
+/// The check here that reports one of Ceph's own.
+fn reporter(name: &str) -> &'static str {
+    let other = if ceph::is_of_old_keys(name) { "ceph-keys" } else { "ceph-health" };
+    OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or(other, |(_, id)| id)
+}
+
 impl Subject<'_> {
     /// The failure of a check by those of Ceph's own warnings that belong to it; `None` without any.
     fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
         let (mut found, mut is_of_lost_host) = (Vec::new(), true);
         for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
-            let own =
-                OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or("ceph-health", |(_, id)| id);
-            if own == id && check["muted"] != true {
+            if reporter(name) == id && check["muted"] != true {
                 is_of_lost_host &= OF_A_LOST_HOST.iter().any(|begin| name.starts_with(begin));
                 found.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
             }
@@ -295,6 +329,27 @@ mod tests {
             let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
             assert_eq!(osds.is_unmet(), is_unmet, "{osds:?}");
         }
+    }
+
+    #[test]
+    fn old_keys_are_one_finding_that_names_the_next_step() {
+        let unmet = |fake: &Fake| {
+            let found = run(&fake.node(), Selection::default(), Duration::from_secs(15));
+            Vec::from_iter(found.iter().filter(|check| check.is_unmet()).map(Finding::line))
+        };
+        assert_eq!(unmet(&fake::ceph::member(18).0), [""; 0]);
+        let (fake, answers) = fake::ceph::member(20);
+        for (step, settles) in
+            [("daemons ", "SERVICE"), ("clients ", "CLIENT"), ("clients-refreshed ", "KEYS")]
+        {
+            let lines = unmet(&fake);
+            assert!(lines.len() == 1 && lines[0].starts_with("[WARNING ceph-keys]"), "{lines:?}");
+            assert!(lines[0].contains(&format!("pve_ceph_keys={step}")), "{lines:?}");
+            let mut answers = answers.lock().unwrap();
+            let checks = answers["status"]["health"]["checks"].as_object_mut().unwrap();
+            checks.retain(|name, _| !name.starts_with(&format!("AUTH_INSECURE_{settles}")));
+        }
+        assert_eq!(unmet(&fake), [""; 0]);
     }
 
     #[test]

@@ -185,9 +185,7 @@ fn boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let unkept = efi::unkept(subject.node)?;
-    let lines: Vec<String> =
-        unkept.iter().map(|place| format!("nothing updates the GRUB in {place}")).collect();
+    let lines = efi::unkept(subject.node)?;
     Finding::failed_if_any(
         &lines,
         &format!("{}; if the firmware never starts it, ignore this check", efi::REMEDY),

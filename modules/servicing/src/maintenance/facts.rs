@@ -57,6 +57,8 @@ pub struct Facts {
     pub tasks: Vec<Task>,
     /// Why Ceph can't do without this node.
     pub ceph: Vec<String>,
+    /// Restarts of Ceph's daemons that Proxmox VE is at, where this node has a daemon.
+    pub ceph_restarts: Vec<String>,
     /// IP and MAC address that Ansible comes from.
     pub controller: Vec<String>,
 }

@@ -3,6 +3,7 @@
 use formats::finding::Finding;
 
 use super::Request;
+use super::busy::TASKS_RUNNING;
 use super::facts::Facts;
 
 /// Every reason. Without quorum there is no further one.
@@ -37,6 +38,9 @@ pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Finding> {
             facts.ceph.join("; ")
         );
         faults.push(Finding::error("ceph-forecast", text));
+    }
+    if !request.is_ignored(TASKS_RUNNING) {
+        faults.extend(facts.ceph_restarts.iter().map(|text| Finding::error(TASKS_RUNNING, text)));
     }
     if facts.ha.as_ref().is_some_and(|ha| ha.is_disarmed) {
         let text =

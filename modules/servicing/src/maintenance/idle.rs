@@ -29,6 +29,9 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
         );
     }
     found.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
+    if found.is_empty() {
+        found = ceph::restarts(node)?;
+    }
     Ok(found)
 }
 

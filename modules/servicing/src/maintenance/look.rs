@@ -54,6 +54,10 @@ pub fn look(node: &Node, nodes: &[WantedNode], action: &Action) -> anyhow::Resul
         controller: controller(node)?,
         // After a reboot, Ceph may be without a manager for a while, and then does not answer this.
         ceph: if matches!(action, Action::Leave) { ceph::needs(node, &own)? } else { Vec::new() },
+        ceph_restarts: match action {
+            Action::Leave if !ceph::here(node)?.is_empty() => ceph::restarts(node)?,
+            _ => Vec::new(),
+        },
         own,
     })
 }

@@ -39,8 +39,7 @@ const RELEASES: [(&str, &str, &str); 5] = [
     ("ceph-osd", "Ceph", CEPH),
 ];
 const VE: &str = "sddc.pve.upgrade leads there";
-const CEPH: &str =
-    "Proxmox' guide for that release of Ceph says how it is done: monitors first, and there is no way back";
+const CEPH: &str = "sddc.pve.upgrade -e pve_upgrade_ceph=RELEASE leads there, monitors first";
 
 /// The update that is wanted.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

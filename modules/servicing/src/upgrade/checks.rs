@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ::ceph::release;
 use anyhow::{Context, bail};
 use formats::apt_sources::{host_of, place_of};
-use formats::check::{Check, Selection};
+use formats::check::{self, Check, Selection};
 use formats::finding::Finding;
 use formats::inventory::WantedNode;
 use host::Node;
@@ -24,6 +23,8 @@ use crate::maintenance::{self, update};
 pub struct Question<'a> {
     /// The release that is wanted.
     pub release: &'static Release,
+    /// The release of Ceph that is wanted in its place, where Proxmox VE stays as it is.
+    pub only_ceph: Option<u32>,
     /// Ids of findings that a person accepts.
     pub accepted: &'a [String],
     /// All nodes, with what each has for guests.
@@ -47,12 +48,19 @@ pub struct Subject<'a> {
 
 type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
+/// Those of [`CHECKS`] that an upgrade of Ceph alone needs too: it installs whatever apt has.
+const OF_PACKAGES: [&str; 3] = ["up-to-date", "held-packages", "space"];
+
 /// Our own checks.
-pub const CHECKS: &[Check<Look>] = &[
+const CHECKS: &[Check<Look>] = &[
     Check::guard("release", "The node has a release from which the upgrade leads.", is_recent),
     Check::error("up-to-date", "It has all updates of that release.", is_up_to_date),
     Check::error("held-packages", "No package is held at its version.", has_no_holds),
-    Check::error("space", "5 GiB are free for packages, and 300 MiB for the kernel.", has_space),
+    Check::error(
+        "space",
+        "5 GiB are free for packages, and 300 MiB for the kernel; 1 GiB for Ceph alone.",
+        has_space,
+    ),
     Check::error("third-party-sources", "All package sources are Debian's or Proxmox's.", has_known_sources),
     Check::guard(
         "new-packages",
@@ -60,8 +68,6 @@ pub const CHECKS: &[Check<Look>] = &[
         would_arrive,
     ),
     Check::warning("removed-packages", "apt would remove nothing but libraries.", removes_nothing),
-    Check::guard("ceph-packages", "The sources have each release of Ceph on the way.", has_ceph_packages),
-    Check::error("ceph-elsewhere", "Ceph has no daemons outside of the cluster.", has_all_of_ceph),
     Check::error("kernel", "No kernel is pinned, and Debian's own is not installed.", boots_new_kernel),
     Check::error("grub-disks", "GRUB's package for BIOS knows the disks to boot from.", has_grub_disks),
     Check::error("efi-loaders", "UEFI can start no GRUB that the upgrade would leave behind.", keeps_loaders),
@@ -81,22 +87,36 @@ pub const CHECKS: &[Check<Look>] = &[
     ),
 ];
 
+/// What is checked, Ceph included.
+pub fn all() -> Vec<Check> {
+    [check::describe(CHECKS), check::describe(ceph::checks::CHECKS)].concat()
+}
+
 /// Fails for an id that nothing has: a misspelt one would accept nothing.
 pub fn ensure_known(release: &Release, accepted: &[String]) -> anyhow::Result<()> {
     let is_own = |id: &&String| !checklist::has_id(release, id) && *id != install::OLD_LOADER;
     let own: Vec<String> = accepted.iter().filter(is_own).cloned().collect();
-    Selection::ignoring(&own).ensure_known(CHECKS)
+    Selection::ignoring(&own).ensure_known(&all())
 }
 
 /// All findings.
 pub fn look(node: &Node, asked: Question<'_>) -> anyhow::Result<Vec<Finding>> {
-    let Question { release, accepted, limit, .. } = asked;
+    let Question { release, only_ceph, accepted, nodes, limit, .. } = asked;
+    let (to, is_alone) = (only_ceph.unwrap_or(release.ceph), only_ceph.is_some());
+    let of_ceph = Selection::ignoring(accepted)
+        .run(ceph::checks::CHECKS, &ceph::checks::Subject { node, to, is_alone, nodes, limit });
     let sources = sources::read(node)?;
+    if is_alone {
+        let only = OF_PACKAGES.map(str::to_owned);
+        let subject = Subject { node, asked, sources, rehearsed: Ok(Vec::new()), listed: Vec::new() };
+        let selection = Selection { only: Some(&only), ..Selection::ignoring(accepted) };
+        return Ok([selection.run(CHECKS, &subject), of_ceph].concat());
+    }
     let rehearsed = sources::rehearse(node, &sources::for_release(&sources, release), limit);
     let list = |program| (program, tools::checklist::run(node, program, true, limit));
     let listed = super::checklists(node, release)?.into_iter().map(list).collect();
     let subject = Subject { node, asked, sources, rehearsed, listed };
-    let mut found = Selection::ignoring(accepted).run(CHECKS, &subject);
+    let mut found = [Selection::ignoring(accepted).run(CHECKS, &subject), of_ceph].concat();
     for (program, messages) in &subject.listed {
         found.extend(checklist::findings(
             release,
@@ -124,10 +144,11 @@ fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let has_suite =
         |suite: &str| sources::entries(&subject.sources).any(|one| one.suites.contains(&suite.into()));
-    let offered = sources::entries(&subject.sources).flat_map(|source| source.uris);
-    let offered = offered.filter_map(|uri| sources::ceph_of(&uri)).max();
+    let is_alone = subject.asked.only_ceph.is_some();
+    let offered = sources::of_ceph(&subject.sources);
     let is_ceph_ahead = ceph::installed(subject.node)?.is_some_and(|own| offered > Some(own));
-    if !has_suite(subject.asked.release.old_suite) || is_ceph_ahead && ceph::is_here(subject.node)? {
+    let is_ahead = !is_alone && !has_suite(subject.asked.release.old_suite);
+    if is_ahead || is_ceph_ahead && (is_alone || ceph::is_here(subject.node)?) {
         return Finding::skipped("its sources are those of a later release already");
     }
     let due = update::look(subject.node, subject.asked.limit)?;
@@ -146,12 +167,15 @@ fn has_no_holds(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(&problems, "\"apt-mark unhold PACKAGE\" releases one")
 }
 
+/// MiB for the packages of Ceph alone.
+const SPACE_OF_CEPH: [(&str, u64); 2] = [("/", 1 << 10), ("/var/cache/apt", 512)];
 /// MiB for the packages as they are fetched and unpacked, and for a kernel with its initramfs.
 const SPACE: [(&str, u64); 3] = [("/", 5 << 10), ("/var/cache/apt", 2 << 10), ("/boot", 300)];
 
 fn has_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut problems = Vec::new();
-    for (path, needed) in SPACE {
+    let places = if subject.asked.only_ceph.is_some() { &SPACE_OF_CEPH[..] } else { &SPACE };
+    for &(path, needed) in places {
         let free = tools::mounts::free(subject.node, path)? >> 10;
         if free < needed {
             problems.push(format!("{free} MiB are free for {path}, and the upgrade needs {needed}"));
@@ -211,34 +235,6 @@ fn removes_nothing(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn has_ceph_packages(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = ceph::installed(subject.node)?.filter(|_| ceph::is_here(subject.node).unwrap_or(true))
-    else {
-        return Finding::skipped("no daemon of Ceph is here");
-    };
-    let mut problems = Vec::new();
-    for next in own + 1..=subject.asked.release.ceph {
-        let files = sources::for_ceph(&subject.sources, next);
-        let changes = sources::rehearse(subject.node, &files, subject.asked.limit)?;
-        problems.extend(ceph::faults(subject.node, next, &changes)?);
-    }
-    let name = release::name(own).unwrap_or_default();
-    Finding::failed_if_any(&problems, &format!("the node needs a source whose address ends with ceph-{name}"))
-}
-
-fn has_all_of_ceph(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    if ceph::oldest(subject.node)?.is_none_or(|oldest| oldest >= subject.asked.release.ceph) {
-        return Finding::skipped("Ceph needs no other release");
-    }
-    let is_member = |host: &String| subject.asked.nodes.iter().any(|node| node.name == *host);
-    let hosts = ceph::hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
-    let problems: Vec<String> = hosts.map(|host| format!("Ceph has daemons on {host}")).collect();
-    Finding::failed_if_any(
-        &problems,
-        "upgrade those yourself: the playbook stops where Ceph's order needs them",
-    )
-}
-
 fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some(pinned) = restarts::pinned_kernel(subject.node)? {
         let finding = format!("kernel {pinned} is pinned, and would boot the new release");
@@ -255,9 +251,7 @@ fn has_grub_disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn keeps_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let unkept = efi::unkept(subject.node)?;
-    let lines: Vec<String> =
-        unkept.iter().map(|place| format!("nothing updates the GRUB in {place}")).collect();
+    let lines = efi::unkept(subject.node)?;
     let hint = format!(
         "{}; or accept this, and copy the new loader when the upgrade stops before the reboot",
         efi::REMEDY

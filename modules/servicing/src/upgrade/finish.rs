@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use host::{Deadline, Node, Progress};
-use tools::ceph;
 
 use super::record::Record;
 use super::releases::Release;
-use super::{checklist, conffiles};
+use super::{ceph, checklist, conffiles};
 
 /// The manager tries once a minute.
 const LOOK: Duration = Duration::from_secs(2);
@@ -38,11 +37,8 @@ pub fn close(node: &Node) -> anyhow::Result<bool> {
 
 /// What a person should see to once, when all nodes have the new release.
 pub fn left_in_cluster(node: &Node, release: &Release) -> anyhow::Result<Vec<String>> {
-    let mut left: Vec<String> = release.afterwards.iter().map(|text| (*text).to_owned()).collect();
-    if ceph::has_old_keys(node)? {
-        left.push("Ceph calls its keys insecure: replace them as Proxmox's guide says.".to_owned());
-    }
-    Ok(left)
+    let left = release.afterwards.iter().copied().chain(ceph::old_keys(node)?);
+    Ok(left.map(str::to_owned).collect())
 }
 
 /// Waits until the HA manager has turned its groups into rules. It does once all nodes are online with the new release and none is in

@@ -45,8 +45,13 @@ pub(super) fn entries(files: &Files) -> impl Iterator<Item = Source> {
 }
 
 /// The release of Ceph that an address offers, as `…/debian/ceph-reef`.
-pub(super) fn ceph_of(uri: &str) -> Option<u32> {
+fn ceph_of(uri: &str) -> Option<u32> {
     release::number(place_of(uri).rsplit('/').next()?.strip_prefix("ceph-")?)
+}
+
+/// The newest release of Ceph that an entry in use offers.
+pub(super) fn of_ceph(files: &Files) -> Option<u32> {
+    entries(files).flat_map(|source| source.uris).filter_map(|uri| ceph_of(&uri)).max()
 }
 
 /// With no older release of Ceph than this.

@@ -287,3 +287,10 @@ fn a_reinstalled_node_activates_its_own_osds_and_names_those_without_a_disk() {
     assert!(result["warnings"].to_string().contains("osd.1 is on no disk of pve1"), "{result:?}");
     assert_eq!(call(&fake, args)["changed"], false);
 }
+
+#[test]
+fn a_release_that_is_named_is_installed_though_pveceph_calls_it_experimental() {
+    let (fake, _) = node();
+    call(&fake, json!({"cluster_name": "oracle", "repository": "manual", "version": "tentacle"}));
+    assert!(fake.calls().iter().any(|line| line.ends_with("--version tentacle --allow-experimental 1")));
+}

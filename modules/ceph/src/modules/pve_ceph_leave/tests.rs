@@ -411,3 +411,34 @@ fn all_of_ceph_goes_only_by_its_id_and_from_under_nobody() {
     assert!(refusals[2].as_str().unwrap().contains("included: 100, 101, 102."), "{refusals:?}");
     assert_unchanged(&fake, &before);
 }
+
+#[test]
+fn what_pveceph_leaves_behind_goes_with_the_last_monitor() {
+    let (fake, answers) = fake::ceph::member(20);
+    for kind in ["osd", "mgr", "mds"] {
+        std::fs::remove_dir_all(fake.path(&format!("/var/lib/ceph/{kind}"))).unwrap();
+    }
+    let last = json!({
+        "mon dump": {"mons": [{"name": "pve1"}]}, "fs ls": [], "osd pool ls detail": [], "osd tree": {},
+        "quorum_status": {}, "node ls": {}, "config-key ls": [],
+    });
+    *answers.lock().unwrap() = last;
+    let left = [
+        "/etc/pve/ceph.conf",
+        "/etc/pve/priv/ceph.client.admin.keyring",
+        "/etc/pve/priv/cephx-key-migration.json",
+    ];
+    fake.write(left[0], "[global]\n\tfsid = 1\n\tmon_host = fd00::1\n");
+    left[1..].iter().for_each(|path| fake.write(path, "{}"));
+    fake.answer("pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json", 0, "[]");
+    fake.on(|machine, cmd| {
+        (cmd.line() == "pveceph purge").then(|| {
+            std::fs::remove_dir_all(machine.path("/var/lib/ceph/mon")).unwrap();
+            let stderr = "Foreign MON address in ceph.conf. Keeping config & keyrings\n".to_owned();
+            Ok(Output { code: Some(0), stdout: String::new(), stderr })
+        })
+    });
+    let done = call(&fake, json!({"fsid": "1"}));
+    assert_eq!(done.get("did"), Some(&json!(["forget Ceph"])), "{done:?}");
+    assert_eq!(left.map(|path| fake.path(path).exists()), [false; 3]);
+}

@@ -53,7 +53,8 @@ pub struct Args {
     pub replace: Vec<String>,
     /// Checks that may fail, by id.
     #[option(choices = [
-        "ceph-nodes", "ceph-reinstalled", "ceph-networks", "ceph-clocks", "ceph-memory", "ceph-hosts", "ceph-encryption",
+        "ceph-nodes", "ceph-reinstalled", "ceph-networks", "ceph-clocks", "ceph-memory", "ceph-hosts", "ceph-short-pools",
+        "ceph-staged-keys", "ceph-encryption",
     ])]
     #[option(default = [])]
     pub ignore: Vec<String>,
@@ -167,6 +168,9 @@ const TABLE: Spec = Spec {
         Ret::new("lost", Kind::List, &["Lost nodes that still have entries in Ceph."]).elements(Kind::Str).sample("[]"),
         Ret::new("unknown", Kind::List, &["Names in O(drain) that an earlier run has already removed."]).elements(Kind::Str).sample("[]"),
         Ret::new("let_in", Kind::List, &["Networks from which Proxmox VE's firewall blocks Ceph."]).elements(Kind::Str).sample("[]"),
+        Ret::new("out_of_reach", Kind::List, &["Checks of M(sddc.pve.pve_cluster_validate) that can't pass with so few nodes."])
+            .elements(Kind::Str)
+            .sample("[]"),
         Ret::new("is_without_disks", Kind::Bool, &["There is no OSD, and no disk was named."]),
         Ret::new("network", Kind::Str, &["Network of monitors and clients."]).sample("\"10.10.3.0/24\""),
         Ret::new("cluster_network", Kind::Str, &["Network of the OSDs among themselves."]).sample("\"10.10.4.0/24\""),

@@ -65,6 +65,29 @@ fn all_guests_leave_and_the_second_run_changes_nothing() {
 }
 
 #[test]
+fn a_silent_ceph_can_be_ignored_and_does_not_hide_a_restart_of_proxmox() {
+    let lock = json!({"pve/ceph-bulk-restart/lock/cluster-osd": json!({"timestamp": u32::MAX}).to_string()});
+    for (entries, is_refused) in [(String::new(), false), (lock.to_string(), true)] {
+        let fake = member();
+        fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.13\n");
+        fake.write("/var/lib/ceph/mon/ceph-pve3/keyring", "");
+        fake.on(move |_, cmd| {
+            let stdout = if cmd.line().contains("config-key dump") { entries.clone() } else { String::new() };
+            let output = host::Output { code: Some(stdout.is_empty().into()), stdout, stderr: String::new() };
+            (cmd.program == "ceph").then_some(Ok(output))
+        });
+        let mut args = args("present");
+        args["ignore"] = json!(["ceph-forecast"]);
+        let result = call(&fake, args);
+        assert_eq!(result.contains_key("failed"), is_refused, "{result:?}");
+        assert_eq!(
+            result["msg"].to_string().contains("[tasks-running] Proxmox VE is restarting"),
+            is_refused
+        );
+    }
+}
+
+#[test]
 fn only_a_node_that_leaves_asks_whether_ceph_can_do_without_it() {
     for (state, asks) in [("present", true), ("absent", false)] {
         let fake = member();

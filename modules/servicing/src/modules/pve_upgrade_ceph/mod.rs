@@ -10,7 +10,7 @@ use operation::Operation;
 use shell::operating::Session;
 use shell::settings;
 
-use crate::upgrade::ceph::{self, Request};
+use crate::upgrade::ceph::{self, Part, Request};
 use spec::Args;
 
 /// The module.
@@ -31,14 +31,14 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         settings::ensure_member(node, &request.cluster_name)?;
         request.is_due(node)
     })?;
-    if !is_due {
-        return Ok(
-            session.outcome(session.attached.is_some(), format!("{own} has nothing to do for Ceph {to}"))
-        );
-    }
-    if is_check {
-        return Ok(session.outcome(true, format!("{own} would do its part for Ceph {to}")));
-    }
-    session.perform(request)?;
-    Ok(session.outcome(true, format!("{own} has done its part for Ceph {to}")))
+    let (changed, msg) = match (is_due, is_check) {
+        (false, _) => (session.attached.is_some(), format!("{own} has nothing to do for Ceph {to}")),
+        (true, true) => (true, format!("{own} would do its part for Ceph {to}")),
+        (true, false) => {
+            session.perform(request)?;
+            (true, format!("{own} has done its part for Ceph {to}"))
+        }
+    };
+    let left = if part == Part::Require { session.look("look at Ceph", ceph::left)? } else { Vec::new() };
+    Ok(session.outcome(changed, msg).with("left", left))
 }

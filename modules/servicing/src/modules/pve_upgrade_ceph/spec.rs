@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
-use ansible_module::{Options, SeeAlso, Spec};
+use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
 use shell::audit::Audit;
 use shell::vocabulary::{
@@ -18,7 +18,8 @@ pub struct Args {
     pub cluster_name: String,
     /// The release of Ceph, as V(19) for Squid.
     pub to: u32,
-    /// V(packages) switches the node's source of Ceph, and installs all updates.
+    /// V(packages) switches off the managers' modules that the release lacks, switches the node's source of Ceph, and installs all
+    /// updates.
     ///
     /// V(mon), V(mgr), V(osd) and V(mds) restart its daemons of that kind. Each is refused while a daemon of an earlier
     /// kind runs an older release anywhere.
@@ -46,7 +47,14 @@ const TABLE: Spec = Spec {
     check_mode_details: &["Says whether there is anything to do."],
     supports_diff: false,
     examples: EXAMPLES,
-    returns: &[MSG, ATTACHED, OPERATION, STEPS, ELAPSED],
+    returns: &[
+        MSG,
+        Ret::new("left", Kind::List, &["What a person should see to, after V(require)."]).elements(Kind::Str),
+        ATTACHED,
+        OPERATION,
+        STEPS,
+        ELAPSED,
+    ],
     notes: &[
         "There is no way back once a monitor has restarted.",
         "The node has C(noout) while its OSDs restart. From the first metadata server until V(require), each file system has one \

@@ -26,7 +26,8 @@ fn answer(machine: &mut Machine, words: &[&str]) -> Option<Value> {
         [kind, "metadata", ..] => json!({"ceph_version": version(kind)}),
         ["osd", "dump", ..] => json!({"require_osd_release": required, "crush_node_flags": {"pve3": flags}}),
         ["fs", "dump", ..] => json!({"filesystems": [{"mdsmap": {"fs_name": "files", "max_mds": 2}}]}),
-        ["health" | "reset-failed", ..] | [_, "ok-to-stop", ..] => json!({}),
+        ["mgr", "stat", ..] => json!({"available": true}),
+        ["status" | "health" | "reset-failed" | "config-key", ..] | [_, "ok-to-stop", ..] => json!({}),
         ["restart" | "osd" | "fs", ..] => {
             machine.write("/did", format!("{did}{}\n", words.join(" ")));
             json!({})

@@ -27,12 +27,25 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 
 fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let release = releases::find(args.to)?;
-    let accepted = commas::split(&args.accept);
+    let only_ceph =
+        args.ceph.as_deref().map(ceph::releases::named).transpose()?.map(|release| release.number);
+    let mut accepted = commas::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
     settings::ensure_member(node, &args.cluster_name)?;
     let (own, stage) = (names::own_name(node)?, upgrade::stage(node)?);
     let is_begun = stage.is_some_and(|stage| stage != Stage::Fetching);
-    let is_due = !is_begun && upgrade::installed(node)? < args.to;
+    let (is_due, oldest) = match only_ceph {
+        Some(to) => {
+            let of_client = if ceph::has_source(node)? { ceph::unpacked(node)? } else { None };
+            let oldest = ceph::oldest(node)?.or(of_client);
+            (oldest.is_some_and(|oldest| oldest < to), oldest)
+        }
+        None if !is_begun && upgrade::installed(node)? < args.to => (true, ceph::oldest(node)?),
+        None => (false, None),
+    };
+    if args.ignore.iter().any(|id| id == "ceph-forecast") {
+        accepted.extend(ceph::checks::PAUSES.map(str::to_owned));
+    }
     // Its guests come back when it has the new release.
     let ignore = [args.ignore, vec![RELEASE_FORECAST.to_owned()]].concat();
     let leaving = maintenance::Request {
@@ -44,18 +57,25 @@ fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
         ..maintenance::Request::default()
     };
     let limit = Duration::from_secs(args.timeout);
-    let asked = Question { release, accepted: &accepted, nodes: &args.nodes, leaving: &leaving, limit };
+    let asked =
+        Question { release, only_ceph, accepted: &accepted, nodes: &args.nodes, leaving: &leaving, limit };
     let found = if is_due { steps.attempt(node, "check", || checks::look(node, asked))? } else { Vec::new() };
+    let wanted = only_ceph.map_or_else(
+        || format!("Proxmox VE {}", args.to),
+        |to| format!("Ceph {}", ceph::releases::title(to)),
+    );
     let msg = match (is_due, is_begun) {
-        (true, _) => format!("{own} lacks Proxmox VE {}", args.to),
+        (true, _) => format!("{own} lacks {wanted}"),
         (_, true) => format!("the upgrade of {own} is not finished"),
-        _ => format!("{own} has Proxmox VE {}", args.to),
+        _ if only_ceph.is_some() && oldest.is_none() => format!("{own} has no Ceph"),
+        _ => format!("{own} has {wanted}"),
     };
     Ok(Outcome::unchanged(msg)
         .with("is_due", is_due)
         .with("stage", stage)
         .with("is_in_maintenance", maintenance::out_of_service(node)?.contains(&own))
         .with("ceph_daemons", tools::ceph::here(node)?)
-        .with("ceph_release", if is_due { ceph::oldest(node)? } else { None })
+        .with("ceph_release", oldest)
+        .with("ceph_newest", if oldest.is_some() { ceph::newest(node)? } else { None })
         .with("checks", found))
 }

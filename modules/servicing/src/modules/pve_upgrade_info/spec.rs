@@ -14,6 +14,8 @@ pub struct Args {
     pub cluster_name: String,
     /// The major release, as V(9).
     pub to: u32,
+    /// A release of Ceph, as V(tentacle) or V(20). The node is then checked for that alone, and O(to) is of no account.
+    pub ceph: Option<String>,
     /// Findings that you accept, by id.
     #[option(default = [])]
     pub accept: Vec<String>,
@@ -56,9 +58,14 @@ const TABLE: Spec = Spec {
         Ret::new(
             "ceph_release",
             Kind::Int,
-            &["The oldest release that Ceph runs or admits; C(null) where the node is not due, or has no daemon."],
+            &[
+                "The oldest release that Ceph runs or admits; C(null) where the node is not due, or has no daemon.",
+                "With O(ceph), a node without a daemon that has a source of Ceph reports the release of its packages.",
+            ],
         )
         .sample("18"),
+        Ret::new("ceph_newest", Kind::Int, &["The newest release that Ceph runs, or that a daemon of this node would start with."])
+            .sample("19"),
         CHECKS,
         STEPS,
         ELAPSED,
@@ -73,7 +80,7 @@ const TABLE: Spec = Spec {
     author: AUTHOR,
     ..Spec::new(
         "pve_upgrade_info",
-        "Check a node for the next major release of Proxmox VE",
+        "Check a node for the next major release of Proxmox VE or Ceph",
         &["Runs Proxmox's checklist and further checks, and lets apt simulate the upgrade with the new sources."],
     )
 };

@@ -23,6 +23,7 @@ pub fn run(args: Args) -> Result<Outcome, Failure> {
             .with("refusals", &plan.refusals));
     }
     let msg = match plan.order.as_slice() {
+        [] if !plan.ceph.is_empty() => "only Ceph is upgraded".to_owned(),
         [] => "no node has to be upgraded".to_owned(),
         order => format!("nodes are upgraded in this order: {}", order.join(", ")),
     };

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use formats::finding::{Finding, Status, fatal_lines, warning_lines};
 use serde::{Deserialize, Serialize};
 use shell::commas;
 
 use super::spec::Args;
-use crate::upgrade::ceph::{DAEMONS, Part};
-use crate::upgrade::checks::CHECKS;
-use crate::upgrade::{Stage, releases};
+use crate::upgrade::ceph::releases::title;
+use crate::upgrade::ceph::{self, DAEMONS, Part};
+use crate::upgrade::{Stage, checks, releases};
 
 #[derive(Debug, Default)]
 pub(super) struct Plan {
@@ -40,9 +40,19 @@ struct Seen {
     #[serde(default)]
     ceph_daemons: Vec<String>,
     ceph_release: Option<u32>,
+    ceph_newest: Option<u32>,
     #[serde(default)]
     checks: Vec<Finding>,
 }
+
+/// The parts of Ceph's upgrade, as a plan names them.
+const PARTS: [(Part, &str); 5] = [
+    (Part::Packages, "packages"),
+    (Part::Mon, "monitors, with the first of which there is no way back"),
+    (Part::Mgr, "managers"),
+    (Part::Osd, "OSDs"),
+    (Part::Mds, "metadata servers"),
+];
 
 type Nodes<'a> = BTreeMap<&'a str, Seen>;
 
@@ -55,6 +65,13 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         nodes.insert(name, Seen::deserialize(result).with_context(wrong)?);
     }
     let only = commas::split(&args.only);
+    if let Some(named) = &args.ceph {
+        ensure!(
+            only.is_empty(),
+            "nothing was changed: Ceph gets its release on all nodes together. Leave pve_upgrade_nodes out"
+        );
+        return of_ceph(nodes, ceph::releases::named(named)?.number);
+    }
     for name in &only {
         ensure!(nodes.contains_key(name.as_str()), "there is no node {name:?} to upgrade");
     }
@@ -70,13 +87,10 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     };
     if !order.is_empty() {
         plan.refusals = refusals(args, &nodes, &order);
-        let oldest = nodes.values().filter_map(|seen| seen.ceph_release).min().unwrap_or(release.ceph);
-        for to in oldest + 1..=release.ceph {
+        for (from, to) in steps(&nodes, release.ceph)? {
             plan.ceph.extend(turns(&nodes, to));
-            plan.report.push(format!(
-                "Ceph: from release {} to {to} on all nodes, before the first one goes",
-                to - 1
-            ));
+            plan.report
+                .push(format!("Ceph: from release {from} to {to} on all nodes, before the first one goes"));
         }
     }
     let rest = nodes.keys().filter(|name| !order.contains(name));
@@ -87,13 +101,78 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     Ok(plan)
 }
 
+/// Ceph alone.
+fn of_ceph(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
+    if let Some((name, _)) = nodes.iter().find(|(_, seen)| seen.stage.is_some()) {
+        bail!(
+            "Ceph stays as it is: {name} is on its way to the next Proxmox VE. Finish that first, without pve_upgrade_ceph"
+        );
+    }
+    // An update may reboot a node, whose daemons would then be ahead of their turn.
+    if nodes.values().any(|seen| seen.ceph_newest > seen.ceph_release) {
+        nodes.values_mut().for_each(|seen| seen.checks.retain(|found| found.id != "up-to-date"));
+    }
+    let nodes = &nodes;
+    ensure!(
+        nodes.values().any(|seen| seen.ceph_release.is_some()),
+        "nothing was changed: no node has a daemon of Ceph, or a package source of it such as …/debian/ceph-squid"
+    );
+    if let Some(newest) =
+        nodes.values().filter_map(|seen| seen.ceph_newest).max().filter(|newest| *newest > to)
+    {
+        bail!(
+            "nothing was changed: Ceph has {} already, and there is no way back to {}",
+            title(newest),
+            title(to)
+        );
+    }
+    let mut plan = Plan {
+        refusals: together(nodes, fatal_lines).into_iter().chain(acceptable(nodes)).collect(),
+        warnings: together(nodes, warning_lines),
+        ..Plan::default()
+    };
+    for (from, to) in steps(nodes, to)? {
+        let turns = turns(nodes, to);
+        plan.report.push(format!("Ceph: from {} to {}, one node at a time", title(from), title(to)));
+        for (part, what) in PARTS {
+            let names = Vec::from_iter(turns.iter().filter(|turn| turn.part == part).map(|turn| &*turn.node));
+            plan.report.extend((!names.is_empty()).then(|| format!("  {what}: {}", names.join(", "))));
+        }
+        plan.ceph.extend(turns);
+    }
+    let mut found = nodes.values().flat_map(|seen| &seen.checks);
+    let modules = found.find(|found| found.id == "ceph-modules" && !found.finding.is_empty());
+    plan.report.extend(modules.map(|found| format!("  {}", found.finding)));
+    if plan.ceph.is_empty() {
+        plan.report.push(format!("Ceph has {}", title(to)));
+        // It has nothing to do, and says what is left: a run that was cut off there has not.
+        plan.ceph.extend(turns(nodes, to).into_iter().filter(|turn| turn.part == Part::Require));
+    }
+    let without =
+        Vec::from_iter(nodes.iter().filter(|(_, seen)| seen.ceph_release.is_none()).map(|(name, _)| *name));
+    if !without.is_empty() {
+        plan.warnings.push(format!(
+            "{}: Ceph's library stays old, since there is no package source of Ceph. Add the one that the other nodes have, and run this again",
+            without.join(", ")
+        ));
+    }
+    plan.report.push("Proxmox VE keeps its release, since pve_upgrade_ceph is set".to_owned());
+    Ok(plan)
+}
+
+/// From which release of Ceph to which, one after the other. An upgrade that has begun is finished first.
+fn steps(nodes: &Nodes<'_>, to: u32) -> anyhow::Result<Vec<(u32, u32)>> {
+    let oldest = nodes.values().filter_map(|seen| seen.ceph_release).min().unwrap_or(to);
+    let begun =
+        nodes.values().filter_map(|seen| seen.ceph_newest).max().unwrap_or(oldest).min(to).max(oldest);
+    let way = [ceph::releases::way(oldest, begun)?, ceph::releases::way(begun, to)?].concat();
+    let numbers = way.iter().map(|release| release.number);
+    Ok([oldest].into_iter().chain(numbers.clone()).zip(numbers).collect())
+}
+
 /// Of all nodes that lack the release, also those that wait: a cluster must not be left mixed for a reason that is known now.
 fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
     let mut lines = together(nodes, fatal_lines);
-    let is_guard = |id: &str| CHECKS.iter().any(|check| check.id == id && check.is_guard);
-    let found = nodes.values().flat_map(|seen| &seen.checks);
-    let open = found.filter(|found| found.is_fatal() || found.status == Status::Ignored);
-    let open: Vec<&Finding> = open.filter(|found| !is_guard(&found.id)).collect();
     for name in order.iter().filter(|name| args.controllers.iter().any(|one| one == *name)) {
         lines.push(format!(
             "{name}: you are running this on {name}, which must reboot. Run it from another machine"
@@ -103,15 +182,22 @@ fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
     for (name, _) in others.filter(|(_, seen)| seen.stage.is_none()) {
         lines.push(format!("{name}: it is out of service. Return it with sddc.pve.maintenance first"));
     }
-    if open.iter().any(|found| found.is_fatal()) {
-        let ids: BTreeSet<&str> = open.iter().map(|found| found.id.as_str()).collect();
-        let ids: Vec<&str> = ids.into_iter().collect();
-        lines.push(format!(
-            "Settle each, or accept those that you have weighed: pve_upgrade_accept={}",
-            ids.join(",")
-        ));
-    }
+    lines.extend(acceptable(nodes));
     lines
+}
+
+/// How to accept what is no guard, where any of that is in the way.
+fn acceptable(nodes: &Nodes<'_>) -> Option<String> {
+    let all = checks::all();
+    let is_guard = |id: &str| all.iter().any(|check| check.id == id && check.is_guard);
+    let found = nodes.values().flat_map(|seen| &seen.checks);
+    let open = found.filter(|found| found.is_fatal() || found.status == Status::Ignored);
+    let open: Vec<&Finding> = open.filter(|found| !is_guard(&found.id)).collect();
+    let ids: BTreeSet<&str> = open.iter().map(|found| found.id.as_str()).collect();
+    open.iter().any(|found| found.is_fatal()).then(|| {
+        let ids = Vec::from_iter(ids).join(",");
+        format!("Settle each, or accept those that you have weighed: pve_upgrade_accept={ids}")
+    })
 }
 
 /// Each line once, after the nodes that have it.
@@ -135,7 +221,9 @@ fn turns(nodes: &Nodes<'_>, to: u32) -> Vec<Turn> {
         names.map(move |(name, _)| Turn { node: (*name).to_owned(), to, part })
     };
     let daemons = DAEMONS.into_iter().flat_map(|(part, kind)| with(part, kind));
-    with(Part::Packages, "").chain(daemons).chain(with(Part::Require, "").take(1)).collect()
+    let has_packages = nodes.iter().filter(|(_, seen)| seen.has("") || seen.ceph_release.is_some());
+    let packages = has_packages.map(|(name, _)| Turn { node: (*name).to_owned(), to, part: Part::Packages });
+    packages.chain(daemons).chain(with(Part::Require, "").take(1)).collect()
 }
 
 impl Seen {
@@ -194,6 +282,70 @@ mod tests {
         );
         assert!(plan.ceph.is_sorted_by_key(|turn| turn.to));
         assert_eq!(plan.order, ["b", "a", "c"]);
+    }
+
+    fn ceph_alone(nodes: &Value, release: &str, only: &[&str]) -> anyhow::Result<Plan> {
+        plan(
+            &serde_json::from_value(
+                json!({"to": 9, "ceph": release, "nodes": nodes, "only": only, "controllers": []}),
+            )
+            .unwrap(),
+        )
+    }
+
+    fn with_ceph(oldest: u32, newest: u32) -> Value {
+        json!({
+            "a": {"is_due": true, "ceph_daemons": ["osd.0", "mon.a"], "ceph_release": oldest, "ceph_newest": newest},
+            "client": {"is_due": true, "ceph_release": oldest},
+            "none": {"is_due": false},
+        })
+    }
+
+    #[test]
+    fn ceph_alone_leaves_the_nodes_in_service_and_gives_clients_the_packages() {
+        let plan = ceph_alone(&with_ceph(18, 18), "Tentacle", &[]).unwrap();
+        assert_eq!(
+            plan.report,
+            [
+                "Ceph: from reef (18) to tentacle (20), one node at a time",
+                "  packages: a, client",
+                "  monitors, with the first of which there is no way back: a",
+                "  OSDs: a",
+                "Proxmox VE keeps its release, since pve_upgrade_ceph is set",
+            ]
+        );
+        assert!(plan.order.is_empty() && !plan.is_last && plan.refusals.is_empty());
+        assert_eq!(ceph_alone(&with_ceph(20, 20), "20", &[]).unwrap().report[0], "Ceph has tentacle (20)");
+        assert!(plan.warnings[0].starts_with("none: Ceph's library stays old"), "{plan:?}");
+    }
+
+    #[test]
+    fn an_upgrade_of_ceph_that_has_begun_is_finished_before_the_next() {
+        for (newest, expected) in [(19, &[19, 20][..]), (20, &[20])] {
+            let turns = ceph_alone(&with_ceph(18, newest), "tentacle", &[]).unwrap().ceph;
+            let ends = turns.iter().filter(|turn| turn.part == Part::Require);
+            assert_eq!(Vec::from_iter(ends.map(|turn| turn.to)), expected);
+        }
+    }
+
+    #[test]
+    fn ceph_goes_neither_back_nor_on_some_nodes() {
+        let refusal =
+            |nodes: &Value, release, only| ceph_alone(nodes, release, only).unwrap_err().to_string();
+        assert!(refusal(&with_ceph(18, 20), "squid", &[]).contains("no way back to squid (19)"));
+        assert!(refusal(&with_ceph(19, 19), "tentacle", &["a"]).contains("Leave pve_upgrade_nodes out"));
+        assert!(refusal(&json!({"a": {"is_due": false}}), "tentacle", &[]).contains("no node has a daemon"));
+        let halfway = json!({"a": {"is_due": false, "stage": "installed", "ceph_release": 19}});
+        assert!(refusal(&halfway, "squid", &[]).contains("a is on its way to the next Proxmox VE"));
+    }
+
+    #[test]
+    fn nobody_is_sent_to_an_update_in_the_middle_of_ceph() {
+        for (newest, is_refused) in [(19, true), (20, false)] {
+            let mut nodes = with_ceph(19, newest);
+            nodes["client"]["checks"] = json!([failed("up-to-date", "failed")]);
+            assert_eq!(ceph_alone(&nodes, "tentacle", &[]).unwrap().refusals.is_empty(), !is_refused);
+        }
     }
 
     #[test]

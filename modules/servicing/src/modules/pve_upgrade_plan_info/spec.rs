@@ -10,6 +10,8 @@ use shell::vocabulary::{AUTHOR, MSG};
 pub struct Args {
     /// The major release, as V(9).
     pub to: u32,
+    /// A release of Ceph, as V(tentacle) or V(20). Only Ceph is upgraded then.
+    pub ceph: Option<String>,
     /// The result of M(sddc.pve.pve_upgrade_info) on each node, by the node's name.
     pub nodes: Map<String, Value>,
     /// Names of the nodes that are upgraded now; all if it is empty.

@@ -1,12 +1,17 @@
 //! Brings Ceph to its next release, in the order of its manual ("Upgrading non-cephadm clusters"): packages everywhere, then monitors,
 //! managers, OSDs and metadata servers, one node at a time. Each turn looks at what runs, so it may be repeated.
 
+pub mod checks;
+mod look;
+pub mod releases;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ::ceph::release;
 use anyhow::{Context, ensure};
-use formats::inventory::node_name;
 use host::paths::CEPH_UPGRADE;
 use host::{FileMode, Node, Progress};
 use operation::audit::Entry;
@@ -19,9 +24,16 @@ use tools::{ceph, packages, services};
 use super::dist_upgrade::{complete, unreached};
 use super::sources;
 use crate::maintenance::update;
+use look::{filesystems, json_of, oldest_of, release_of, required};
+pub use look::{has_source, installed, is_here, newest, oldest, unpacked};
 
 /// Every node with Ceph has it, and all daemons have its version.
 pub(super) const PACKAGE: &str = "ceph-common";
+/// Without one of these a node's daemons would not start again.
+const OF_DAEMONS: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
+/// They have Ceph's library loaded.
+const CLIENTS: [&str; 3] = ["pvedaemon.service", "pveproxy.service", "pvestatd.service"];
+const REALLY: &str = "--yes-i-really-mean-it";
 /// The mark that holds the request.
 const MARK: &str = "ceph_upgrade";
 const LOOK: Duration = Duration::from_secs(2);
@@ -80,38 +92,37 @@ struct Changed {
     filesystems: BTreeMap<String, (u64, bool)>,
 }
 
-/// Whether this node has a daemon.
-pub fn is_here(node: &Node) -> anyhow::Result<bool> {
-    Ok(!ceph::here(node)?.is_empty())
-}
-
-/// The release of this node's packages.
-pub(super) fn installed(node: &Node) -> anyhow::Result<Option<u32>> {
-    Ok(packages::versions(node, &[PACKAGE])?.get(PACKAGE).and_then(|version| packages::major(version)))
-}
-
-/// The oldest release that a daemon runs or that the cluster admits; `None` where no daemon is here.
-pub fn oldest(node: &Node) -> anyhow::Result<Option<u32>> {
-    if !is_here(node)? {
-        return Ok(None);
-    }
-    let versions = json_of(node, &["versions"])?;
-    let running = DAEMONS.iter().filter_map(|(_, kind)| oldest_of(&versions, kind));
-    Ok(running.chain([required(node)?]).chain(installed(node)?).min())
-}
-
-/// Names of all hosts with a daemon.
-pub(super) fn hosts(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let listed = json_of(node, &["node", "ls"])?;
-    let hosts =
-        DAEMONS.iter().filter_map(|(_, kind)| listed[kind].as_object()).flat_map(|hosts| hosts.keys());
-    Ok(hosts.map(|host| node_name(host).to_owned()).collect())
-}
-
 /// Why these changes would not bring that release of Ceph, and nothing worse.
-pub(super) fn faults(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
-    let lost = update::vital_losses(changes).into_iter().map(|name| format!("apt would remove {name}"));
-    Ok(lost.chain(unreached(node, PACKAGE, to, changes)?).collect())
+fn faults(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
+    let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
+    let lost =
+        update::vital_losses(changes).into_iter().chain(removed.filter(|name| OF_DAEMONS.contains(name)));
+    let mut faults: Vec<String> = lost.map(|name| format!("apt would remove {name}")).collect();
+    faults.extend(unreached(node, PACKAGE, to, changes)?);
+    if let Some(Change { from: Some(from), to: Some(offered), .. }) =
+        changes.iter().find(|one| one.name == PACKAGE)
+    {
+        for (since, least) in releases::find(to)?.successors {
+            if packages::is_at_least(node, from, since)? && !packages::is_at_least(node, offered, least)? {
+                faults.push(format!(
+                    "{PACKAGE} would be {offered}, and only {least} or later can follow {from}"
+                ));
+            }
+        }
+    }
+    Ok(faults)
+}
+
+/// What a person should see to when Ceph has its new release.
+pub fn left(node: &Node) -> anyhow::Result<Vec<String>> {
+    let guests = "Running VMs keep the old library of Ceph until they migrate, or are stopped and started.";
+    Ok([guests].into_iter().chain(old_keys(node)?).map(str::to_owned).collect())
+}
+
+/// Says so where Ceph asks for keys of a newer type.
+pub(super) fn old_keys(node: &Node) -> anyhow::Result<Option<&'static str>> {
+    let text = "Ceph calls its keys insecure: sddc.pve.check says how to replace them.";
+    Ok(ceph::has_old_keys(node)?.then_some(text))
 }
 
 /// What the operation is about.
@@ -122,9 +133,8 @@ pub fn target(own: &str) -> String {
 impl Request {
     /// Whether this turn has anything to do.
     pub fn is_due(&self, node: &Node) -> anyhow::Result<bool> {
-        release::name(self.to)
-            .with_context(|| format!("this collection knows no release {} of Ceph", self.to))?;
-        if !is_here(node)? {
+        releases::find(self.to)?;
+        if !(is_here(node)? || self.part == Part::Packages && has_source(node)?) {
             return Ok(false);
         }
         Ok(match self.part {
@@ -139,15 +149,16 @@ impl Request {
         DAEMONS.iter().find(|(part, _)| *part == self.part).map_or("", |(_, kind)| kind)
     }
 
-    /// Ids of this node's daemons of the turn's kind that run an older release. One that is stopped starts with the new one.
+    /// Ids of this node's daemons of the turn's kind that run an older release. One that is stopped starts with the new one,
+    /// but a manager that has failed to start anew by itself is due.
     fn outdated(&self, node: &Node) -> anyhow::Result<Vec<String>> {
         let (kind, here) = (self.kind(), ceph::here(node)?);
         let mut found = Vec::new();
         for id in here.iter().filter_map(|daemon| daemon.strip_prefix(kind)?.strip_prefix('.')) {
             let unit = format!("ceph-{kind}@{id}");
-            if services::query(node, &[&unit], ASK)?[&unit].is_active()
-                && release_of(node, kind, id)? < self.to
-            {
+            let service = &services::query(node, &[&unit], ASK)?[&unit];
+            let has_failed = self.part == Part::Mgr && service.active == "failed";
+            if has_failed || service.is_active() && release_of(node, kind, id)? < self.to {
                 found.push(id.to_owned());
             }
         }
@@ -182,6 +193,13 @@ impl Operation for Request {
 }
 
 fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    // With packages half installed, `ceph` may not run; this was done before they began.
+    if matches!(request.part, Part::Packages | Part::Mon)
+        && is_here(run.node)?
+        && packages::unfinished(run.node)?.is_empty()
+    {
+        run.step("prepare the managers", |run| Ok(((), prepare_managers(run, request.to)?)))?;
+    }
     if request.part == Part::Packages {
         return install(run, request.to).map(|()| Value::Null);
     }
@@ -221,6 +239,22 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     Ok(Value::Null)
 }
 
+/// Managers start anew whenever their modules change, as they also do with a new monitor, and then run what is installed. So modules
+/// go before any package comes, and the managers here get their three starts back. Returns the modules that were switched off.
+fn prepare_managers(run: &Run<'_>, to: u32) -> anyhow::Result<String> {
+    for id in ceph::here(run.node)?.iter().filter_map(|daemon| daemon.strip_prefix("mgr.")) {
+        let unit = format!("ceph-mgr@{id}");
+        if services::query(run.node, &[&unit], ASK)?[&unit].is_active() {
+            services::systemctl(run.node, &["reset-failed", &unit], ASK)?;
+        }
+    }
+    let gone = look::modules(run.node, releases::find(to)?.gone_modules)?;
+    for module in &gone {
+        run.node.run_ok(&ceph::command(&["mgr", "module", "disable", module.name], ASK))?;
+    }
+    Ok(gone.iter().map(|module| module.name).collect::<Vec<_>>().join(", "))
+}
+
 fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     run.step("switch the source of Ceph", |run| {
         let changed = sources::write(run.node, &sources::for_ceph(&sources::read(run.node)?, to))?;
@@ -229,6 +263,11 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     })?;
     run.step("install the packages of Ceph", |run| {
         complete(run, |_| Ok(()), |node, changes| faults(node, to, changes))
+    })?;
+    // As `pveceph install` ends.
+    run.step("let Proxmox VE load the new library", |run| {
+        let args = [&["try-reload-or-restart"][..], &CLIENTS].concat();
+        services::systemctl(run.node, &args, run.deadline.left(run.node)).map(|_| ((), String::new()))
     })
 }
 
@@ -250,15 +289,26 @@ fn ensure_turn(run: &Run<'_>, request: &Request) -> anyhow::Result<()> {
 fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Result<()> {
     let kind = request.kind();
     let names = ids.iter().map(|id| format!("{kind}.{id}")).collect::<Vec<_>>().join(", ");
+    let has_failed = |node: &Node, id: &str| -> anyhow::Result<bool> {
+        let unit = format!("ceph-{kind}@{id}");
+        Ok(request.part == Part::Mgr && services::query(node, &[&unit], ASK)?[&unit].active == "failed")
+    };
+    // One that was broken before gets its chance, and holds nobody up if it fails again.
+    let mut broken = Vec::new();
+    for id in ids {
+        broken.extend(has_failed(run.node, id)?.then_some(id));
+    }
     if !ids.is_empty() {
         run.step(&format!("restart {names}"), |run| {
             run.deadline.wait(run.node, &format!("Ceph to be able to do without {names}"), LOOK, || {
                 let mut reasons = ceph::risks(run.node)?;
+                if reasons.is_empty() {
+                    reasons = ceph::restarts(run.node)?;
+                }
                 if !request.may_pause && request.part != Part::Mgr {
                     let words: Vec<&str> =
                         [kind, "ok-to-stop"].into_iter().chain(ids.iter().map(String::as_str)).collect();
-                    let output = run.node.run(&ceph::command(&words, ASK))?;
-                    reasons.extend((!output.is_success()).then(|| output.tail().replace('\n', " | ")));
+                    reasons.extend(ceph::objection(&run.node.run(&ceph::command(&words, ASK))?));
                 }
                 Ok(if reasons.is_empty() {
                     Progress::Done(())
@@ -280,12 +330,18 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
         run.deadline.wait(run.node, &format!("Ceph to recover with release {}", request.to), LOOK, || {
             let mut reasons = ceph::risks(run.node)?;
             for id in ids {
+                if broken.contains(&id) && has_failed(run.node, id)? {
+                    continue;
+                }
                 // Monitors that elect do not answer, and a daemon that starts is not known.
                 match release_of(run.node, kind, id) {
                     Ok(release) if release >= request.to => {}
                     Ok(release) => reasons.push(format!("{kind}.{id} runs release {release}")),
                     Err(error) => reasons.push(format!("{error:#}")),
                 }
+            }
+            if request.part == Part::Mgr && !look::has_manager(run.node)? {
+                reasons.push("no manager is at work".to_owned());
             }
             if !reasons.is_empty() {
                 troubled = run.node.monotonic();
@@ -357,41 +413,14 @@ impl Changed {
     }
 }
 
-fn filesystems(node: &Node) -> anyhow::Result<Vec<Value>> {
-    let dump = json_of(node, &["fs", "dump"])?;
-    Ok(dump["filesystems"].as_array().into_iter().flatten().map(|one| one["mdsmap"].clone()).collect())
-}
-
 fn set_filesystem(node: &Node, name: &str, (ranks, replays): (u64, bool)) -> anyhow::Result<()> {
     for (key, value) in [("allow_standby_replay", replays.to_string()), ("max_mds", ranks.to_string())] {
-        node.run_ok(&ceph::command(&["fs", "set", name, key, &value], ASK))?;
+        let words = ["fs", "set", name, key, &value, REALLY];
+        // Since Tentacle it asks back while a metadata server has a warning, as the lack of a standby is.
+        if let Err(error) = node.run_ok(&ceph::command(&words[..5], ASK)) {
+            ensure!(format!("{error:#}").contains(REALLY), error);
+            node.run_ok(&ceph::command(&words, ASK))?;
+        }
     }
     Ok(())
-}
-
-fn required(node: &Node) -> anyhow::Result<u32> {
-    let name = &json_of(node, &["osd", "dump"])?["require_osd_release"];
-    name.as_str().and_then(release::number).with_context(|| {
-        format!("Ceph admits OSDs of the release {name}, which this collection does not know: finish that upgrade of Ceph first")
-    })
-}
-
-fn release_of(node: &Node, kind: &str, id: &str) -> anyhow::Result<u32> {
-    let known = json_of(node, &[kind, "metadata", id])?;
-    known["ceph_version"].as_str().and_then(number).with_context(|| format!("{kind}.{id} reports no version"))
-}
-
-/// `ceph versions` counts the daemons that are up: `{"mon": {"ceph version 18.2.7 (…) reef (stable)": 3}}`.
-fn oldest_of(versions: &Value, kind: &str) -> Option<u32> {
-    versions[kind].as_object()?.keys().filter_map(|text| number(text)).min()
-}
-
-fn number(text: &str) -> Option<u32> {
-    packages::major(text.split_whitespace().nth(2)?)
-}
-
-fn json_of(node: &Node, words: &[&str]) -> anyhow::Result<Value> {
-    let cmd = ceph::command(&[words, &["--format", "json"]].concat(), ASK);
-    let output = node.run_ok(&cmd)?;
-    serde_json::from_str(output.stdout.trim()).with_context(|| format!("{:?} prints no JSON", cmd.line()))
 }

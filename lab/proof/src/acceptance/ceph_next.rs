@@ -1,0 +1,287 @@
+//! Ceph 20, from Debian's testing suite: upgrade.yml takes real daemons there from Ceph 18 while a client writes, and the playbooks of
+//! every day are right on them.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use super::Scenario;
+use super::ceph::{becomes_healthy, begin_with, disk, objects, wanted};
+use super::commands::NODE_PACKAGES;
+use super::major::{killed_in_ceph, says};
+use super::monitoring::{HOST_PACKAGES, RECEIVER};
+use super::play::Run;
+use super::qdevice::inventory;
+use super::scene::{Scene, same};
+use super::update::publish;
+use crate::lab::Node;
+
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "ceph-next",
+        what: "Ceph 18 becomes 20 while a client writes, killed in each phase; no data is lost or falls below min_size; keys are replaced",
+        run: upgraded,
+    },
+    Scenario {
+        name: "ceph-20",
+        what: "ceph, check, report, monitoring, maintenance and update are right on Ceph 20; too few nodes are told so at once",
+        run: every_day,
+    },
+];
+
+/// The suite of Debian that has Ceph 20.
+const SUITE: &str = "forky";
+const PACKAGES: [&str; 6] = ["ceph", "ceph-common", "ceph-fuse", "ceph-mds", "ceph-osd", "ceph-volume"];
+/// All nodes have it. The releases lie side by side there, as on Proxmox's servers.
+const MIRROR: &str = "/var/lib/pve-lab/shared";
+const TO: [&str; 2] = ["-e", "pve_upgrade_ceph=tentacle"];
+const ROTATE: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
+const ADMIN_KEY: &str = "/etc/pve/priv/ceph.client.admin.keyring";
+/// A step of each phase.
+const PHASES: [&str; 6] = [
+    "install the packages of Ceph",
+    "restart mon",
+    "restart mgr",
+    "restart osd",
+    "restart mds",
+    "admit no older OSD",
+];
+/// `write` goes on until /root/stop is there, and notes each object that Ceph has taken, and each state of its placement groups.
+/// `compare` reads all those objects; `read` also looks at each map of OSDs since then.
+const CLIENT: &str = r#"
+import hashlib, json, os, rados, sys, threading, time
+
+def content(number):
+    return hashlib.sha256(str(number).encode()).digest() * 128
+
+def ask(prefix, **more):
+    code, text, why = cluster.mon_command(json.dumps({"prefix": prefix, "format": "json", **more}), b"")
+    assert code == 0, why
+    return json.loads(text)
+
+def watch():
+    while not os.path.exists("/root/stop"):
+        seen["states"] |= {state["state_name"] for state in ask("status")["pgmap"].get("pgs_by_state", [])}
+        time.sleep(1)
+
+with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx("ceph-vm") as pool:
+    if sys.argv[1] == "write":
+        seen = {"epoch": ask("osd dump")["epoch"], "count": 0, "longest": 0, "states": set()}
+        watcher = threading.Thread(target=watch)
+        watcher.start()
+        while not os.path.exists("/root/stop"):
+            began = time.monotonic()
+            pool.write_full(f"written{seen['count']}", content(seen["count"]))
+            seen.update(count=seen["count"] + 1, longest=max(seen["longest"], time.monotonic() - began))
+            assert watcher.is_alive() or os.path.exists("/root/stop")
+            time.sleep(0.2)
+        watcher.join()
+        with open("/root/written", "w") as file:
+            json.dump(seen, file, default=sorted)
+    else:
+        with open("/root/written") as file:
+            seen = json.load(file)
+        wrong = [n for n in range(seen["count"]) if pool.read(f"written{n}", 8192) != content(n)]
+        assert seen["count"] > 100 and not wrong, (seen, wrong)
+    if sys.argv[1] == "read":
+        # "peered" is Ceph's word for fewer copies than min_size.
+        assert not [state for state in seen["states"] if {"peered", "down", "incomplete"} & set(state.split("+"))], seen
+        maps = [ask("osd dump", epoch=epoch) for epoch in range(seen["epoch"], ask("osd dump")["epoch"] + 1)]
+        fewest = min(sum(osd["up"] for osd in one["osds"]) for one in maps)
+        assert fewest == 2, f"{fewest} of 3 OSDs were up at the worst moment"
+        print(f"{seen['count']} objects are right; the longest write took {seen['longest']:.0f} s; {len(maps)} maps of OSDs")
+"#;
+
+/// Gives the nodes a source of Ceph, named as Proxmox's are. That of Reef offers nothing new.
+fn with_source(scene: &Scene<'_>, nodes: &[Node], release: &str) -> Result<()> {
+    scene.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
+    let source = format!("echo 'deb [trusted=yes] file:{MIRROR}/ceph-{release} ./' >ceph.list");
+    let line = format!("cd /etc/apt/sources.list.d; rm -f *.sources; {source}");
+    nodes.iter().try_for_each(|node| scene.sh(*node, &line).map(drop))
+}
+
+fn stock(scene: &Scene<'_>, node: Node) -> Result<()> {
+    scene.lab.stock(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
+}
+
+fn upgrade(scene: &Scene<'_>, label: &str, more: &[&str]) -> Result<Run> {
+    scene.play("upgrade.yml", label).args(TO).args(more.iter().copied()).run()
+}
+
+fn upgraded(scene: &Scene<'_>) -> Result<()> {
+    let (scene, nodes) = begin_with(scene, 3, 1)?;
+    let (first, client) = (nodes[0], nodes[2]);
+    scene.lab.delays(false)?;
+    scene
+        .play("ceph.yml", "ceph")
+        .args(["-e", "pve_ceph_filesystem=files", "-e", &wanted(&nodes)])
+        .succeed()?;
+    scene.sh(first, "ceph fs set files allow_standby_replay true")?;
+    with_source(&scene, &nodes, "reef")?;
+
+    let before = scene.untouched(&nodes)?;
+    let refusal = [
+        "nothing was changed",
+        "pve1, pve2, pve3: [ERROR ceph-packages] apt fails with the source of tentacle",
+    ];
+    says(&upgrade(&scene, "no-source", &[])?, false, &refusal)?;
+    stock(&scene, first)?;
+    let plan = ["Ceph: from reef (18) to tentacle (20)", "no way back: pve1, pve2, pve3"];
+    says(&upgrade(&scene, "check", &["--check"])?, true, &plan)?;
+    scene.still_but(&before, &["/etc/pve"])?;
+
+    scene.lab.write(client, "/root/client.py", CLIENT)?;
+    scene.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
+    // Managers start anew with a new monitor. This one has used up its starts then.
+    let unit = "/etc/systemd/system/ceph-mgr@.service.d";
+    scene.sh(
+        first,
+        &format!(
+            "mkdir -p {unit}; printf '[Service]\\nRestart=no\\n' >{unit}/spent.conf; systemctl daemon-reload"
+        ),
+    )?;
+    for step in PHASES {
+        killed_in_ceph(&scene, &nodes, step, &TO)?;
+    }
+    says(&upgrade(&scene, "rest", &[])?, true, &["Running VMs keep the old library", "keys insecure"])?;
+    scene.sh(client, "systemctl is-active client && touch /root/stop")?;
+    scene.until(client, "! systemctl is-active client")?;
+    print!("  {}", scene.sh(client, "python3 /root/client.py read")?);
+
+    runs_twenty(&scene, first)?;
+    scene.sh(first, "ceph osd dump | grep -qx 'require_osd_release tentacle'")?;
+    scene.sh(first, "ceph fs get files | grep -q allow_standby_replay")?;
+    let again = upgrade(&scene, "again", &[])?;
+    ensure!(again.is_success && again.changed.is_empty(), "the second run is not idle:\n{}", again.output);
+    old_keys(&scene, &nodes)?;
+    scene.lab.down(false)
+}
+
+/// Ceph 20 calls the keys of Ceph 18 an error.
+fn old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let (first, client) = (nodes[0], nodes[2]);
+    let keys = |step: &str, more: &[&str]| {
+        let play =
+            scene.play("ceph.yml", &format!("keys-{step}")).args(["-e", &format!("pve_ceph_keys={step}")]);
+        play.args(more.iter().copied()).run()
+    };
+    let check = scene.play("check.yml", "old-keys").run()?;
+    says(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
+    ensure!(!check.output.contains("AUTH_INSECURE"), "old keys are more than one finding:\n{}", check.output);
+    says(&keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
+
+    let version =
+        "sed -i '/^Package: pve-manager$/,/^$/s/^Version: .*/Version: 9.2.20/' /var/lib/dpkg/status";
+    scene.sh(first, &format!("{version}; install -D /dev/null {ROTATE}"))?;
+    scene.lab.write(first, ROTATE, include_str!("../../releases/rotate-keys"))?;
+    scene.sh(first, &format!("chmod 755 {ROTATE}; cp {ADMIN_KEY} /root/old.keyring"))?;
+    let has_old_key = || scene.sh(first, "ceph --keyring /root/old.keyring health").is_ok();
+    says(&keys("clients", &[])?, false, &["the daemons go first"])?;
+    says(&keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
+    says(&keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
+    scene.until(
+        first,
+        "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
+    )?;
+    same("changes of the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
+    says(&keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
+    says(&keys("clients", &[])?, true, &["migrate each VM on Ceph"])?;
+    ensure!(has_old_key(), "the old key has ended without anybody's word");
+    says(&keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
+    ensure!(!has_old_key(), "the old key still works");
+    scene.sh(client, "python3 /root/client.py compare")?;
+    // These expire within hours. Also: no noout is left.
+    scene.sh(first, "ceph health mute AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE")?;
+    becomes_healthy(scene, first)
+}
+
+/// New nodes get Ceph 20. Two of them begin, which is too few for the managers' pool.
+fn every_day(scene: &Scene<'_>) -> Result<()> {
+    scene.lab.down(false)?;
+    let scene = scene.with_disks(2)?;
+    let all = scene.fresh(4)?;
+    let (nodes, host) = (&all[..3], all[3]);
+    scene.lab.delays(false)?;
+    scene.lab.offer(nodes, &NODE_PACKAGES)?;
+    scene.lab.offer(&[host], &HOST_PACKAGES)?;
+    stock(&scene, nodes[0])?;
+    with_source(&scene, nodes, "tentacle")?;
+    let site = inventory(&scene, "site", "monitoring", nodes, host)?;
+    let play = |name: &str, label: &str, variables: Value| {
+        let play = scene.play(&format!("{name}.yml"), label).inventory(site.clone());
+        play.args(["-e", &variables.to_string()]).succeed()
+    };
+    play("site", "form", json!({}))?;
+    let ceph = |label: &str, count: usize| {
+        let disks = |node: &Node| (node.name(), json!([disk(*node, 1), disk(*node, 2)]));
+        let osds: Value = nodes[..count].iter().map(disks).collect();
+        let pools = json!([{"name": "ceph-vm", "size": count}]);
+        let (release, repository) = ("tentacle", "manual");
+        let variables = json!({"pve_ceph_osds": osds, "pve_ceph_pools": pools, "pve_ceph_version": release, "pve_ceph_repository": repository});
+        play("ceph", label, variables)
+    };
+    let short = ceph("two-nodes", 2)?;
+    says(
+        &short,
+        true,
+        &["Ceph can't become healthy: 3 nodes must have OSDs for the copies of .mgr, and 2 have"],
+    )?;
+    ensure!(
+        !short.output.contains("still copying"),
+        "it waited for copies that can't come:\n{}",
+        short.output
+    );
+    scene.until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
+    let written = objects(&scene, nodes[0], "write")?;
+    ceph("three-nodes", 3)?;
+    becomes_healthy(&scene, nodes[0])?;
+    runs_twenty(&scene, nodes[0])?;
+    same("changes of the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
+    let check = play("check", "check", json!({}))?;
+    ensure!(!check.output.contains("ceph-"), "a healthy Ceph is not silent:\n{}", check.output);
+    let page = scene.dir().join("report.html");
+    play("report", "report", json!({"pve_report_file": page}))?;
+    ensure!(std::fs::read_to_string(&page)?.contains("6 OSDs"), "the report does not count the OSDs");
+
+    scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
+    scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+    play("monitoring", "monitoring", json!({"pve_monitoring_mail": "admin@example.org"}))?;
+    has_metrics(&scene, host)?;
+
+    let waits = "ceph osd dump --format json | grep -q '\"pve2\":\\[\"noout\"\\]'";
+    play("maintenance", "out", json!({"pve_maintenance": "pve2"}))?;
+    scene.sh(nodes[0], waits)?;
+    play("maintenance", "back", json!({"pve_maintenance": "pve2", "pve_maintenance_state": "absent"}))?;
+    scene.sh(nodes[0], &format!("! {waits}"))?;
+    for version in ["1", "2"] {
+        publish(&scene, nodes, version)?;
+    }
+    play("update", "update", json!({}))?;
+    becomes_healthy(&scene, nodes[0])?;
+    same("objects", &written, &objects(&scene, nodes[2], "read")?)?;
+    if std::env::var_os("KEEP").is_some() {
+        return Ok(());
+    }
+    scene.lab.down(false)
+}
+
+fn runs_twenty(scene: &Scene<'_>, node: Node) -> Result<()> {
+    let versions = scene.sh(node, "ceph versions | grep -o 'ceph version [0-9]*' | sort -u")?;
+    same("releases that run", &"ceph version 20", &versions.trim())
+}
+
+/// Prometheus has each metric of Ceph that a rule reads, and raises no alert of Ceph.
+fn has_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
+    let rules = scene.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
+    let rules = std::fs::read_to_string(rules)?;
+    let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
+    let names: BTreeSet<&str> = words.filter(|word| word.starts_with("ceph_")).collect();
+    let api = "curl --silent http://127.0.0.1:9090/api/v1";
+    scene.until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_up"))?;
+    let known = scene.sh(host, &format!("{api}/label/__name__/values"))?;
+    let missing = Vec::from_iter(names.into_iter().filter(|name| !known.contains(&format!("\"{name}\""))));
+    // A label, and what is there only after Ceph's first warning.
+    same("metrics that Ceph lacks", &vec!["ceph_daemon"], &missing)?;
+    scene.until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
+}

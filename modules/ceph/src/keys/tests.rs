@@ -1,0 +1,181 @@
+//! The three steps, over what Ceph 20 really says of its keys, and a program that does as Proxmox's source says.
+
+use fake::Fake;
+use fake::calling::{called, fields, invocation};
+use fake::ceph::{Answers, member};
+use fake::forming::checked;
+use serde_json::{Map, json};
+
+use super::*;
+use crate::modules::pve_ceph_keys::{MODULE, run};
+
+/// Sets the type of one of the two keys of each entity that is meant.
+fn set(answers: &mut Value, key: &str, kind: &str, is_meant: impl Fn(&Value) -> bool) {
+    for secret in answers["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap() {
+        if is_meant(secret) {
+            secret["auth"][key]["type_str"] = json!(kind);
+        }
+    }
+}
+
+fn cluster() -> (Fake, Answers) {
+    let (fake, answers) = member(20);
+    let status = fake.machine().read("/var/lib/dpkg/status").replace("Version: 9.1.10", "Version: 9.2.20");
+    fake.write("/var/lib/dpkg/status", status);
+    fake.answer("dpkg --compare-versions 9.2.20 ge 9.2.19", 0, "");
+    fake.write(PROGRAM, "");
+    let ceph = answers.clone();
+    fake.on(move |machine, cmd| {
+        let mut ceph = ceph.lock().ok().filter(|_| cmd.program == PROGRAM)?;
+        assert!(!cmd.grace.is_zero(), "killed, it would keep its locks");
+        let is_admin = |secret: &Value| secret["entity"]["id"] == "admin";
+        for option in &cmd.args {
+            match option.as_str() {
+                "--rotate-cluster-keys" => {
+                    set(&mut ceph, "key", "aes256k", |secret| {
+                        !is_admin(secret) && secret["entity"]["id"] != "k8s"
+                    });
+                    ceph["mon dump"]["auth_service_cipher"]["name"] = json!("aes256k");
+                    machine.write(JOURNAL, r#"{"live_swap": {}, "noout_owned": []}"#);
+                }
+                "--rotate-admin-key" => {
+                    set(&mut ceph, "pending_key", "aes256k", is_admin);
+                    machine.write(
+                        JOURNAL,
+                        r#"{"staged": {"client.admin": {}}, "client_refresh": {"client.admin": {}}}"#,
+                    );
+                }
+                "--confirm-all-clients-refreshed" => {
+                    set(&mut ceph, "key", "aes256k", is_admin);
+                    machine.write(
+                        JOURNAL,
+                        r#"{"staged": {}, "client_refresh": {"client.admin": {"cleared": 7}}}"#,
+                    );
+                }
+                "--restrict-ciphers" => {
+                    ceph["mon dump"]["auth_allowed_ciphers"] = json!([{"name": "aes256k"}])
+                }
+                _ => {}
+            }
+        }
+        Some(Ok(Output { code: Some(0), ..Output::default() }))
+    });
+    (fake, answers)
+}
+
+fn call(fake: &Fake, step: &str, is_check: bool) -> Map<String, Value> {
+    let args = json!({"cluster_name": "oracle", "step": step});
+    fields(called(run, &fake.node(), &checked(invocation(&MODULE, args), is_check)))
+}
+
+fn refusal(fake: &Fake, step: &str) -> String {
+    let result = call(fake, step, false);
+    assert!(result.contains_key("failed"), "{result:?}");
+    result["msg"].as_str().unwrap().to_owned()
+}
+
+/// The options of each call of the program.
+fn options(fake: &Fake) -> Vec<String> {
+    let begin = format!("{PROGRAM} --apply --assume-yes ");
+    fake.calls()
+        .iter()
+        .filter(|line| line.starts_with(PROGRAM))
+        .map(|line| line.replace(&begin, ""))
+        .collect()
+}
+
+#[test]
+fn each_step_is_done_once_in_its_turn_and_only_the_last_ends_a_key() {
+    let (fake, _) = cluster();
+    assert!(refusal(&fake, "clients").contains("the daemons go first"));
+    assert!(refusal(&fake, "clients-refreshed").contains("the daemons go first"));
+    for (step, next) in
+        [("daemons", "=clients,"), ("clients", "locks out"), ("clients-refreshed", "All keys are new")]
+    {
+        let before = options(&fake);
+        assert_eq!((&call(&fake, step, true)["changed"], options(&fake)), (&json!(true), before));
+        let done = call(&fake, step, false);
+        assert!(done["changed"] == true && done["next"].to_string().contains(next), "{done:?}");
+        assert_eq!(call(&fake, step, false)["changed"], false, "{step}");
+        if step == "daemons" {
+            assert!(refusal(&fake, "clients-refreshed").contains("client.admin has no new key yet"));
+        }
+        assert_eq!(staged(&fake.node()).unwrap().len(), usize::from(step == "clients"));
+    }
+    assert_eq!(
+        options(&fake),
+        [
+            "--rotate-cluster-keys",
+            "--rotate-all-storage-keys --rotate-admin-key",
+            "--confirm-all-clients-refreshed --restrict-ciphers"
+        ]
+    );
+}
+
+#[test]
+fn the_old_type_stays_while_a_client_of_others_has_it() {
+    let (fake, answers) = cluster();
+    let other = json!({"entity": {"type_str": "client", "id": "k8s"}, "auth": {"key": {"type_str": "aes"}}});
+    answers.lock().unwrap()["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap().push(other);
+    let last = ["daemons", "clients", "clients-refreshed"].map(|step| call(&fake, step, false));
+    assert_eq!(options(&fake)[2], "--confirm-all-clients-refreshed");
+    assert!(last[2]["next"].to_string().contains("No storage of this cluster uses client.k8s"));
+    // One of another Ceph is none of ours.
+    let storages = "rbd: far\n\tmonhost 10.0.0.9\n\tusername k8s\n";
+    fake.write("/etc/pve/storage.cfg", storages);
+    assert_eq!(call(&fake, "clients", true)["changed"], false);
+    fake.write("/etc/pve/storage.cfg", storages.replace("\tmonhost 10.0.0.9\n", ""));
+    assert!(call(&fake, "clients", true)["msg"].to_string().contains("give client.k8s a new key"));
+}
+
+#[test]
+fn a_busy_mount_is_named_and_keeps_the_old_key_valid() {
+    let (fake, _) = cluster();
+    for step in ["daemons", "clients"] {
+        call(&fake, step, false);
+    }
+    fake.write(JOURNAL, r#"{"client_refresh": {"client.admin": {}}, "mount_refresh": {"client.admin": {}}}"#);
+    let again = call(&fake, "clients", false);
+    assert!(again["next"][0].to_string().contains("eject its ISOs"), "{again:?}");
+    assert!(refusal(&fake, "clients-refreshed").contains("a CephFS is busy"));
+}
+
+#[test]
+fn an_exit_status_proves_nothing_and_a_failure_has_its_reason() {
+    let (fake, _) = cluster();
+    let line = format!("{PROGRAM} --apply --assume-yes --rotate-cluster-keys");
+    fake.answer(&line, 0, "INFO: This cluster is not ready for the migration yet\n");
+    assert!(refusal(&fake, "daemons").contains("did not replace the keys"));
+    fake.answer(&line, 1, "INFO: Collecting cluster info.\nFAIL: Restart these daemons first:\n  osd.2\n");
+    assert!(refusal(&fake, "daemons").contains("stops: FAIL: Restart these daemons first: | osd.2."));
+}
+
+#[test]
+fn a_run_that_was_cut_off_goes_on_though_it_has_left_a_daemon_stopped() {
+    let (fake, answers) = cluster();
+    answers.lock().unwrap()["health"]["checks"]["OSD_DOWN"] = json!({"summary": {"message": "1 osds down"}});
+    assert!(refusal(&fake, "daemons").contains("Ceph is not healthy: OSD_DOWN"));
+    for (journal, goes_on) in [
+        (r#"{"rotated": {"osd.1": 5}, "done": {"osd.1": 6}}"#, false),
+        (r#"{"noout_owned": [1]}"#, true),
+        (r#"{"previous_keys": {"osd.1": {"saved": 7}}, "done": {"osd.1": 6}}"#, true),
+        (r#"{"rotated": {"osd.1": 5}}"#, true),
+    ] {
+        fake.write(JOURNAL, journal);
+        assert_eq!(call(&fake, "daemons", false)["changed"], goes_on, "{journal}");
+    }
+    fake.write(JOURNAL, r#"{"previous_keys": {"osd.1": {"key": "AQsecret" x"#);
+    let damaged = refusal(&fake, "daemons");
+    assert!(damaged.contains("is damaged") && !damaged.contains("AQsecret"), "{damaged}");
+}
+
+#[test]
+fn nothing_runs_with_an_old_ceph_without_the_program_or_beside_a_restart() {
+    assert!(refusal(&member(18).0, "daemons").contains("They need Ceph 19.2.6 or 20.2.4"));
+    assert!(refusal(&member(20).0, "daemons").contains("needs pve-manager>=9.2.19"));
+    let (fake, answers) = cluster();
+    let lock = json!({"pve/ceph-bulk-restart/lock/cluster-osd": json!({"timestamp": u32::MAX}).to_string()});
+    answers.lock().unwrap()["config-key dump pve/ceph-bulk-restart/"] = lock;
+    assert!(refusal(&fake, "daemons").contains("Proxmox VE is restarting daemons of Ceph"));
+    assert!(options(&fake).is_empty());
+}

@@ -1,0 +1,218 @@
+//! The checks and the first turn of an upgrade of Ceph alone, over what Ceph 18 and 20 really answer.
+
+use fake::Fake;
+use fake::calling::{called, fields, invocation};
+use fake::ceph::Answers;
+use formats::finding::{Finding, fatal_lines};
+use host::Output;
+use serde_json::{Map, json};
+
+use super::*;
+use crate::modules::{pve_upgrade_ceph, pve_upgrade_info};
+
+const LIST: &str = "/etc/apt/sources.list";
+const STATUS: &str = "/var/lib/dpkg/status";
+
+fn install(fake: &Fake, manager: &str, ceph: &str) {
+    let entry =
+        |(name, version)| format!("Package: {name}\nStatus: install ok installed\nVersion: {version}\n\n");
+    fake.write(STATUS, [("pve-manager", manager), (PACKAGE, ceph)].map(entry).concat());
+    let name = release::name(packages::major(ceph).unwrap()).unwrap();
+    fake.write(LIST, format!("deb http://download.proxmox.com/debian/ceph-{name} trixie no-subscription\n"));
+    fake.write("/offered", format!("Inst ceph-common [{ceph}] (20.2.4-pve3 P [amd64])\n"));
+}
+
+/// With the daemons of a release. The new source would make the changes of `/offered`.
+fn member(release: u32) -> (Fake, Answers) {
+    let (fake, answers) = fake::ceph::member(release);
+    std::fs::remove_dir_all(fake.path("/etc/apt/sources.list.d")).unwrap();
+    install(&fake, "9.1.10", &format!("{release}.2.7"));
+    for question in ["osd ok-to-stop 0", "mon ok-to-stop pve1", "mds ok-to-stop pve1"] {
+        answers.lock().unwrap()[question] = json!(true);
+    }
+    fake.on(|machine, cmd| {
+        let line = cmd.line();
+        let numbers = |text: &str| {
+            Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).flat_map(str::parse::<u32>))
+        };
+        let is_older = line.contains("--compare-versions") && numbers(&cmd.args[1]) < numbers(&cmd.args[3]);
+        let is_new = line.contains("--simulate")
+            && (line.contains("rehearsal") || machine.read(LIST).contains("tentacle"));
+        let stdout = if is_new { machine.read("/offered") } else { String::new() };
+        let output = Output { code: Some(is_older.into()), stdout, ..Output::default() };
+        (["env", "apt-get", "dpkg"].contains(&&*cmd.program) || line.contains("try-reload"))
+            .then_some(Ok(output))
+    });
+    (fake, answers)
+}
+
+fn info(fake: &Fake, accept: &[&str]) -> Map<String, Value> {
+    let nodes = ["pve1", "pve2", "pve3"].map(|name| json!({"name": name, "address": "10.88.0.11"}));
+    let args =
+        json!({"cluster_name": "oracle", "to": 9, "ceph": "tentacle", "accept": accept, "nodes": nodes});
+    fields(called(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)))
+}
+
+fn refusals(fake: &Fake, accept: &[&str]) -> String {
+    let result = info(fake, accept);
+    let found: Vec<Finding> =
+        serde_json::from_value(result.get("checks").unwrap_or_else(|| panic!("{result:?}")).clone()).unwrap();
+    fatal_lines(&found).join("\n")
+}
+
+#[test]
+fn both_releases_are_understood() {
+    for release in fake::ceph::RELEASES {
+        let (fake, _) = member(release);
+        let (node, result) = (fake.node(), info(&fake, &[]));
+        assert_eq!([&result["ceph_release"], &result["ceph_newest"]], [&json!(release); 2], "{result:?}");
+        assert_eq!((&result["is_due"], refusals(&fake, &[])), (&json!(release < 20), String::new()));
+        for (kind, id) in [("mon", "pve1"), ("mgr", "pve1"), ("osd", "0"), ("mds", "pve1")] {
+            assert_eq!(release_of(&node, kind, id).unwrap(), release);
+        }
+        assert!(look::has_manager(&node).unwrap());
+        assert_eq!(filesystems(&node).unwrap()[0]["flags_state"]["allow_standby_replay"], true);
+    }
+}
+
+#[test]
+fn each_condition_of_a_release_is_checked_first() {
+    type Spoil = fn(&Fake, &mut Value);
+    let cases: [(&str, &str, Spoil); 11] = [
+        ("ceph-next", "no Ceph tentacle (20) for Proxmox VE 8", |fake, _| {
+            install(fake, "8.4.14", "19.2.3-pve3")
+        }),
+        ("ceph-next", "needs pve-manager>=9.1.4", |fake, _| install(fake, "9.0.11", "19.2.3-pve3")),
+        ("ceph-next", "needs ceph-common>=19.2.3-pve3", |fake, _| install(fake, "9.1.10", "19.2.3-pve2")),
+        ("ceph-next", "FileStore", |_, ceph| {
+            ceph["osd count-metadata osd_objectstore"]["filestore"] = json!(1)
+        }),
+        ("ceph-packages", "only 20.2.4 or later can follow 19.2.6", |fake, _| {
+            install(fake, "9.1.10", "19.2.6-pve1");
+            fake.write("/offered", "Inst ceph-common [19.2.6-pve1] (20.2.2-pve1 P [amd64])\n");
+        }),
+        ("ceph-packages", "apt would remove ceph-osd", |fake, _| {
+            fake.write("/offered", "Remv ceph-osd [18.2.7]\n")
+        }),
+        ("ceph-elsewhere", "daemons on nas", |_, ceph| ceph["node ls"]["osd"]["nas"] = json!([3])),
+        ("ceph-modules", "module zabbix", |_, ceph| {
+            ceph["mgr dump"]["modules"] = json!(["restful", "zabbix"])
+        }),
+        ("ceph-modules", "module restful", |_, ceph| {
+            ceph["mgr dump"] = json!({"modules": ["restful"], "services": {"restful": "https://pve1:8003/"}});
+        }),
+        ("ceph-min-size", "inactive", |fake, _| {
+            fake.answer(
+                "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 osd ok-to-stop 0",
+                16,
+                "8 PGs would be inactive",
+            );
+        }),
+        ("ceph-pauses", "no quorum", |fake, _| {
+            fake.answer(
+                "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 mon ok-to-stop pve1",
+                16,
+                "no quorum",
+            );
+        }),
+    ];
+    for (id, text, spoil) in cases {
+        let (fake, answers) = member(18);
+        spoil(&fake, &mut answers.lock().unwrap());
+        let found = refusals(&fake, &[]);
+        assert!(
+            found.starts_with(&format!("[ERROR {id}]")) && found.contains(text) && !found.contains('\n'),
+            "{found}"
+        );
+        assert_eq!(refusals(&fake, &[id]).is_empty(), !["ceph-next", "ceph-packages"].contains(&id), "{id}");
+        assert!(!fake.machine().read(LIST).contains("tentacle"));
+    }
+}
+
+fn turn(fake: &Fake, part: &str) -> Map<String, Value> {
+    let args = json!({"cluster_name": "oracle", "to": 20, "part": part, "timeout": 60});
+    fields(called(pve_upgrade_ceph::run, &fake.node(), &invocation(&pve_upgrade_ceph::MODULE, args)))
+}
+
+fn unit(fake: &Fake, state: &str) {
+    let show = "systemctl show --property=Id,ActiveState,UnitFileState ceph-mgr@pve1.service";
+    fake.answer(show, 0, &format!("ActiveState={state}\n"));
+    for line in
+        ["reset-failed ceph-mgr@pve1", "reset-failed ceph-mgr@pve1.service", "restart ceph-mgr@pve1.service"]
+    {
+        fake.answer(&format!("systemctl {line}"), 0, "");
+    }
+}
+
+#[test]
+fn a_module_that_is_gone_is_switched_off_before_any_package_comes() {
+    let (fake, answers) = member(18);
+    unit(&fake, "active");
+    answers.lock().unwrap()["mgr dump"]["modules"] = json!(["iostat", "restful"]);
+    answers.lock().unwrap()["mgr module disable restful"] = json!({});
+    assert_eq!(refusals(&fake, &[]), "");
+    let done = turn(&fake, "packages");
+    assert_eq!(done.get("changed"), Some(&json!(true)), "{done:?}");
+    let at = |text: &str| {
+        fake.calls().iter().position(|line| line.contains(text)).unwrap_or_else(|| panic!("{text}"))
+    };
+    assert!(at("disable restful") < at("--yes") && at("--yes") < at("try-reload-or-restart pvedaemon"));
+    assert!(fake.machine().read(LIST).contains("/ceph-tentacle trixie"));
+}
+
+#[test]
+fn a_manager_that_has_failed_is_started_and_one_that_was_stopped_is_not() {
+    for (state, is_due) in [("failed", true), ("inactive", false), ("active", false)] {
+        let (fake, _) = member(20);
+        unit(&fake, state);
+        assert_eq!(turn(&fake, "mgr").get("changed"), Some(&json!(is_due)), "{state}");
+        assert_eq!(fake.calls().contains(&"systemctl restart ceph-mgr@pve1.service".to_owned()), is_due);
+    }
+}
+
+#[test]
+fn a_manager_that_was_broken_before_holds_nobody_up() {
+    let (fake, answers) = member(20);
+    unit(&fake, "failed");
+    answers.lock().unwrap()["mgr metadata pve1"] = json!({});
+    assert_eq!(turn(&fake, "mgr").get("failed"), None);
+    answers.lock().unwrap()["mgr stat"]["available"] = json!(false);
+    assert!(turn(&fake, "mgr")["msg"].to_string().contains("no manager is at work"));
+}
+
+#[test]
+fn the_way_to_the_next_proxmox_has_the_same_checks() {
+    let (fake, _) = member(18);
+    install(&fake, "8.4.14", "18.2.7-pve1");
+    fake.write("/offered", "Inst ceph-common [18.2.7-pve1] (19.2.3-pve1~bpo12+1 P [amd64])\n");
+    let limit = Duration::from_secs(60);
+    let subject = checks::Subject { node: &fake.node(), to: 19, is_alone: false, nodes: &[], limit };
+    let found = fatal_lines(&formats::check::Selection::default().run(checks::CHECKS, &subject));
+    assert!(found.len() == 1 && found[0].starts_with("[ERROR ceph-elsewhere]"), "{found:?}");
+}
+
+#[test]
+fn a_client_gets_the_packages_too() {
+    let (fake, _) = member(18);
+    std::fs::remove_dir_all(fake.path("/var/lib/ceph")).unwrap();
+    assert_eq!((&info(&fake, &[])["ceph_release"], refusals(&fake, &[])), (&json!(18), String::new()));
+    assert_eq!([&turn(&fake, "mon")["changed"], &turn(&fake, "packages")["changed"]], [false, true]);
+    fake.write(LIST, "");
+    assert_eq!(info(&fake, &[])["msg"], "pve1 has no Ceph");
+}
+
+#[test]
+fn tentacle_is_answered_when_it_asks_back() {
+    let (fake, answers) = member(20);
+    let set = "ceph --conf /etc/pve/ceph.conf --connect-timeout 25 fs set files max_mds 2";
+    answers.lock().unwrap()["fs set files allow_standby_replay true"] = json!({});
+    answers.lock().unwrap()[format!("fs set files max_mds 2 {REALLY}")] = json!({});
+    fake.answer(set, 1, "no such file system");
+    assert!(set_filesystem(&fake.node(), "files", (2, true)).is_err());
+    fake.answer(
+        set,
+        1,
+        "One or more file system health warnings are present. To proceed, pass --yes-i-really-mean-it",
+    );
+    set_filesystem(&fake.node(), "files", (2, true)).unwrap();
+}
