@@ -9,7 +9,7 @@ use formats::storages::OwnCeph;
 use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;
 use serde_json::Value;
-use tools::{apt, apt_get, ceph, disks, services};
+use tools::{apt, apt_get, ceph, disks, pvesm, services};
 
 use super::did::Did;
 use super::look::{conf, installed, status};
@@ -23,15 +23,41 @@ use super::{
 const UP: Duration = Duration::from_secs(180);
 /// Each `ceph` starts Python, and takes the processor from the daemon that is awaited.
 const LOOK: Duration = Duration::from_secs(1);
+/// Managers report every two seconds.
+const REPORTED: Duration = Duration::from_secs(15);
+
 /// Makes it.
 pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let mut did = Did::default();
     for stage in STAGES {
         for step in stage(run.node, request)? {
             did.step(run, step.line(), |run| carry_out(run, request, &step))?;
+            match &step {
+                Step::Pool(WantedPool { name, storage: true, .. }) | Step::Storage(name) => {
+                    try_storage(run, name)
+                }
+                _ => {}
+            }
         }
     }
     Ok(did.into_result())
+}
+
+/// An older pve-storage takes the storage, and then can't read the key of a current Ceph.
+fn try_storage(run: &mut Run<'_>, name: &str) {
+    // A new pool has no figures until a manager has reported them.
+    let seen = run.deadline.within(run.node, REPORTED).wait(run.node, "it to be active", LOOK, || {
+        Ok(match pvesm::active(run.node, LISTS)?.contains_key(name) {
+            true => Progress::Done(()),
+            false => Progress::Pending("inactive".to_owned()),
+        })
+    });
+    if let Err(error) = seen {
+        run.warn(format!(
+            "the new storage {name} may not work ({error:#}): \"pvesm status\" says why. Where Proxmox VE is older than its Ceph, \
+             run sddc.pve.update"
+        ));
+    }
 }
 
 fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<String> {
@@ -67,7 +93,7 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
                 {
                     Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own}")])?))
                 }
-                None => Some(last_lines(&pveceph(run, &[kind, "create"])?)),
+                None => Some(create(run, kind)?),
             };
             let what = format!("the {} of {own} ({})", service.title(), output.unwrap_or_default());
             wait(run, &what, |status| has(status, *service, own))?;
@@ -83,7 +109,15 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
             let output = pveceph(run, &args)?;
             let left = pools(run.node, request)?;
             let is_left = left.iter().any(|one| matches!(one, Step::Settings(pool, _) if pool == name));
-            ensure!(!is_left, "Ceph refused it: {}", last_lines(&output));
+            let remedy = match changes.contains(&("size", "1".to_owned())) {
+                true => format!(
+                    ". One failed disk loses such a pool. If you mean it: \"ceph config set mon mon_allow_pool_size_one true\", \
+                     \"ceph osd pool set {name} size 1 {}\"",
+                    place::REALLY
+                ),
+                false => String::new(),
+            };
+            ensure!(!is_left, "Ceph refused it: {}{remedy}", last_lines(&output));
             Ok(String::new())
         }
         Step::Storage(name) => {
@@ -124,6 +158,17 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
             Ok(String::new())
         }
     }
+}
+
+/// Has `pveceph` make a daemon, and returns what it said. Proxmox VE believes in the monitor of a Ceph that was purged until that node's
+/// pvestatd has seen the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`), and makes no first one meanwhile.
+fn create(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
+    let what = "Proxmox VE to forget the monitors of the former Ceph (all nodes must be on)";
+    run.deadline.within(run.node, UP).wait(run.node, what, LOOK, || {
+        let said = last_lines(&pveceph(run, &[kind, "create"])?);
+        let is_stale = said.contains("despite configured monitors") && !ceph::is_used(run.node)?;
+        Ok(if is_stale { Progress::Pending(said) } else { Progress::Done(said) })
+    })
 }
 
 fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
@@ -266,7 +311,11 @@ fn make_pool(run: &mut Run<'_>, request: &Request, pool: &WantedPool) -> anyhow:
     let left = pools(run.node, request)?;
     let is_left = left.iter().any(|one| matches!(one, Step::Pool(other) if other.name == pool.name));
     ensure!(!is_left, "Ceph has no pool {}: {}", pool.name, last_lines(&output));
-    Ok(String::new())
+    // Also when Ceph has refused one of its settings.
+    match left.iter().find(|one| matches!(one, Step::Settings(name, _) if *name == pool.name)) {
+        Some(step) => carry_out(run, request, step),
+        None => Ok(String::new()),
+    }
 }
 
 pub(super) fn wait(run: &Run<'_>, what: &str, is_so: impl Fn(&Status) -> bool) -> anyhow::Result<()> {

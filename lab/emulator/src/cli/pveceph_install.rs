@@ -50,7 +50,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
         eprintln!(
             "Refusing to install tech-preview Ceph release 20.2 Tentacle without 'allow-experimental' parameter!"
         );
-        return 255;
+        return 25;
     }
     println!("update available package list");
     let updated = host.run(&["apt-get", "update", "-q"]);

@@ -260,9 +260,6 @@ fn every_day(scene: &Scene<'_>) -> Result<()> {
     play("update", "update", json!({}))?;
     becomes_healthy(&scene, nodes[0])?;
     same("objects", &written, &objects(&scene, nodes[2], "read")?)?;
-    if std::env::var_os("KEEP").is_some() {
-        return Ok(());
-    }
     scene.lab.down(false)
 }
 
@@ -278,10 +275,10 @@ fn has_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
     let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
     let names: BTreeSet<&str> = words.filter(|word| word.starts_with("ceph_")).collect();
     let api = "curl --silent http://127.0.0.1:9090/api/v1";
-    scene.until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_up"))?;
+    scene.until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
     let known = scene.sh(host, &format!("{api}/label/__name__/values"))?;
     let missing = Vec::from_iter(names.into_iter().filter(|name| !known.contains(&format!("\"{name}\""))));
     // A label, and what is there only after Ceph's first warning.
-    same("metrics that Ceph lacks", &vec!["ceph_daemon"], &missing)?;
+    same("metrics that Ceph lacks", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
     scene.until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
 }

@@ -294,15 +294,18 @@ fn encryption(&Subject { wanted, osds, .. }: &Subject<'_>) -> anyhow::Result<Fin
 fn short_pools(&Subject { short, hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(most) = short.values().max() else { return Finding::passed("") };
     let names = Vec::from_iter(short.keys().map(String::as_str)).join(", ");
+    // Ceph refuses a single copy.
+    let fewer = match hosts {
+        1 => String::new(),
+        _ => format!(
+            ", or afterwards run \"pveceph pool set POOL --size {hosts} --min_size 2\" for each that is not erasure coded"
+        ),
+    };
     Finding::failed(
         format!(
             "Ceph can't become healthy: {most} nodes must have OSDs for the copies of {names}, and {hosts} have"
         ),
-        format!(
-            "name disks of more nodes in pve_ceph_osds, or afterwards run \"pveceph pool set POOL --size {hosts} --min_size {}\" for each that is not \
-             erasure coded; until then update and upgrade refuse",
-            hosts.min(2)
-        ),
+        format!("name disks of more nodes in pve_ceph_osds{fewer}; until then update and upgrade refuse"),
     )
 }
 

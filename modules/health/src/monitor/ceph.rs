@@ -20,6 +20,8 @@ pub const PORT: u16 = 9283;
 const MARK: &str = "sddc_pve/monitoring";
 /// Where it listens. A manager's own setting goes before that of all of them.
 const ADDRESS: &str = "mgr/prometheus/server_addr";
+/// On by default since Reef. The alert CephPGImbalance reads counters.
+const WITHOUT_COUNTERS: &str = "mgr/prometheus/exclude_perf_counters";
 const LOOPBACK: &str = "127.0.0.1";
 
 /// Whether this node has a manager of Ceph.
@@ -36,7 +38,11 @@ pub fn is_right(node: &Node, clients: &[IpNet]) -> anyhow::Result<bool> {
     if !is_on(node)? {
         return Ok(false);
     }
-    Ok(!is_ours(node)? || settings(node)?.is_limited() && gate(node, clients)?.is_open(node)?)
+    if !is_ours(node)? {
+        return Ok(true);
+    }
+    let settings = settings(node)?;
+    Ok(settings.is_limited() && !settings.lacks_counters(node)? && gate(node, clients)?.is_open(node)?)
 }
 
 /// Switches it on, for all managers at once, and opens the gate of this node.
@@ -55,6 +61,9 @@ pub fn switch_on(node: &Node, clients: &[IpNet]) -> anyhow::Result<()> {
         }
         run_ceph(node, &["mgr", "module", "enable", MODULE])?;
     }
+    if settings.lacks_counters(node)? {
+        run_ceph(node, &["config", "set", "mgr", WITHOUT_COUNTERS, "false"])?;
+    }
     gate(node, clients)?.open(node)
 }
 
@@ -72,7 +81,11 @@ pub fn switch_off(node: &Node) -> anyhow::Result<()> {
         return Ok(());
     }
     run_ceph(node, &["mgr", "module", "disable", MODULE])?;
-    settings(node)?.forget_managers(node)?;
+    let settings = settings(node)?;
+    settings.forget_managers(node)?;
+    if settings.without_counters.as_deref() == Some("false") {
+        run_ceph(node, &["config", "rm", "mgr", WITHOUT_COUNTERS])?;
+    }
     run_ceph(node, &["config", "rm", "mgr", ADDRESS])?;
     run_ceph(node, &["config-key", "rm", MARK])
 }
@@ -82,16 +95,23 @@ fn gate<'a>(node: &Node, clients: &'a [IpNet]) -> anyhow::Result<Gate<'a>> {
     Ok(Gate { address, port: PORT, clients })
 }
 
-/// Where Ceph's store has the exporter listen.
+/// What Ceph's store says of the exporter: where it listens, and whether it leaves out the daemons' counters.
 struct Settings {
     of_all: Option<String>,
     /// Names of settings that single managers have.
     of_managers: Vec<String>,
+    without_counters: Option<String>,
 }
 
 impl Settings {
     fn is_limited(&self) -> bool {
         self.of_all.as_deref() == Some(LOOPBACK) && self.of_managers.is_empty()
+    }
+
+    /// What somebody has set stays, and a release without the setting fails to tell it.
+    fn lacks_counters(&self, node: &Node) -> anyhow::Result<bool> {
+        let ask = ceph::command(&["config", "get", "mgr", WITHOUT_COUNTERS], LIMIT);
+        Ok(self.without_counters.is_none() && node.run(&ask)?.stdout.trim() == "true")
     }
 
     fn forget_managers(&self, node: &Node) -> anyhow::Result<()> {
@@ -102,10 +122,11 @@ impl Settings {
 fn settings(node: &Node) -> anyhow::Result<Settings> {
     let output = ceph_output(node, &["config", "dump", "--format", "json"])?;
     let all: Value = serde_json::from_str(output.stdout.trim()).context("ceph config dump prints no JSON")?;
-    let mut settings = Settings { of_all: None, of_managers: Vec::new() };
+    let mut settings = Settings { of_all: None, of_managers: Vec::new(), without_counters: None };
     for entry in all.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
         match entry["name"].as_str() {
             Some(ADDRESS) => settings.of_all = entry["value"].as_str().map(str::to_owned),
+            Some(WITHOUT_COUNTERS) => settings.without_counters = entry["value"].as_str().map(str::to_owned),
             Some(name) if name.starts_with("mgr/prometheus/") && name.ends_with("/server_addr") => {
                 settings.of_managers.push(name.to_owned());
             }
@@ -141,6 +162,17 @@ fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn counters_are_missing_only_where_nobody_has_chosen_that() {
+        let (fake, answers) = fake::ceph::member(20);
+        let lacks = || settings(&fake.node()).unwrap().lacks_counters(&fake.node()).unwrap();
+        answers.lock().unwrap()[format!("config get mgr {WITHOUT_COUNTERS}")] = true.into();
+        assert!(lacks());
+        let chosen = serde_json::json!([{"section": "mgr", "name": WITHOUT_COUNTERS, "value": "true"}]);
+        answers.lock().unwrap()["config dump"] = chosen;
+        assert!(!lacks());
+    }
 
     #[test]
     fn both_releases_say_whether_their_exporter_is_on() {

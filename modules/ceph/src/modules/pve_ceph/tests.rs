@@ -294,3 +294,40 @@ fn a_release_that_is_named_is_installed_though_pveceph_calls_it_experimental() {
     call(&fake, json!({"cluster_name": "oracle", "repository": "manual", "version": "tentacle"}));
     assert!(fake.calls().iter().any(|line| line.ends_with("--version tentacle --allow-experimental 1")));
 }
+
+#[test]
+fn the_first_monitor_waits_until_proxmox_has_forgotten_those_of_a_former_ceph() {
+    let (fake, _) = node();
+    let mut refusals = 0..2;
+    fake.on(move |_, cmd| {
+        let stderr = "Could not connect to ceph cluster despite configured monitors\n".to_owned();
+        let is_early = cmd.line() == "pveceph mon create" && refusals.next().is_some();
+        is_early.then_some(Ok(Output { code: Some(255), stdout: String::new(), stderr }))
+    });
+    let result = call(&fake, all());
+    assert!(result.get("did").is_some_and(|did| did[2] == "make a monitor"), "{result:?}");
+}
+
+#[test]
+fn a_storage_that_proxmox_cannot_use_is_a_warning() {
+    for (state, warns) in [("active", false), ("inactive", true)] {
+        let (fake, _) = node();
+        fake.answer("pvesm status", 0, &format!("vm rbd {state} 9 0 9 0.00%\n"));
+        let result = Value::from(call(&fake, all())).to_string();
+        assert_eq!(result.contains("the new storage vm may not work"), warns, "{result}");
+    }
+}
+
+#[test]
+fn a_new_pool_whose_size_ceph_refuses_is_no_success() {
+    let (fake, ceph) = node();
+    fake.on(move |_, cmd| {
+        cmd.line().starts_with("pveceph pool ").then(|| {
+            ceph.lock().unwrap().pools = vec![json!({"pool_name": "vm", "size": 3, "min_size": 1})];
+            let stderr = "configuring pool size as 1 is disabled by default.\n".to_owned();
+            Ok(Output { code: Some(0), stdout: String::new(), stderr })
+        })
+    });
+    let msg = call(&fake, all())["msg"].to_string();
+    assert!(msg.contains("disabled by default") && msg.contains("mon_allow_pool_size_one"), "{msg}");
+}

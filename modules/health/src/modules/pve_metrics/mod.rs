@@ -170,6 +170,8 @@ mod tests {
                     }).collect();
                     Some((0, json!(all).to_string()))
                 }
+                // As Quincy, which has no such setting.
+                ["config", "get", ..] => Some((2, String::new())),
                 ["config", "set", "mgr", name, value] => {
                     self.settings.insert((*name).to_owned(), (*value).to_owned());
                     done
