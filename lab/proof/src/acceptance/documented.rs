@@ -165,6 +165,11 @@ const CHANGES: &[Line] = &[
 /// Lines that another scenario plays, and which: it has more to them than a command.
 #[cfg(test)]
 const ELSEWHERE: &[(&str, &str)] = &[
+    ("ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle --check", "ceph-next"),
+    ("ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle", "ceph-next"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=daemons", "ceph-next"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=clients", "ceph-next"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=clients-refreshed", "ceph-next"),
     ("ansible-playbook sddc.pve.inventory", "packages"),
     ("ansible-playbook sddc.pve.inventory -e pve_from=10.10.1.21", "links"),
     ("ansible-playbook -i hosts.ini sddc.pve.links --check --diff", "links"),
@@ -246,6 +251,11 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
         "Ceph is not healthy",
         "ansible-playbook -i hosts.ini sddc.pve.check",
         &["ceph-faults", "ceph-disk-died"],
+    ),
+    (
+        "Ceph shows `HEALTH_ERR` with `AUTH_INSECURE_…`",
+        "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=daemons",
+        &["ceph-next"],
     ),
     (
         "a disk of Ceph died",

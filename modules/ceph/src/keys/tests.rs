@@ -162,7 +162,7 @@ fn a_run_that_was_cut_off_goes_on_though_it_has_left_a_daemon_stopped() {
         (r#"{"rotated": {"osd.1": 5}}"#, true),
     ] {
         fake.write(JOURNAL, journal);
-        assert_eq!(call(&fake, "daemons", false)["changed"], goes_on, "{journal}");
+        assert_eq!(!call(&fake, "daemons", false).contains_key("failed"), goes_on, "{journal}");
     }
     fake.write(JOURNAL, r#"{"previous_keys": {"osd.1": {"key": "AQsecret" x"#);
     let damaged = refusal(&fake, "daemons");
