@@ -65,8 +65,7 @@ argument_specs:
         description: Id of the cluster's Ceph, as C(ceph fsid) prints it. Removes all of Ceph, B(with its data).
       pve_ceph_keys:
         type: str
-        choices: ["", daemons, clients, clients-refreshed]
-        default: ""
+        choices: [daemons, clients, clients-refreshed]
         description: >-
           A step in replacing the keys that Ceph calls insecure, see M(sddc.pve.pve_ceph_keys). The run then does nothing else.
           V(clients-refreshed) B(locks out each client that still has its old key).

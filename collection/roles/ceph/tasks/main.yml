@@ -37,8 +37,8 @@
 
 - name: Replace old keys
   ansible.builtin.include_tasks: keys.yml
-  when: pve_ceph_destroy | length == 0 and pve_ceph_keys | length > 0
+  when: pve_ceph_destroy | length == 0 and pve_ceph_keys is defined
 
 - name: Set up Ceph on the nodes
   ansible.builtin.include_tasks: converge.yml
-  when: pve_ceph_destroy | length == 0 and pve_ceph_keys | length == 0
+  when: pve_ceph_destroy | length == 0 and pve_ceph_keys is not defined

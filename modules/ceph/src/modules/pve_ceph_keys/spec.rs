@@ -16,12 +16,14 @@ use crate::keys::Step;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
+    /// The step, in this order. The last one B(locks out each client that still has its old key).
+    ///
     /// V(daemons) replaces the keys that only the cluster itself uses. Monitors restart in turn, and no client notices.
     ///
     /// V(clients) gives C(client.admin) and the users of Proxmox VE's storages a new key beside the old one.
     ///
-    /// V(clients-refreshed) is your word that every client uses its new key. B(One that does not is locked out), perhaps only
-    /// when it next connects.
+    /// V(clients-refreshed) is your word that every client uses its new key. One that does not may fail only when it
+    /// next connects.
     #[option(choices = ["daemons", "clients", "clients-refreshed"])]
     pub step: Step,
     #[option(like = AUDIT)]
