@@ -19,6 +19,15 @@ typed 'ceph daemon {} ops' {}="osd.$id"; says num_ops
 typed 'ceph df'; says 'RAW STORAGE'
 typed 'ceph crash ls'
 typed 'ceph crash archive-all'
+typed 'ceph osd metadata'; says osd_objectstore
+typed 'pvesm status'; says 'ceph-vm +rbd +active'
+ceph config-key set pve/ceph-bulk-restart/lock/typed '{}'
+typed 'ceph config-key rm {}' {}=pve/ceph-bulk-restart/lock/typed; [ "$(ceph config-key dump pve/)" = '{}' ]
+
+ceph osd pool create typed 1
+typed 'pveceph pool set POOL --size {} --min_size 2' POOL=typed {}=2; [ "$(ceph osd pool get typed size)" = 'size: 2' ]
+typed 'ceph config set mon mon_allow_pool_size_one true'
+typed 'ceph osd pool set {} size 1 {}' {}=typed {}=--yes-i-really-mean-it; [ "$(ceph osd pool get typed size)" = 'size: 1' ]
 
 ceph osd set noout
 await 'ceph health detail | grep -q OSDMAP_FLAGS'

@@ -165,9 +165,9 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
 fn create(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
     let what = "Proxmox VE to forget the monitors of the former Ceph (all nodes must be on)";
     run.deadline.within(run.node, UP).wait(run.node, what, LOOK, || {
-        let said = last_lines(&pveceph(run, &[kind, "create"])?);
-        let is_stale = said.contains("despite configured monitors") && !ceph::is_used(run.node)?;
-        Ok(if is_stale { Progress::Pending(said) } else { Progress::Done(said) })
+        let message = last_lines(&pveceph(run, &[kind, "create"])?);
+        let is_stale = message.contains("despite configured monitors") && !ceph::is_used(run.node)?;
+        Ok(if is_stale { Progress::Pending(message) } else { Progress::Done(message) })
     })
 }
 

@@ -196,7 +196,7 @@ fn a_systemd_that_does_not_answer_ends_no_wait() {
 }
 
 #[test]
-fn an_operation_is_not_taken_for_dead_while_systemd_starts_anew() {
+fn an_operation_is_not_taken_for_dead_while_systemd_restarts() {
     let (fake, lines) = with_units(|_| {}, "");
     unended_join(&fake);
     fake.write(&format!("/run/systemd/transient/{UNIT}"), "");

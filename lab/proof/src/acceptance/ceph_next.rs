@@ -25,7 +25,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "ceph-20",
-        what: "ceph, check, report, monitoring, maintenance and update are right on Ceph 20; too few nodes are told so at once",
+        what: "ceph, check, report, monitoring, maintenance and update are right on Ceph 20; too few nodes are reported at once",
         run: every_day,
     },
 ];
@@ -133,7 +133,7 @@ fn upgraded(scene: &Scene<'_>) -> Result<()> {
 
     scene.lab.write(client, "/root/client.py", CLIENT)?;
     scene.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
-    // Managers start anew with a new monitor. This one has used up its starts then.
+    // Managers restart with a new monitor. This one has used up its starts then.
     let unit = "/etc/systemd/system/ceph-mgr@.service.d";
     scene.sh(
         first,

@@ -60,7 +60,7 @@ impl Keys {
             ..Self::default()
         };
         let dump = ceph_json(node, &["auth", "dump-keys"])?;
-        for secret in dump["data"]["secrets"].as_array().context("ceph auth dump-keys lists no keys")? {
+        for secret in dump["data"]["secrets"].as_array().context("Ceph lists no keys")? {
             let text = |key: &str| secret["entity"][key].as_str().unwrap_or_default();
             let name = format!("{}.{}", text("type_str"), text("id"));
             if secret["auth"]["key"]["type_str"] != OLD

@@ -618,32 +618,32 @@ fn small(count: u8, osds: u32) -> Wanted {
 
 #[test]
 fn pools_that_can_never_become_healthy_are_named_and_not_waited_for() {
-    let told = |wanted: &Wanted| {
+    let reported = |wanted: &Wanted| {
         let plan = plan(wanted);
         let found = plan.checks.iter().find(|found| found.id == "ceph-short-pools").unwrap();
         (found.finding.clone(), plan.out_of_reach, fatal_lines(&plan.checks).concat())
     };
-    let (finding, out_of_reach, refusal) = told(&small(2, 2));
+    let (finding, out_of_reach, refusal) = reported(&small(2, 2));
     assert_eq!(
         finding,
         "Ceph can't become healthy: 3 nodes must have OSDs for the copies of .mgr, and 2 have"
     );
     assert_eq!((out_of_reach, refusal.as_str()), (vec!["ceph-copies"], ""));
-    assert_eq!(told(&small(1, 3)).1, ["ceph-copies", "ceph-data"]);
+    assert_eq!(reported(&small(1, 3)).1, ["ceph-copies", "ceph-data"]);
     // With fewer OSDs than copies the managers make no pool.
-    assert!(told(&small(2, 1)).1.is_empty() && told(&small(3, 2)).1.is_empty());
+    assert!(reported(&small(2, 1)).1.is_empty() && reported(&small(3, 2)).1.is_empty());
 
-    let mut mended = small(2, 2);
-    facts(&mut mended, 0).own_copies.insert(".mgr".to_owned(), 2);
-    assert!(told(&mended).1.is_empty());
-    facts(&mut mended, 0).copies.insert("theirs".to_owned(), 3);
-    assert!(told(&mended).0.contains("copies of theirs,"));
+    let mut repaired = small(2, 2);
+    facts(&mut repaired, 0).own_copies.insert(".mgr".to_owned(), 2);
+    assert!(reported(&repaired).1.is_empty());
+    facts(&mut repaired, 0).copies.insert("theirs".to_owned(), 3);
+    assert!(reported(&repaired).0.contains("copies of theirs,"));
     let mut by_default = small(2, 2);
     facts(&mut by_default, 0).default_copies =
         formats::ceph::default_copies("[global]\n\tosd pool default size = 2\n");
-    assert!(told(&by_default).1.is_empty());
+    assert!(reported(&by_default).1.is_empty());
 
-    let with_files = |count| told(&Wanted { filesystem: Some("files".to_owned()), ..small(count, 1) });
+    let with_files = |count| reported(&Wanted { filesystem: Some("files".to_owned()), ..small(count, 1) });
     assert!(with_files(2).0.contains("files_data, files_metadata") && with_files(2).2.is_empty());
     assert!(with_files(1).2.contains("[ERROR ceph-hosts] pool files_data needs 3 copies"));
 }

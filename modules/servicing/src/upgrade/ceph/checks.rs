@@ -105,7 +105,7 @@ fn is_reached(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match way.iter().find(|release| !release.has_filestore) {
         Some(release) if is_here(node)? && look::filestores(node)? > 0 => Finding::failed(
             format!("Ceph {} can't run OSDs with FileStore", title(release.number)),
-            "\"ceph osd metadata\" shows them: make each anew, as sddc.pve.ceph -e pve_ceph_replace=ID does",
+            "\"ceph osd metadata\" shows them: replace each, as sddc.pve.ceph -e pve_ceph_replace=ID does",
         ),
         _ => Finding::passed(""),
     }
