@@ -169,6 +169,9 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
         )));
     }
     host.run(&["systemctl", "stop", "ceph.target"]);
+    if there("mon") {
+        host.write(super::monitor::PURGED, b"", 0o644)?;
+    }
     for kind in ["mon", "mgr", "mds"] {
         for entry in fs::read_dir(host.path(&format!("/var/lib/ceph/{kind}"))).into_iter().flatten().flatten()
         {

@@ -14,6 +14,8 @@ use crate::host::Host;
 use crate::tasks::Task;
 
 pub const CREATE: [Param; 2] = [optional("monid", Kind::Text), optional("mon-address", Kind::Address)];
+/// PVE believes in a purged monitor until pvestatd has seen the next ceph.conf. Here it does so for one attempt.
+pub(super) const PURGED: &str = "/var/lib/pve-lab/shared/purged-monitor";
 const MAP: &str = "/tmp/monmap";
 /// Tries to reach the first monitor, of five seconds each.
 const FIRST_TRIES: u32 = 12;
@@ -31,7 +33,10 @@ pub fn create(request: &Request<'_>, id: &str) -> Answer {
     let conf = CephConf::load(host);
     let known = match monitors::send_all(host, &[json!({"prefix": "mon dump"})]) {
         Ok(answers) => answers.first().map(|answer| answer.json()).unwrap_or_default(),
-        Err(_) if !conf.mon_hosts().is_empty() => {
+        Err(_) if !conf.mon_hosts().is_empty() || host.exists(PURGED) => {
+            if host.exists(PURGED) {
+                host.remove(PURGED)?;
+            }
             return Err(ApiError::die("Could not connect to ceph cluster despite configured monitors\n"));
         }
         Err(silence) => {

@@ -132,10 +132,15 @@ fn ends(scene: &Scene<'_>) -> Result<()> {
     refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
     let wrong = scene.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
     refused(&wrong, &["ceph-fsid"])?;
-    let fsid = scene.sh(nodes[0], "ceph fsid")?;
-    scene.play("ceph.yml", "destroy").args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()?;
+    let destroy = |label: &str| {
+        let fsid = scene.sh(nodes[0], "ceph fsid")?;
+        scene.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()
+    };
+    destroy("destroy")?;
+    scene.play("ceph.yml", "next").args(["-e", &wanted(&nodes)]).succeed()?;
+    destroy("destroy-next")?;
     let predicted = scene.play("ceph.yml", "free").args(["--check"]).succeed()?;
-    for node in nodes {
+    for &node in &nodes {
         ensure!(!scene.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} has a ceph.conf");
         let free = |number| predicted.output.contains(&format!("- {}", disk(node, number)));
         ensure!(free(1), "disk 1 of {node} can't be used again:\n{}", predicted.output);
