@@ -83,6 +83,7 @@ impl Host {
     /// Writes a temporary file beside the target and renames it over: as PVE's file_set_contents does.
     pub fn write(&self, path: &str, content: &[u8], mode: u32) -> io::Result<()> {
         self.faults.check_write(path)?;
+        self.check_mounted(path)?;
         let target = self.path(path);
         let temporary = PathBuf::from(format!("{}.tmp.{}", target.display(), std::process::id()));
         let mut file =
@@ -102,7 +103,7 @@ impl Host {
         done
     }
 
-    /// PVE's tools make no folder where pmxcfs is to be mounted (PVE/Cluster.pm: check_cfs_is_mounted).
+    /// PVE's tools make nothing where pmxcfs is to be mounted (PVE/Cluster.pm: check_cfs_is_mounted).
     fn check_mounted(&self, path: &str) -> io::Result<()> {
         if path.starts_with("/etc/pve/") && !self.path("/etc/pve/local").is_symlink() {
             return Err(io::Error::other("pve configuration filesystem (pmxcfs) not mounted"));
@@ -140,12 +141,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_folder_is_made_where_pmxcfs_is_to_be_mounted() {
+    fn nothing_is_made_where_pmxcfs_is_to_be_mounted() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::new(root.path(), Arc::new(crate::system::RealSystem));
         let mount_point = root.path().join("etc/pve");
         fs::create_dir_all(&mount_point).unwrap();
         assert!(host.create_dir("/etc/pve/priv", 0o700).unwrap_err().to_string().ends_with("not mounted"));
+        assert!(host.write("/etc/pve/vzdump.cron", b"", 0o640).is_err());
+        assert_eq!(fs::read_dir(&mount_point).unwrap().count(), 0);
         std::os::unix::fs::symlink("nodes/pve1", mount_point.join("local")).unwrap();
         host.create_dir("/etc/pve/priv", 0o700).unwrap();
     }

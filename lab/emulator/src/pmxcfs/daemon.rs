@@ -1,12 +1,15 @@
 //! The process `pmxcfs`: options, the mount, the daemon in the background, and its end.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Seek, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption, Session, SessionACL};
+use nix::fcntl::{Flock, FlockArg};
 use nix::mount::{MntFlags, umount2};
 use signal_hook::consts::{SIGINT, SIGTERM};
 
@@ -17,6 +20,7 @@ use crate::delays::Step;
 use crate::host::Host;
 
 const MOUNT_POINT: &str = "/etc/pve";
+const LOCK_FILE: &str = "/var/lib/pve-cluster/.pmxcfs.lockfile";
 const PID_FILE: &str = "/run/pve-cluster.pid";
 
 /// `pmxcfs [-f] [-l] [-d]`.
@@ -81,6 +85,8 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
         )
     })?;
     eprintln!("[main] notice: resolved node name '{nodename}' to '{address}' for default node IP address");
+    std::fs::create_dir_all(host.path("/var/lib/pve-cluster"))?;
+    let _alone = lock(&host, Duration::from_secs(1))?;
     let mount_point = host.path(MOUNT_POINT);
     detach_stale(&mount_point);
     std::fs::create_dir_all(&mount_point)?;
@@ -90,7 +96,6 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
         );
         anyhow::bail!("fuse_mount error: File exists");
     }
-    std::fs::create_dir_all(host.path("/var/lib/pve-cluster"))?;
     let cfs = Arc::new(Cfs::start(host.clone(), &address, force_local)?);
     if force_local && cfs.view().tree.content("corosync.conf").is_some() {
         eprintln!("[main] notice: forcing local mode (although corosync.conf exists)");
@@ -108,6 +113,21 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
     detach_stale(&mount_point);
     let _ = host.remove(PID_FILE);
     Ok(())
+}
+
+/// A second pmxcfs waits ten pauses for the first one to end, and touches nothing meanwhile (pmxcfs.c, `main`).
+fn lock(host: &Host, pause: Duration) -> anyhow::Result<Flock<File>> {
+    for attempt in 0..=10 {
+        let file = OpenOptions::new().append(true).create(true).mode(0o600).open(host.path(LOCK_FILE))?;
+        if let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) {
+            return Ok(lock);
+        }
+        if attempt == 0 {
+            eprintln!("[main] notice: unable to acquire pmxcfs lock - trying again");
+        }
+        std::thread::sleep(pause);
+    }
+    anyhow::bail!("unable to acquire pmxcfs lock: Resource temporarily unavailable")
 }
 
 /// Mounts as the genuine one does; see the golden transcript 40/mount.
@@ -131,7 +151,7 @@ fn wait_for_end(session: &BackgroundSession) -> anyhow::Result<()> {
         if signals.pending().next().is_some() || session.guard.is_finished() {
             return Ok(());
         }
-        std::thread::sleep(std::time::Duration::from_millis(50));
+        std::thread::sleep(Duration::from_millis(50));
     }
 }
 
@@ -141,5 +161,21 @@ fn detach_stale(mount_point: &Path) {
         if umount2(mount_point, MntFlags::MNT_DETACH).is_err() {
             break;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_pmxcfs_starts_only_when_the_first_has_ended() {
+        let root = tempfile::tempdir().unwrap();
+        let host = Host::new(root.path(), Arc::new(crate::system::RealSystem));
+        std::fs::create_dir_all(host.path("/var/lib/pve-cluster")).unwrap();
+        let first = lock(&host, Duration::ZERO).unwrap();
+        assert!(lock(&host, Duration::ZERO).unwrap_err().to_string().starts_with("unable to acquire"));
+        drop(first);
+        lock(&host, Duration::from_secs(1)).unwrap();
     }
 }
