@@ -51,6 +51,8 @@ pub struct Route {
     pub via: Option<IpAddr>,
     /// The link.
     pub link: String,
+    /// Of two to one destination, that with the lower one counts.
+    pub metric: u64,
     /// Whether a router has advertised it, and will again.
     pub is_advertised: bool,
 }
@@ -182,6 +184,7 @@ fn route(listed: &Value, default: &str) -> Option<Route> {
         to,
         via: parsed(&hop["gateway"]),
         link: text(&hop["dev"])?,
+        metric: listed["metric"].as_u64().unwrap_or(0),
         is_advertised: listed["protocol"] == "ra",
     })
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Interface, Interfaces, STAGED};
+use formats::interfaces::{self, Interface, Interfaces, STAGED};
 use host::Node;
 use ipnet::IpNet;
 use observe::gather::is_ha_active;
@@ -13,7 +13,7 @@ use tools::links::{self, Link};
 use tools::{cfgtool, guests, names, packages};
 
 use super::numbers::is_without_ports;
-use super::{Change, files, load, plan};
+use super::{Change, files, load, needs, plan};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -65,7 +65,47 @@ pub(super) fn ensure_harmless(node: &Node, change: &Change, links: &[Link]) -> a
         }
     }
     keeps_addresses(node, &own, change)?;
+    keeps_default_routes(node, change)?;
     keeps_networks(node, change)
+}
+
+/// ifupdown2 replaces a default route of the same metric, also one that is from DHCP or from a line of a person's.
+fn keeps_default_routes(node: &Node, change: &Change) -> anyhow::Result<()> {
+    let Change { before, after, touched, .. } = change;
+    // The kernel's metric where none is given.
+    for (family, usual) in [(0, 0), (1, 1024)] {
+        let has_gateway = |file: &Interfaces, name: &str| {
+            file.all.get(name).is_some_and(|one| one.gateways[family].is_some())
+        };
+        let count = |file: &Interfaces| file.all.keys().filter(|name| has_gateway(file, name)).count();
+        let stays = |link: &String| {
+            !touched.contains(link)
+                || after
+                    .all
+                    .get(link)
+                    .is_some_and(|one| one.methods[family].is_some() || !one.addresses[family].is_empty())
+        };
+        for name in touched.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
+            let (new, metric) = (&after.all[name], u64::from(needs::metric(&after.all[name])));
+            let is_replaced = |route: &links::Route| {
+                route.to.prefix_len() == 0
+                    && interfaces::family(route.to.addr()) == family
+                    && route.metric == if metric == 0 { usual } else { metric }
+                    && route.link != *name
+                    && !has_gateway(before, &route.link)
+                    && stays(&route.link)
+            };
+            if let Some(route) =
+                links::routes(node)?.into_iter().find(is_replaced).filter(|_| new.option("vrf").is_none())
+            {
+                bail!(
+                    "the gateway of {name} would replace the default route over {}: give {name} routes instead",
+                    route.link
+                );
+            }
+        }
+    }
+    Ok(())
 }
 
 /// A guest of this node that has the bridge, running or not.

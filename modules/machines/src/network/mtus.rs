@@ -59,7 +59,11 @@ pub(super) fn fit(
     for (upper, _) in file.all.iter().filter(|(_, one)| !one.is_of_ovs()) {
         for lower in file.lower(upper) {
             let pair = |file: &Interfaces| (effective(file, upper), effective(file, lower));
-            let (above, below) = pair(file);
+            let (above, written) = pair(file);
+            let is_new_member = file.holder(lower) == Some(upper) && before.holder(lower) != Some(upper);
+            let below = of_card(file, lower, links)
+                .filter(|_| is_new_member)
+                .map_or(written, |live| live.min(written));
             ensure!(
                 above <= below || before.lower(upper).contains(&lower) && pair(before) == (above, below),
                 "the MTU {below} of {lower} does not suit the MTU {above} of {upper}, which is built on it: give both an mtu"

@@ -63,7 +63,7 @@ pub(super) fn take_over_members(
 }
 
 /// Gives the interfaces what is wanted for them.
-pub(super) fn number(file: &mut Interfaces, wanted: &[Wanted]) -> anyhow::Result<()> {
+pub(super) fn number(file: &mut Interfaces, before: &Interfaces, wanted: &[Wanted]) -> anyhow::Result<()> {
     let present = || wanted.iter().filter(|one| one.state == State::Present);
     for one in present() {
         let name = &one.name;
@@ -76,7 +76,7 @@ pub(super) fn number(file: &mut Interfaces, wanted: &[Wanted]) -> anyhow::Result
             }
             let owners = file.all.iter().filter(|(_, other)| other.has(address.addr()));
             for from in owners.map(|(from, _)| from.clone()).collect::<Vec<_>>() {
-                if !moves(file, address, &from, name, wanted)? {
+                if !moves(file, before, address, [&from, name], wanted)? {
                     continue;
                 }
                 let left = &mut file.entry(&from).addresses[family(address.addr())];
@@ -94,8 +94,15 @@ pub(super) fn number(file: &mut Interfaces, wanted: &[Wanted]) -> anyhow::Result
 }
 
 /// Whether an address leaves the interface that has it, or both are to have it.
-fn moves(file: &Interfaces, address: IpNet, from: &str, to: &str, wanted: &[Wanted]) -> anyhow::Result<bool> {
-    if let Some(named) = wanted.iter().find(|one| one.name == from) {
+fn moves(
+    file: &Interfaces,
+    before: &Interfaces,
+    address: IpNet,
+    [from, to]: [&str; 2],
+    wanted: &[Wanted],
+) -> anyhow::Result<bool> {
+    let named = wanted.iter().find(|one| one.name == from);
+    if let Some(named) = named {
         if named.gives_up(address.addr())? {
             return Ok(true);
         }
@@ -105,16 +112,19 @@ fn moves(file: &Interfaces, address: IpNet, from: &str, to: &str, wanted: &[Want
     }
     let [lower, other] = [without_alias(from), to].map(|name| [file.below(name), vec![name]].concat());
     let has_same_cable = lower.iter().any(|one| other.contains(one));
-    let is_alike = file.all[from].addresses.iter().flatten().any(|own| *own == address);
+    let is_stacked = lower.contains(&to) || other.contains(&without_alias(from));
+    // It has just come up from a new port or slave.
+    let is_passing = !before.all.get(from).is_some_and(|old| old.has(address.addr()));
+    let may_move = is_stacked || has_same_cable && (is_passing || named.is_some());
     // As hosters route the guests' addresses, and as links without a network of their own are numbered.
     let is_repeated = is_without_ports(file, to) || address.prefix_len() == address.max_prefix_len();
     ensure!(
-        has_same_cable || is_repeated,
+        may_move || is_repeated,
         "{from} has the address {}, which is given to {to}: name {from} too, with that address if both are to have it, or \
          with \"addresses: []\" to move it",
         address.addr()
     );
-    Ok(has_same_cable && (is_alike || !is_repeated))
+    Ok(may_move && (is_passing || !is_repeated))
 }
 
 /// Whether it is a bridge for guests alone.
@@ -124,6 +134,15 @@ pub(super) fn is_without_ports(file: &Interfaces, name: &str) -> bool {
 
 fn given_gateway(wanted: &[Wanted], name: &str, family: usize) -> anyhow::Result<Option<Option<IpAddr>>> {
     wanted.iter().find(|one| one.name == name).map_or(Ok(None), |one| Ok(one.gateways()?[family]))
+}
+
+/// ip(8) takes any beginning of an object's name, as in `ip r add`.
+fn is_short_command(line: &str) -> bool {
+    let mut words = line.split_whitespace().skip_while(|word| word.rsplit('/').next() != Some("ip")).skip(1);
+    let object = words.find(|word| !word.starts_with('-'));
+    object.is_some_and(|object| {
+        ["address", "route", "rule", "neighbour"].iter().any(|whole| whole.starts_with(object))
+    })
 }
 
 /// Moves the addresses of a family, with all that depends on them.
@@ -142,6 +161,7 @@ fn hand_over(
     let is_about_addresses = |line: &String| {
         // An alias goes with its addresses.
         without_alias(from) != from
+            || is_short_command(line)
             || !line.contains(" link set ")
                 && line.split_whitespace().any(|word| OF_ADDRESSES.contains(&word))
     };

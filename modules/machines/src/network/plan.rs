@@ -54,7 +54,7 @@ pub(super) fn plan(before: &Interfaces, wanted: &[Wanted], links: &[Link]) -> an
     for one in &present {
         numbers::take_over_members(&mut after, before, &one.name, &wanted, links)?;
     }
-    numbers::number(&mut after, &wanted)?;
+    numbers::number(&mut after, before, &wanted)?;
     for one in &absent {
         remove(&mut after, before, &one.name, &absent, links)?;
     }

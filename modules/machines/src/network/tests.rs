@@ -153,6 +153,36 @@ fn cards_share_an_address_or_pass_it_on_only_if_both_are_named() {
 }
 
 #[test]
+fn vlans_of_one_card_take_no_address_from_each_other() {
+    let first = |length: u8| format!("auto eno2.10\niface eno2.10 inet static\n address 10.0.0.1/{length}\n");
+    let second = |name: &str, length: u8| json!([{"name": name, "address": format!("10.0.0.1/{length}")}]);
+    assert_refused(&first(24), second("eno2.20", 24), "name eno2.10 too");
+    for name in ["eno2.20", "eno2"] {
+        assert!(planned(&first(32), second(name, 32), None).unwrap().contains(&first(32)));
+    }
+}
+
+#[test]
+fn short_commands_move_with_the_addresses() {
+    let lines =
+        ["up ip r add 10.9.0.0/16 via 10.88.0.1 dev eno1", "up /sbin/ip -4 a add 192.0.2.7/32 dev eno1"];
+    let text = format!("{ROUTED} {}\n up ip l set eno1 promisc on\n", lines.join("\n "));
+    let bridge = stanza(&text, json!([{"name": "vmbr0", "ports": ["eno1"]}]), "vmbr0");
+    assert!(
+        lines.iter().all(|line| bridge.contains(&line.replace("eno1", "vmbr0")))
+            && !bridge.contains("promisc"),
+        "{bridge}"
+    );
+}
+
+#[test]
+fn vlans_that_a_bridge_has_may_be_named_though_proxmox_ve_would_not_write_them() {
+    let text =
+        INSTALLED.replace("\tbridge-ports", "\tbridge-vlan-aware yes\n\tbridge-vids 1-4094\n\tbridge-ports");
+    assert_eq!(planned(&text, json!([{"name": "vmbr0", "vlans": ["1-4094"]}]), None).unwrap(), text);
+}
+
+#[test]
 fn a_gateway_takes_no_other_away() {
     let changed = planned(UPLINKS, json!([{"name": "eno1", "gateway": "10.88.0.2"}]), None).unwrap();
     assert_eq!(changed, UPLINKS.replace("10.88.0.1\n", "10.88.0.2\n"));
@@ -223,6 +253,10 @@ fn a_bridge_with_a_larger_mtu_than_its_port_is_refused() {
     ] {
         assert_refused(&text, json!([wanted]), "does not suit the MTU 1500 of vmbr");
     }
+    let from_dhcp = links_of(&format!("{INSTALLED}auto eno2\niface eno2 inet manual\n mtu 1450\n"));
+    let error =
+        planned_on(&from_dhcp, INSTALLED, json!([{"name": "vmbr0", "ports": ["eno2"]}]), None).unwrap_err();
+    assert!(error.to_string().starts_with("the MTU 1450 of eno2 does not suit"), "{error}");
 }
 
 #[test]

@@ -100,7 +100,11 @@ impl Wanted {
             ),
             (
                 "bridge-vids",
-                self.vlans.as_ref().map(|ids| vlans(ids)).transpose()?.filter(|ids| !has_vlans(ids)),
+                self.vlans
+                    .as_ref()
+                    .filter(|ids| !has_vlans(&ids.join(" ")))
+                    .map(|ids| vlans(ids))
+                    .transpose()?,
             ),
             (SLAVES, self.slaves.as_ref().map(|slaves| slaves.join(" "))),
             ("bond-mode", mode.map(str::to_owned)),

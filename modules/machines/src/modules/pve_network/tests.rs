@@ -95,6 +95,25 @@ fn a_change_that_costs_another_interface_its_gateway_is_undone() {
 }
 
 #[test]
+fn a_gateway_replaces_no_default_route_that_the_file_has_in_another_way() {
+    let own = "\tpost-up ip route add default via 10.88.0.1\n";
+    let second = json!({"name": "eno2", "address": "10.89.0.11/24", "gateway": "10.89.0.1"});
+    for (text, is_refused) in [
+        (INSTALLED.replace("\tgateway 10.88.0.1\n", own), true),
+        (INSTALLED.replace("\tgateway 10.88.0.1\n", ""), false),
+    ] {
+        let fake = node().with_network(&text);
+        fake.write(FILE, &text);
+        let result = fields(called(run, &fake.node(), &checked(arguments(&second, ""), true)));
+        assert_eq!(
+            result["msg"].to_string().contains("would replace the default route over vmbr0"),
+            is_refused,
+            "{result:?}"
+        );
+    }
+}
+
+#[test]
 fn a_change_on_the_way_stays_once_a_new_connection_gets_in() {
     let fake = node();
     assert_eq!(call(&fake, &on_the_way(), "a")["on_trial"], 45);
