@@ -96,6 +96,9 @@ echo 'deb [trusted=yes] file:/srv/debian ./' >/etc/apt/sources.list.d/debian.lis
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
 install -d /var/lib/pve-lab/shared
 install "$here/debian/boot" /usr/lib/pve-lab/boot
+# It stands in for GRUB, and so comes before all that a real boot would start.
+install -d $units/pve-lab-boot.service.d
+printf '[Unit]\nBefore=local-fs.target\n' >$units/pve-lab-boot.service.d/grub.conf
 systemctl enable --quiet pve-lab-boot ssh
 systemctl mask --quiet apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer
 systemctl set-default --quiet multi-user.target

@@ -75,7 +75,7 @@ argument_specs:
       pve_maintenance_timeout:
         type: int
         default: 3600
-        description: Seconds for all guests of a node together.
+        description: Seconds to wait for a node's backups and other tasks, and for a migration that makes no progress.
       pve_audit:
         type: str
         choices: [required, best_effort]

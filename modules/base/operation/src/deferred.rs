@@ -9,7 +9,8 @@ use tools::services;
 use super::audit::utc;
 
 const DIR: &str = "/etc/systemd/system";
-const TIMEOUT: Duration = Duration::from_secs(20);
+/// systemd reads all its units again, which takes a slow or busy node long.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The work, and what its units say.
 pub struct Deferred {

@@ -5,12 +5,15 @@ use std::time::Duration;
 use anyhow::Context;
 use host::{Cmd, FileMode, Node};
 
+use super::apt::Change;
 use super::packages;
 
 /// What to do about a [`disk_fault`].
 pub const CHOOSE_DISKS: &str = "choose them with dpkg-reconfigure grub-pc";
 
 const MENU: &str = "/boot/grub/grub.cfg";
+/// GRUB reads all its variables before the menu.
+const VARIABLES: &str = "/boot/grub/grubenv";
 /// Read after /etc/default/grub and all other files beside it.
 const CHOICE: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
 /// It looks at every disk.
@@ -48,10 +51,12 @@ fn needed(node: &Node, version: &str) -> anyhow::Result<String> {
 pub fn choose(node: &Node, version: Option<&str>) -> anyhow::Result<()> {
     match version {
         Some(version) => {
+            let entry = needed(node, version)?;
+            // GRUB falls back to no entry in a submenu.
             let text = format!(
-                "# Written by sddc.pve, until Proxmox VE is installed.\nGRUB_DEFAULT='{}'\n\
+                "# Written by sddc.pve, until Proxmox VE is installed.\nGRUB_DEFAULT='{}'\nGRUB_DISABLE_SUBMENU=y\n\
                  GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX panic=30\"\n",
-                needed(node, version)?
+                entry.rsplit('>').next().unwrap_or_default()
             );
             node.create_public_dir("/etc/default/grub.d")?;
             node.write(CHOICE, text.as_bytes(), FileMode::Public)?;
@@ -61,23 +66,48 @@ pub fn choose(node: &Node, version: Option<&str>) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("update-grub", [""; 0], TIMEOUT)).map(drop)
 }
 
-/// Boots this kernel the next time only.
-pub fn boot_once(node: &Node, version: &str) -> anyhow::Result<()> {
-    edit(node, "set", &format!("next_entry={}", needed(node, version)?))
+/// Boots this kernel the next time only. If GRUB can't load it, the `proven` one boots: without that, GRUB waits for a key for ever.
+pub fn boot_once(node: &Node, version: &str, proven: &str) -> anyhow::Result<()> {
+    let mut words = vec![format!("next_entry={}", needed(node, version)?)];
+    words.extend(
+        number(&node.read(MENU)?.unwrap_or_default(), proven).map(|number| format!("fallback={number}")),
+    );
+    edit(node, "set", words)
 }
 
-/// What GRUB does by itself at that boot, except where it can't write: on RAID, LVM, ZFS and Btrfs (its manual, "The GRUB environment
-/// block").
+/// The place of a kernel's entry in the top menu: `fallback` takes no id (`grub-core/normal/menu.c`).
+fn number(menu: &str, version: &str) -> Option<usize> {
+    let mut top = menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
+    top.position(|line| line.contains(&format!("'gnulinux-{version}-advanced-")))
+}
+
+/// Undoes [`boot_once`]. GRUB forgets the kernel by itself, except where it can't write: on RAID, LVM, ZFS and Btrfs (its manual, "The
+/// GRUB environment block").
 pub fn forget_once(node: &Node) -> anyhow::Result<()> {
-    edit(node, "unset", "next_entry")
+    // The kernel on trial may lack the driver for /boot.
+    if !node.exists(MENU) {
+        return Ok(());
+    }
+    edit(node, "unset", ["next_entry", "fallback"].map(str::to_owned).into())
+}
+
+/// Why these changes would fail inside dpkg, and the remedy: they bring grub-pc to a node where another package keeps GRUB for BIOS.
+pub fn intruder(node: &Node, changes: &[Change]) -> Option<(&'static str, &'static str)> {
+    let is_new = changes.iter().any(|change| change.name == "grub-pc" && change.from.is_none());
+    (is_new && is_for_bios(node)).then_some((
+        "the new kernel would bring the package grub-pc, which fails where another package keeps GRUB",
+        "give grub-pc, grub-efi-amd64 and grub-efi-ia32 the Pin-Priority -1 in /etc/apt/preferences.d",
+    ))
+}
+
+fn is_for_bios(node: &Node) -> bool {
+    ["/boot/grub/i386-pc/core.img", "/boot/grub/core.img"].iter().any(|path| node.exists(path))
 }
 
 /// Why an update of grub-pc would stop at a question; `None` too where debconf does not say. Its postinst writes to the disks that
 /// debconf names, if GRUB for BIOS was ever installed.
 pub fn disk_fault(node: &Node) -> anyhow::Result<Option<String>> {
-    let is_in_use =
-        ["/boot/grub/i386-pc/core.img", "/boot/grub/core.img"].iter().any(|path| node.exists(path));
-    if !is_in_use || packages::versions(node, &["grub-pc"])?.is_empty() {
+    if !is_for_bios(node) || packages::versions(node, &["grub-pc"])?.is_empty() {
         return Ok(None);
     }
     // `* grub-pc/install_devices: /dev/disk/by-id/ata-A, /dev/disk/by-id/ata-B`
@@ -97,8 +127,9 @@ pub fn disk_fault(node: &Node) -> anyhow::Result<Option<String>> {
     )))
 }
 
-fn edit(node: &Node, verb: &str, what: &str) -> anyhow::Result<()> {
-    node.run_ok(&Cmd::new("grub-editenv", ["/boot/grub/grubenv", verb, what], TIMEOUT)).map(drop)
+fn edit(node: &Node, verb: &str, words: Vec<String>) -> anyhow::Result<()> {
+    let args = [VARIABLES.to_owned(), verb.to_owned()].into_iter().chain(words);
+    node.run_ok(&Cmd::new("grub-editenv", args, TIMEOUT)).map(drop)
 }
 
 #[cfg(test)]
@@ -126,5 +157,6 @@ mod tests {
         );
         assert_eq!(find(&menu, "6.1.0-40-amd64").unwrap(), "gnulinux-6.1.0-40-amd64-advanced-U");
         assert_eq!(find(&menu, "6.17.2"), None);
+        assert_eq!([number(&menu, "6.1.0-40-amd64"), number(&menu, "6.17.2-1-pve")], [Some(2), None]);
     }
 }

@@ -5,6 +5,7 @@ pub mod apt;
 pub mod apt_get;
 pub mod apt_rehearsal;
 pub mod calendar;
+pub mod cards;
 pub mod ceph;
 pub mod cfgtool;
 pub mod checklist;

@@ -90,7 +90,7 @@ impl Adoption {
     pub(super) fn left_behind(&self, node: &Node) -> anyhow::Result<Vec<String>> {
         let has_manager = !self.managers.is_empty();
         let is_left = |link: &&Link| {
-            let is_numbered = has_manager && !link.addresses.is_empty();
+            let is_numbered = has_manager && (!link.addresses.is_empty() || is_misnamed(link));
             is_numbered && link.kind != "bridge" && !self.file.all.contains_key(&link.name)
         };
         let links = self.links.iter().filter(is_left).map(|link| link.name.clone());
@@ -188,7 +188,13 @@ pub(super) fn keep_name_servers(node: &Node, record: &Record) -> anyhow::Result<
 }
 
 fn is_of_machine(link: &Link) -> bool {
-    link.is_card() || ["bond", "vlan", "bridge"].contains(&&*link.kind)
+    link.is_card() || ["bond", "vlan", "bridge"].contains(&&*link.kind) && !is_misnamed(link)
+}
+
+/// Proxmox VE takes `vlan.101` for VLAN 101 of a card called `vlan`.
+fn is_misnamed(link: &Link) -> bool {
+    let usual = format!("{}.{}", link.parent.as_deref().unwrap_or_default(), link.details["id"]);
+    link.kind == "vlan" && dotted(&link.name).is_some() && link.name != usual
 }
 
 /// Every bond, every card, VLAN and bridge over them that has an address, and what lies below those. And the routes that are left over.
@@ -266,13 +272,14 @@ fn interface(link: &Link, members: &str, own: IpAddr) -> Interface {
         "bridge" => vec![(PORTS, Some(members.to_owned()))],
         "bond" => {
             let is_lacp = link.details["mode"] == "802.3ad";
+            let has_hash = is_lacp || link.details["mode"] == "balance-xor";
             let rate = detail("ad_lacp_rate").filter(|_| is_lacp);
             one.lines[0].extend(rate.map(|rate| format!("bond-lacp-rate {rate}")));
             vec![
                 (SLAVES, Some(members.to_owned())),
                 ("bond-mode", detail("mode")),
                 ("bond-primary", detail("primary")),
-                ("bond-xmit-hash-policy", detail("xmit_hash_policy").filter(|_| is_lacp)),
+                ("bond-xmit-hash-policy", detail("xmit_hash_policy").filter(|_| has_hash)),
             ]
         }
         "vlan" if dotted(&link.name).is_none() => {

@@ -26,7 +26,8 @@ const UNDO: Deferred = Deferred {
     command: COMMAND,
     does: "Go back to what booted before, unless somebody gets in",
     ends: "Reminder of a reboot on trial",
-    order: "",
+    // A boot that can't mount a file system ends in the emergency shell, and starts no unit that has the default dependencies.
+    order: "DefaultDependencies=no\nAfter=local-fs.target\nConflicts=shutdown.target\nBefore=shutdown.target\n",
     service: "RestartSec=15\n",
 };
 /// No timer begins a trial: the end of the packages does, or a boot, however late they come.
@@ -79,7 +80,7 @@ fn is_at_work(node: &Node) -> bool {
 /// Only what is on trial is changed for the next boot.
 fn prepare(node: &Node, record: &Record) -> anyhow::Result<()> {
     match record.stage {
-        Stage::Kernel => grub::boot_once(node, &record.kernel),
+        Stage::Kernel => grub::boot_once(node, &record.kernel, &running_kernel(node)?),
         _ => adoption::hand_over(node, record),
     }
 }

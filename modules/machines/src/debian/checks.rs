@@ -7,7 +7,7 @@ use formats::check::Check;
 use formats::finding::Finding;
 use formats::interfaces::edit;
 use host::{Cmd, Node};
-use tools::{efi, grub, packages};
+use tools::{cards, efi, grub, packages};
 
 use super::adoption::Adoption;
 use super::name::Name;
@@ -39,6 +39,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "No interface, route or rule goes with the program that manages the network now.",
         links,
     ),
+    Check::warning("debian-cards", "Each network card that is in use can be pinned to its name.", card_names),
     Check::warning("debian-lease", "No address is from DHCP: Proxmox VE needs fixed ones.", lease),
     Check::guard("debian-ports", "Proxmox VE's ports are free.", ports),
     Check::error(
@@ -264,6 +265,13 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
         &left,
         "if another service makes it, you do not need it, or you add it afterwards, ignore this check",
+    )
+}
+
+fn card_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    Finding::failed_if_any(
+        &cards::look(subject.node)?.doubtful,
+        "Proxmox's kernel may name it otherwise, and only the way in is on trial: check its network afterwards",
     )
 }
 

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use host::{Cmd, FileMode, Node, Progress};
+use host::{Cmd, Node, Progress};
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tools::{apt, apt_get, grub, links, names, packages, restarts, services};
+use tools::{apt, apt_get, cards, efi, grub, names, packages, restarts, services};
 
 use super::adoption::{self, Adoption};
 use super::boot;
@@ -113,17 +113,15 @@ impl Request {
         record.save(run.node)?;
         step(run, "name the node", |node, _| Name::find(node, self)?.apply(node, &self.cluster_name))?;
         step(run, "keep the cards' names and Debian's kernel for every boot", |node, _| {
-            node.create_public_dir("/etc/systemd/network")?;
-            for (path, text) in links::links(node)?.iter().filter(|link| link.is_card()).map(links::Link::pin)
-            {
-                node.write(&path, text.as_bytes(), FileMode::Public)?;
-            }
+            cards::pin(node)?;
             grub::choose(node, Some(&super::running_kernel(node)?))
         })?;
         step(run, "set up the way back", |node, _| boot::watch(node, record))
     }
 
     fn kernel(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
+        // The checks have named these, and somebody has decided to go on.
+        let accepted = efi::unkept(run.node)?;
         step(run, "add Proxmox's source and key", |node, limit| {
             sources::keep_boot_loader(node)?;
             Proxmox::lacking(node, self)?.map_or(Ok(()), |source| source.install(node))?;
@@ -134,6 +132,14 @@ impl Request {
             // Ansible's reboot needs Python.
             apt::install(node, &["--no-install-recommends", sources::KERNEL, "python3"], limit)?;
             record.kernel = restarts::next_kernel(node)?.context("no kernel of Proxmox is in /boot")?;
+            let mut left = efi::outdated(node)?;
+            left.retain(|place| !accepted.iter().any(|line| line.ends_with(place)));
+            ensure!(
+                left.is_empty(),
+                "GRUB's package could not renew {}, which may not start any more: do not reboot. Put the new loader there or remove \
+                 that one, and run this again",
+                left.join(", ")
+            );
             boot::arm(node, record)
         })
     }

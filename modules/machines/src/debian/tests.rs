@@ -145,6 +145,23 @@ fn going_back_beside_a_manager_keeps_the_uplink_of_ifupdown_in_its_fixed_form() 
 }
 
 #[test]
+fn a_vlan_whose_name_says_another_card_is_named_and_not_written() {
+    let vlan = |name: &str, id: u16| {
+        json!({"ifname": name, "link_type": "ether", "mtu": 1500, "link": "eno2", "linkinfo": {"info_kind": "vlan", "info_data": {"id": id}},
+            "addr_info": [{"local": format!("10.{id}.0.11"), "prefixlen": 24}]})
+    };
+    let fake = machine(json!([vlan("eno2.88", 88), vlan("vlan.101", 101)]));
+    fake.on(|_, cmd| {
+        let is_special = cmd.line().ends_with(" rule") || cmd.line().ends_with("table all");
+        is_special.then(|| Ok(host::Output { code: Some(0), ..Default::default() }))
+    });
+    let mut adoption = Adoption::look(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    adoption.managers.push("systemd-networkd");
+    assert!(adoption.text.contains("iface eno2.88") && !adoption.text.contains("vlan.101"));
+    assert_eq!(adoption.left_behind(&fake.node()).unwrap()[0], "vlan.101");
+}
+
+#[test]
 fn a_static_file_stays_byte_for_byte() {
     let fake = leased();
     let text = "# mine\nauto lo\niface lo inet loopback\nallow-hotplug eth0\niface eth0 inet static\n  address 10.88.0.11/24\n  mtu 1450\n";

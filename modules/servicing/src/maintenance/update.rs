@@ -98,6 +98,9 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
     if let Some(text) = next_release(&changes) {
         bail!("{text}");
     }
+    if let Some((fault, remedy)) = grub::intruder(node, &changes) {
+        bail!("{fault}: {remedy}");
+    }
     if changes.iter().any(|change| change.name == "grub-pc" && change.to.is_some())
         && let Some(fault) = grub::disk_fault(node)?
     {
@@ -262,6 +265,14 @@ mod tests {
             let error = look(&fake.node(), TOOL_TIMEOUT).err().map(|error| error.to_string());
             assert_eq!(error.is_some_and(|error| error.contains("ata-A is gone")), is_refused);
         }
+    }
+
+    #[test]
+    fn a_kernel_brings_no_grub_pc_beside_the_grub_of_a_cloud_image() {
+        let fake = with("Inst grub-pc (2.12-9 P [amd64])\n");
+        look(&fake.node(), TOOL_TIMEOUT).unwrap();
+        fake.write("/boot/grub/i386-pc/core.img", "");
+        assert!(look(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string().contains("Pin-Priority -1"));
     }
 
     #[test]

@@ -15,15 +15,8 @@ pub(super) fn findings(
     messages: &[Message],
     accepted: &[String],
 ) -> Vec<Finding> {
-    let id_of = |message: &Message| id(release, program, message);
-    let lesser: Vec<String> =
-        messages.iter().filter(|one| one.level != Level::Fail).filter_map(id_of).collect();
     let finding = |message: &Message| {
-        let mut id = id_of(message)?;
-        // The first words of a failure may be those of a warning.
-        if message.level == Level::Fail && lesser.contains(&id) {
-            id.push_str("-failure");
-        }
+        let id = id(release, program, message)?;
         let mut found = Finding::error(&id, &message.text);
         if message.level == Level::Notice {
             found.severity = Severity::Warning;
@@ -53,5 +46,7 @@ fn id(release: &Release, program: &str, Message { level, text }: &Message) -> Op
     let words = text.split(' ').map(|word| word.trim_end_matches(['.', ',', ':', '!', '?']));
     let plain =
         words.filter(|word| !word.is_empty() && word.chars().all(|letter| letter.is_ascii_alphabetic()));
-    Some(format!("{program}-{}", plain.take(WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
+    // The first words of a failure may be those of a warning.
+    let end = if *level == Level::Fail { "-failure" } else { "" };
+    Some(format!("{program}-{}{end}", plain.take(WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
 }

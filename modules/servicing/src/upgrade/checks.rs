@@ -11,11 +11,11 @@ use formats::inventory::WantedNode;
 use host::Node;
 use tools::apt::{self, Change};
 use tools::checklist::Message;
-use tools::{efi, grub, packages, restarts};
+use tools::{cards, efi, grub, packages, restarts};
 
 use super::releases::Release;
 use super::sources::{self, Files};
-use super::{TOOL_TIMEOUT, cards, ceph, checklist, install};
+use super::{TOOL_TIMEOUT, ceph, checklist, install};
 use crate::maintenance::{self, update};
 
 /// What is asked.
@@ -247,6 +247,11 @@ fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn has_grub_disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if let Some((fault, remedy)) =
+        grub::intruder(subject.node, subject.rehearsed.as_deref().unwrap_or_default())
+    {
+        return Finding::failed(fault, remedy);
+    }
     Finding::failed_if_any(grub::disk_fault(subject.node)?.as_slice(), grub::CHOOSE_DISKS)
 }
 

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::apt::{self, Change};
 use tools::checklist::Level;
-use tools::{efi, packages, restarts, systemd_boot};
+use tools::{cards, efi, packages, restarts, systemd_boot};
 
 use super::dist_upgrade::{complete, unreached};
 use super::record::{Record, Stage};
 use super::releases::{self, Release};
-use super::{TOOL_TIMEOUT, cards, ceph, checklist, conffiles, sources};
+use super::{TOOL_TIMEOUT, ceph, checklist, conffiles, sources};
 use crate::maintenance::update;
 
 /// The mark that holds the request.
@@ -146,7 +146,7 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("check that the node can boot", |run| {
         let text = "do not reboot this node before that is repaired, then run sddc.pve.upgrade again";
         let detail = ensure_bootable(run.node, release).context(text)?;
-        ensure_loaders(run, release, &record.accepted).context(text)?;
+        ensure_loaders(run.node, release, &record.accepted).context(text)?;
         // Updated services restart; who is to be rebooted must be a member again before.
         observe::wait_until_writable(run.node, run.deadline)?;
         Ok(((), detail))
@@ -172,21 +172,22 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
 }
 
 /// What only shows with the new packages: a loader that was not renewed, and the checklist's failures about booting.
-fn ensure_loaders(run: &mut Run<'_>, release: &Release, accepted: &[String]) -> anyhow::Result<()> {
+fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<()> {
     let program = release.checklist;
-    let mut messages =
-        tools::checklist::run(run.node, program, false, 5 * TOOL_TIMEOUT).unwrap_or_else(|error| {
-            run.warn(format!("the checklist did not run before the reboot: {error:#}"));
-            Vec::new()
-        });
+    let listed = tools::checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
+    let silence = listed.as_ref().err().filter(|_| !accepted.iter().any(|id| id == "checklist"));
+    let silence = silence
+        .map(|error| Finding::error("checklist", format!("{program} did not run to its end: {error:#}")));
+    let mut messages = listed.unwrap_or_default();
     messages.retain(|message| {
         let text = message.text.to_lowercase();
         message.level == Level::Fail && (text.contains("boot") || text.contains("grub"))
     });
     let mut found = checklist::findings(release, program, &messages, accepted);
+    found.extend(silence);
     if !accepted.iter().any(|id| id == OLD_LOADER) {
         let lines =
-            match efi::outdated(run.node) {
+            match efi::outdated(node) {
                 Ok(places) => Vec::from_iter(places.iter().map(|place| {
                     format!("{place} is not the new GRUB: put the new one there, or remove it")
                 })),

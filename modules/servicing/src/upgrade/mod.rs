@@ -1,7 +1,6 @@
 //! From one major release of Proxmox VE to the next: what prevents it, Ceph's release before it, and the packages of one node. What
 //! differs between releases is data, in [`releases`]. Guests and the reboot are the business of [`super::maintenance`].
 
-mod cards;
 pub mod ceph;
 mod checklist;
 pub mod checks;

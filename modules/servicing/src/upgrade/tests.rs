@@ -2,11 +2,12 @@
 
 use fake::Fake;
 use formats::finding::{Finding, fatal_lines};
+use tools::cards;
 use tools::checklist::parse;
 
 use super::releases::{self, Release};
 use super::sources::{self, Files};
-use super::{cards, checklist, conffiles, dist_upgrade};
+use super::{checklist, conffiles, dist_upgrade};
 
 fn nine() -> &'static Release {
     releases::find(9).unwrap()

@@ -86,6 +86,11 @@ fn boot(fake: &Fake, kernel: &str) {
     fake.node().remove_tree("/run/sddc-pve").unwrap();
 }
 
+fn says(fake: &Fake, word: &'static str, code: i32, text: &'static str) {
+    let output = Output { code: Some(code), stdout: text.to_owned(), stderr: text.to_owned() };
+    fake.on(move |_, cmd| cmd.line().contains(word).then(|| Ok(output.clone())));
+}
+
 fn arguments() -> Invocation {
     invocation(
         &MODULE,
@@ -109,7 +114,8 @@ fn debian_s_kernel_is_the_default_until_somebody_got_in_and_goes_last() {
     let has_run = |end: &str| fake.calls().iter().any(|line| line.ends_with(end));
     asks_for_a_reboot(&fake);
     asks_for_a_reboot(&fake);
-    assert!(read(CHOICE).contains(DEBIAN) && has_run(&format!("next_entry=gnulinux-{PROXMOX}-advanced-U")));
+    assert!(read(CHOICE).contains(DEBIAN) && read(CHOICE).contains("GRUB_DISABLE_SUBMENU=y"));
+    assert!(has_run(&format!("next_entry=gnulinux-{PROXMOX}-advanced-U fallback=0")));
     assert!(
         read("/etc/hosts").starts_with("10.88.0.11 pve1.example.com pve1\n")
             && !read("/etc/hosts").contains("127.0.1.1")
@@ -222,6 +228,32 @@ fn a_boot_in_the_middle_of_the_packages_is_on_trial_unless_somebody_got_in_befor
 }
 
 #[test]
+fn no_reboot_is_due_where_grub_s_package_could_not_renew_the_loader() {
+    const CORE: &str = "/boot/grub/x86_64-efi/core.efi";
+    let fake = debian();
+    installed(&fake.machine(), &["grub-efi-amd64"]);
+    fake.write("/sys/firmware/efi/fw_platform_size", "64");
+    [CORE, "/boot/efi/EFI/debian/grubx64.efi"].iter().for_each(|path| fake.write(path, "grub_mod_init"));
+    says(&fake, "lsblk", 0, r#"{"blockdevices": []}"#);
+    fake.on(|machine, cmd| {
+        cmd.line().contains("--yes").then(|| machine.write(CORE, "grub_mod_init of Proxmox"));
+        None
+    });
+    assert!(call(&fake)["msg"].to_string().contains("could not renew /boot/efi/EFI/debian/grubx64.efi"));
+    assert_eq!(confirmed(&fake)["reboot"], false);
+}
+
+#[test]
+fn a_pin_hides_no_link_file_of_a_person() {
+    let fake = debian();
+    fake.write("/sys/class/net/eno1/ifindex", "2\n");
+    fake.write("/run/udev/data/n2", "E:ID_NET_LINK_FILE=/etc/systemd/network/70-wake.link\n");
+    fake.write("/etc/systemd/network/70-wake.link", "[Link]\nWakeOnLan=magic\n");
+    assert!(call(&fake)["warnings"].to_string().contains("eno1 has the file"));
+    assert!(!fake.path("/etc/systemd/network/50-sddc-pve-eno1.link").exists());
+}
+
+#[test]
 fn later_kernels_bring_no_second_boot_loader() {
     for (loader, is_pinned) in [("grub-cloud-amd64", true), ("grub-efi-amd64", false)] {
         let fake = debian();
@@ -247,10 +279,6 @@ fn check_mode_shows_the_bridge_and_changes_nothing() {
 #[test]
 fn what_can_t_end_well_is_refused_before_the_first_change() {
     type Spoil = fn(&Fake);
-    fn says(fake: &Fake, word: &'static str, code: i32, text: &'static str) {
-        let output = Output { code: Some(code), stdout: text.to_owned(), stderr: text.to_owned() };
-        fake.on(move |_, cmd| cmd.line().contains(word).then(|| Ok(output.clone())));
-    }
     let cases: [(Spoil, &str); 21] = [
         (
             |fake| {

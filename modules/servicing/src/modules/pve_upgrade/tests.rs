@@ -264,6 +264,14 @@ fn no_reboot_is_due_while_the_firmware_may_start_an_old_grub() {
 }
 
 #[test]
+fn no_reboot_is_due_while_the_checklist_does_not_run() {
+    let fake = member();
+    fake.answer("pve8to9", 2, "Can't locate PVE/Storage.pm");
+    fails(&call(&fake, "present"), "[ERROR checklist]");
+    assert_eq!(resumed(&fake, "checklist")["stage"], "installed");
+}
+
+#[test]
 fn a_boot_disk_that_is_gone_is_refused_where_grub_s_package_would_ask_for_it() {
     let fake = member();
     with_packages(&fake, &["grub-pc"]);
@@ -334,8 +342,11 @@ fn a_backup_server_on_the_node_is_announced_and_checked_by_its_own_checklist() {
         0,
         &format!("FAIL: 'proxmox-backup' package not found!\n{summary}FAILURES:  1\n"),
     );
-    assert_eq!(findings(&fake, &["kernel-modules", "backup-server"]), ["pbs3to4-package-not-found"]);
-    assert_eq!(findings(&fake, &["kernel-modules", "backup-server", "pbs3to4-package-not-found"]), [""; 0]);
+    assert_eq!(findings(&fake, &["kernel-modules", "backup-server"]), ["pbs3to4-package-not-found-failure"]);
+    assert_eq!(
+        findings(&fake, &["kernel-modules", "backup-server", "pbs3to4-package-not-found-failure"]),
+        [""; 0]
+    );
 }
 
 #[test]
@@ -349,16 +360,19 @@ fn who_accepts_a_warning_has_accepted_no_failure_and_no_graver_warning() {
         FAIL: System explicitly configured for legacy hybrid cgroup hierarchy.\n\
         FAIL: Found at least one CT (101) which does not support running in a unified cgroup v2 layout\n\
         FAIL: Failed to read '/etc/sysctl.conf'\n\
-        WARN: storage 'a' is odd\nFAIL: storage 'b' is odd\nWARNINGS: 5\nFAILURES: 5\n";
+        WARN: VMs with the following IDs are hibernated with an old machine version\n\
+        FAIL: storage 'b' is odd\nWARNINGS: 5\nFAILURES: 5\n";
     fake.answer("pve8to9 --full", 0, listed);
-    let harmless = ["boot-loader", "old-cgroups", "sysctl-conf", "pve8to9-storage-is-odd"];
+    let harmless =
+        ["boot-loader", "old-cgroups", "sysctl-conf", "old-machine-versions", "pve8to9-storage-is-odd"];
     let others = [
         "grub-efi-package",
         "removable-boot-loader",
         "systemd-boot-package",
         "hybrid-cgroups",
         "old-containers",
-        "pve8to9-failed-to-read",
+        "pve8to9-failed-to-read-failure",
+        "hibernated-vms",
         "pve8to9-storage-is-odd-failure",
     ];
     assert_eq!(findings(&fake, &harmless), others);

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use host::{FileMode, Node};
-use tools::links::{self, Link};
+
+use super::links::{self, Link};
 
 /// systemd's own file, which derives a name from what the kernel says of the card.
 const DEFAULT: &str = "99-default.link";
@@ -18,14 +19,15 @@ const FOLDERS: [&str; 4] = [
 
 /// The cards whose names no file of a person keeps.
 #[derive(Debug, Default)]
-pub(super) struct Cards {
+pub struct Cards {
     /// Those that can be pinned.
-    pub(super) loose: Vec<Link>,
+    pub loose: Vec<Link>,
     /// Those that can't, each with the reason.
-    pub(super) doubtful: Vec<String>,
+    pub doubtful: Vec<String>,
 }
 
-pub(super) fn look(node: &Node) -> anyhow::Result<Cards> {
+/// Looks at each card, and at the file that udev applied to it.
+pub fn look(node: &Node) -> anyhow::Result<Cards> {
     let all: Vec<Link> = links::links(node)?.into_iter().filter(Link::is_card).collect();
     let mut cards = Cards::default();
     for card in &all {
@@ -64,7 +66,7 @@ pub(super) fn look(node: &Node) -> anyhow::Result<Cards> {
 }
 
 /// Pins all that can be pinned, and returns their names. A new kernel's initramfs takes the files along.
-pub(super) fn pin(node: &Node) -> anyhow::Result<Vec<String>> {
+pub fn pin(node: &Node) -> anyhow::Result<Vec<String>> {
     let cards = look(node)?.loose;
     node.create_public_dir("/etc/systemd/network")?;
     for card in &cards {
