@@ -4,26 +4,7 @@ set -euo pipefail
 here=$(dirname "$0") mirror=/srv/mirror root=/root/package
 export DEBIAN_FRONTEND=noninteractive
 
-# put PATH: a file of the next package, from standard input.
-put() { mkdir -p "$root/$(dirname "$1")"; cat >"$root/$1"; chmod "${2:-644}" "$root/$1"; }
-
-# build PLACE SUITE COMPONENT NAME VERSION [FIELD]…
-build() {
-    local list="$mirror/$1/dists/$2/$3/binary-amd64" file="pool/$4_$5.deb"
-    printf '%s\n' "Package: $4" "Version: $5" 'Architecture: all' 'Maintainer: lab' "${@:6}" 'Description: a stand-in' | put DEBIAN/control
-    [ ! -d $root/etc ] || (cd $root && find etc -type f -printf '/%p\n') | put DEBIAN/conffiles
-    mkdir -p "$list" "$mirror/$1/pool"
-    dpkg-deb -Znone --build $root "$mirror/$1/$file" >/dev/null
-    {
-        cat $root/DEBIAN/control
-        printf 'Filename: %s\nSize: %s\nSHA256: %s\n\n' "$file" "$(stat -c %s "$mirror/$1/$file")" "$(sha256sum <"$mirror/$1/$file" | cut -d' ' -f1)"
-    } >>"$list/Packages"
-    rm -r $root
-    local origin=Proxmox part="$3/binary-amd64/Packages"
-    case $1 in debian) origin=Debian ;; vendor) origin=Vendor ;; esac
-    printf 'Origin: %s\nCodename: %s\nDate: %s\nComponents: %s\nArchitectures: amd64\nSHA256:\n %s %s %s\n' "$origin" "$2" "$(date -Ru)" "$3" \
-        "$(sha256sum <"$list/Packages" | cut -d' ' -f1)" "$(stat -c %s "$list/Packages")" "$part" >"$mirror/$1/dists/$2/Release"
-}
+. "$here/packages.sh"
 
 # proxmox SUITE MANAGER CLUSTER KERNEL
 proxmox() {

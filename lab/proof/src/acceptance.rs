@@ -4,6 +4,7 @@
 mod access;
 mod announced;
 mod api_address;
+mod boots;
 mod broken;
 mod ceph;
 mod ceph_disk;
@@ -394,6 +395,7 @@ const LISTS: &[&[Scenario]] = &[
     debian::SCENARIOS,
     interfaces::SCENARIOS,
     machines::SCENARIOS,
+    boots::SCENARIOS,
     day_after::SCENARIOS,
     announced::SCENARIOS,
     api_address::SCENARIOS,

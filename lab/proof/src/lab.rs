@@ -5,7 +5,9 @@ mod bad_networks;
 mod machine;
 mod rack;
 mod selftest;
+mod server;
 mod status;
+mod wired;
 
 use std::path::Path;
 use std::process::ExitStatus;
@@ -21,6 +23,7 @@ pub use lab_nodes::layout::{CLUSTER, LINKS, Node};
 pub use lab_nodes::{Lab, layout};
 pub use machine::Machine;
 pub use rack::Rack;
+pub use server::{Make, Server};
 
 use xtask::project::Project;
 use xtask::{build, tool};

@@ -19,7 +19,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: whole,
 }];
 
-const FILES: [(&str, &str); 3] = [
+const FILES: [(&str, &str); 4] = [
+    ("packages.sh", include_str!("../../releases/packages.sh")),
     ("pve8.sh", include_str!("../../releases/pve8.sh")),
     ("pve8to9", include_str!("../../releases/pve8to9")),
     ("ceph", include_str!("../../releases/ceph")),

@@ -11,10 +11,11 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use super::machine::{pack, unpack};
+use super::wired::{self, Wired};
 use lab_nodes::access::Access;
 use lab_nodes::image::Kind;
-use lab_nodes::layout::{CLUSTER, LINKS, Node, prefix};
-use lab_nodes::{nodes, ready, say};
+use lab_nodes::layout::{LINKS, Node};
+use lab_nodes::say;
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{lab_number, tool};
@@ -24,8 +25,7 @@ const SLOTS: [u8; 4] = [3, 4, 5, 6];
 
 /// The machines. They end with their owner.
 pub struct Rack {
-    dir: PathBuf,
-    key: PathBuf,
+    wired: Wired,
     processes: Vec<Child>,
 }
 
@@ -43,36 +43,25 @@ impl Rack {
         let root = unpack(project, Kind::DebianMachine, &dir)?;
         install(&root, &dir)?;
         fs::copy(access.authorized_keys(), root.join("root/.ssh/authorized_keys"))?;
-        nodes::make_network(LINKS[0])?;
-        let mut rack = Rack { dir, key: access.key(), processes: Vec::new() };
+        let mut rack = Rack { wired: Wired { dir, key: access.key() }, processes: Vec::new() };
         for node in Rack::nodes() {
             name(&root, node)?;
             pack(&root, &rack.file(node, "img"))?;
             rack.start(node)?;
         }
         fs::remove_dir_all(&root)?;
-        for node in Rack::nodes() {
-            rack.until_reachable(node)?;
-            rack.sh(node, "systemctl is-system-running --wait || { systemctl --failed >&2; exit 1; }")?;
-        }
+        Rack::nodes().into_iter().try_for_each(|node| rack.wired.until_booted(node))?;
         Ok(rack)
-    }
-
-    /// Waits until a new connection gets in.
-    fn until_reachable(&self, node: Node) -> Result<()> {
-        ready::listening(node, 22, ready::HANG)?;
-        self.until(node, "true")
     }
 
     /// Waits until a shell line succeeds on a machine.
     pub fn until(&self, node: Node, condition: &str) -> Result<()> {
-        crate::wait::until_ok(&format!("a condition on {node}"), || self.sh(node, condition).map(drop))
+        self.wired.until(node, condition)
     }
 
     /// A shell line on a machine; its standard output.
     pub fn sh(&self, node: Node, line: &str) -> Result<String> {
-        let login = format!("root@{}", node.address(LINKS[0]));
-        Cmd::new("ssh").args(self.ssh_options()).args(["-oBatchMode=yes", &login, line]).read()
+        self.wired.sh(node, line)
     }
 
     /// Pulls or plugs the cable of a card, such as `ens3`.
@@ -90,36 +79,11 @@ impl Rack {
 
     /// An inventory of both.
     pub fn inventory(&self) -> Result<PathBuf> {
-        let line = |node: &Node| {
-            format!("{node} ansible_host={} pve_link1={}\n", node.address(LINKS[0]), node.address(LINKS[1]))
-        };
-        let text = format!(
-            "[proxmox_nodes]\n{}\n[proxmox_nodes:vars]\nansible_user=root\nansible_python_interpreter=/usr/bin/python3\n\
-             ansible_ssh_common_args=\"{}\"\ncluster_name={CLUSTER}\n",
-            Rack::nodes().iter().map(line).collect::<String>(),
-            self.ssh_options().join(" "),
-        );
-        let path = self.dir.join("inventory.ini");
-        fs::write(&path, text)?;
-        Ok(path)
-    }
-
-    fn ssh_options(&self) -> Vec<String> {
-        let files =
-            [("IdentityFile", self.key.clone()), ("UserKnownHostsFile", self.dir.join("known_hosts"))];
-        let files = files.map(|(option, file)| format!("-o{option}={}", file.display()));
-        // They make their keys at their first start, and only this machine can reach them.
-        let more = [
-            "-oIdentitiesOnly=yes",
-            "-oStrictHostKeyChecking=accept-new",
-            "-oLogLevel=ERROR",
-            "-oConnectTimeout=30",
-        ];
-        files.into_iter().chain(more.map(str::to_owned)).collect()
+        self.wired.inventory(&Rack::nodes(), LINKS.len())
     }
 
     fn file(&self, node: Node, ending: &str) -> PathBuf {
-        self.dir.join(format!("{node}.{ending}"))
+        self.wired.dir.join(format!("{node}.{ending}"))
     }
 
     fn start(&mut self, node: Node) -> Result<()> {
@@ -130,17 +94,14 @@ impl Rack {
              -initrd {} -drive file={},if=none,id=disk,format=raw,cache=unsafe -device virtio-blk-pci,drive=disk,addr=2",
             console.display(),
             monitor.display(),
-            self.dir.join("kernel").display(),
-            self.dir.join("initrd").display(),
+            self.wired.dir.join("kernel").display(),
+            self.wired.dir.join("initrd").display(),
             disk.display(),
         );
         for slot in SLOTS {
             let (own, other) = (node.number(), 3 - node.number());
             let cable = if slot < 5 {
-                let tap = tap(node, slot);
-                Cmd::new("ip").args(["tuntap", "add", &tap, "mode", "tap"]).read()?;
-                Cmd::new("ip").args(["link", "set", &tap, "master", &LINKS[0].bridge(), "up"]).read()?;
-                format!("tap,ifname={tap},script=no,downscript=no")
+                wired::cable(node, slot)?
             } else {
                 // Over UDP, what a card that is down does not take is lost, as on a cable.
                 let end = |number: u8| {
@@ -171,14 +132,10 @@ impl Drop for Rack {
         for node in Rack::nodes() {
             let _ = fs::remove_file(self.file(node, "img"));
             for slot in &SLOTS[..2] {
-                Cmd::new("ip").args(["link", "delete", &tap(node, *slot)]).succeeds();
+                wired::remove_cable(node, *slot);
             }
         }
     }
-}
-
-fn tap(node: Node, slot: u8) -> String {
-    format!("{}t{}{slot}", prefix(), node.number())
 }
 
 /// Installs the packages that stand in for Proxmox VE: an emulated processor would take half an hour for it. Leaves the kernel in `dir`.

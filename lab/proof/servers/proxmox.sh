@@ -1,0 +1,104 @@
+# The packages that stand in for Proxmox's on a server, with the relations that those have (pve-kernel, debian/control.in). The
+# emulator's packages come from /srv/proxmox of the lab's Debian.
+at=(pve trixie pve-no-subscription)
+services='pve-cluster pvedaemon pveproxy pvestatd pvescheduler pve-ha-lrm pve-ha-crm spiceproxy pve-firewall pve-guests'
+
+# kernel TREE VERSION: the kernel of that Debian as Proxmox's VERSION-pve, with the modules that a virtual machine needs.
+kernel() {
+    local own release=$2-pve file
+    own=$(ls "$1/usr/lib/modules")
+    mkdir -p "$CACHE"
+    (flock 9; [ -e "$CACHE/$own-$release" ] || rename_kernel "$1/boot/vmlinuz-$own" "$own" "$release" "$CACHE/$own-$release") 9>"$CACHE/lock"
+    put "boot/vmlinuz-$release" <"$CACHE/$own-$release"
+    put "boot/config-$release" <"$1/boot/config-$own"
+    local modules=$root/usr/lib/modules/$release
+    mkdir -p "$modules"
+    (cd "$1/usr/lib/modules/$own" && cp -r --parents modules.{order,builtin*} \
+        kernel/{crypto,lib,net/{802,8021q,bridge,core,llc,tls,netfilter,ipv[46]/netfilter},fs/{autofs,binfmt_misc.*,efivarfs,fat,nls/nls_{ascii,cp437}.*}} \
+        kernel/drivers/{block/virtio_blk.*,net/{bonding,net_failover.*,virtio_net.*}} "$modules")
+    find "$modules" -name '*.xz' -exec xz --decompress {} +
+    for file in postinst postrm; do
+        put DEBIAN/$file 755 <<END
+#!/bin/sh -e
+case \$1 in configure) depmod $release ;; remove) ;; *) exit ;; esac
+DEB_MAINT_PARAMS=\$1 run-parts --verbose --exit-on-error --arg=$release --arg=/boot/vmlinuz-$release /etc/kernel/$file.d
+END
+    done
+    build "${at[@]}" "proxmox-kernel-$release-signed" "$2" 'Depends: busybox, initramfs-tools | linux-initramfs-tool' \
+        'Recommends: grub-pc | grub-efi-amd64 | grub-efi-ia32 | grub-efi-arm64'
+    build "${at[@]}" proxmox-kernel-6.17 "$2" "Depends: proxmox-kernel-$release-signed" 'Provides: linux-image-amd64, linux-image-generic'
+}
+
+# grub SUFFIX: the packages in ./grub once more, as Proxmox has its own builds. Their scripts install the loader again.
+grub() {
+    local file
+    for file in grub/*.deb; do
+        dpkg-deb --raw-extract "$file" "$root"
+        sed -i -E "/^Version:/s/\$/$1/; s/(grub[a-z0-9-]* \\(= [^)]*)/\\1$1/g" "$root/DEBIAN/control"
+        pack "${at[@]}" "$(dpkg-deb --field "$file" Package)$1.deb"
+    done
+}
+
+sign() { gpg --homedir keys --batch --yes --clearsign --output "$mirror"/pve/dists/trixie/{InRelease,Release}; }
+
+# from TREE NAME…: the emulator's packages, as they are.
+from() {
+    local name
+    for name in "${@:2}"; do
+        cp "$1/srv/proxmox/pve/$name.deb" "$mirror/pve/pool/"
+        offer "${at[@]}" "$name.deb"
+    done
+}
+
+# For a server with Debian 13. With dists-later in the place of dists, the mirror has a newer kernel and a newer GRUB.
+proxmox_9() {
+    mkdir -p grub "$system/grub" && mkdir -m 700 keys
+    inside sh -ec 'cd /grub; apt-get download $(dpkg-query --show --showformat="\${db:Status-Status} \${Package}\n" "grub*" | sed -n "s/^installed //p")'
+    mv "$system"/grub/* grub/
+    rmdir "$system/grub"
+    kernel "$system" 6.17.2-1
+    grub +pmx1
+    build "${at[@]}" proxmox-default-kernel 2.0.2 'Depends: proxmox-kernel-6.17'
+    from "$system" proxmox-ve pve-manager pve-cluster pve-container pve-firewall pve-ha-manager qemu-server
+    gpg --homedir keys --batch --passphrase '' --quick-generate-key lab ed25519 sign never
+    gpg --homedir keys --export >"$mirror/proxmox-archive-keyring-trixie.gpg"
+    sign
+    if [ "$kind" = cloud ]; then
+        cp -r "$mirror/pve/dists" dists
+        kernel "$system" 6.17.4-1
+        grub +pmx2
+        # The package that a kernel recommends, and that fails here.
+        inside sh -ec 'cd /srv/mirror/pve/pool; apt-get download grub-pc'
+        rm grub/* && mv "$mirror"/pve/pool/grub-pc_*.deb grub/
+        grub +pmx2
+        sign
+        mv "$mirror"/pve/dists{,-later}
+        mv dists "$mirror/pve/"
+    fi
+    gpgconf --homedir keys --kill gpg-agent
+    rm -r grub keys "$system/srv/proxmox"
+}
+
+# manager TREE VERSION: the emulator as a node has it that is installed already.
+manager() {
+    dpkg-deb --extract "$1/srv/proxmox/pve/pve-manager.deb" "$root"
+    [ "${at[1]}" = trixie ] || rm -r "$root/etc/apt"
+    put usr/bin/pve8to9 755 <"$here/../releases/pve8to9"
+    printf '#!/bin/sh -e\nsystemctl enable %s\n[ -z "$2" ] || { systemctl daemon-reload; systemctl try-restart pve-cluster pvedaemon pveproxy; }\n' \
+        "$services" | put DEBIAN/postinst 755
+    build "${at[@]}" pve-manager "$2" 'Depends: corosync, ifupdown2, python3'
+}
+
+# proxmox_8_and_9 TREE KERNEL: Proxmox VE 8 runs that kernel of Debian 12, and 9 the one of the Debian 13 in TREE.
+proxmox_8_and_9() {
+    kernel "$1" 6.17.2-1
+    build "${at[@]}" proxmox-default-kernel 2.0.2 'Depends: proxmox-kernel-6.17'
+    manager "$1" 9.1.10
+    from "$1" pve-cluster
+    build "${at[@]}" proxmox-ve 9.1.0 'Depends: pve-manager (>= 9), pve-cluster, proxmox-default-kernel (>= 2)'
+    at[1]=bookworm
+    build "${at[@]}" proxmox-default-kernel 1.1.0 "Depends: $2"
+    manager "$1" 8.4.14
+    build "${at[@]}" pve-cluster 8.1.2
+    build "${at[@]}" proxmox-ve 8.4.0 'Depends: pve-manager, pve-cluster, proxmox-default-kernel'
+}

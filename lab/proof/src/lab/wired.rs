@@ -1,0 +1,88 @@
+//! Virtual machines on the lab's first network: their cables to its bridge, and the way in by ssh.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use lab_nodes::layout::{CLUSTER, LINKS, Node, prefix};
+use lab_nodes::{nodes, ready};
+use xtask::command::Cmd;
+
+/// The way to the machines whose files are in one folder.
+pub struct Wired {
+    pub(super) dir: PathBuf,
+    pub(super) key: PathBuf,
+}
+
+impl Wired {
+    /// Waits until a machine lets root in, and has started all of its units.
+    pub fn until_booted(&self, node: Node) -> Result<()> {
+        ready::listening(node, 22, ready::HANG)?;
+        self.until(node, "true")?;
+        self.sh(node, "systemctl is-system-running --wait || { systemctl --failed >&2; exit 1; }").map(drop)
+    }
+
+    /// Waits until a shell line succeeds on a machine.
+    pub fn until(&self, node: Node, condition: &str) -> Result<()> {
+        crate::wait::until_ok(&format!("a condition on {node}"), || self.sh(node, condition).map(drop))
+    }
+
+    /// A shell line on a machine; its standard output.
+    pub fn sh(&self, node: Node, line: &str) -> Result<String> {
+        let login = format!("root@{}", node.address(LINKS[0]));
+        Cmd::new("ssh").args(self.ssh_options()).args(["-oBatchMode=yes", &login, line]).read()
+    }
+
+    /// An inventory of these machines, with so many links.
+    pub fn inventory(&self, nodes: &[Node], links: usize) -> Result<PathBuf> {
+        let line = |node: &Node| {
+            let more =
+                LINKS[1..links].iter().map(|link| format!(" pve_link{}={}", link.0, node.address(*link)));
+            format!("{node} ansible_host={}{}\n", node.address(LINKS[0]), more.collect::<String>())
+        };
+        let text = format!(
+            "[proxmox_nodes]\n{}\n[proxmox_nodes:vars]\nansible_user=root\nansible_python_interpreter=/usr/bin/python3\n\
+             ansible_ssh_common_args=\"{}\"\ncluster_name={CLUSTER}\n",
+            nodes.iter().map(line).collect::<String>(),
+            self.ssh_options().join(" "),
+        );
+        let path = self.dir.join("inventory.ini");
+        fs::write(&path, text)?;
+        Ok(path)
+    }
+
+    fn ssh_options(&self) -> Vec<String> {
+        let files =
+            [("IdentityFile", self.key.clone()), ("UserKnownHostsFile", self.dir.join("known_hosts"))];
+        let files = files.map(|(option, file)| format!("-o{option}={}", file.display()));
+        // They have new keys, and only this machine can reach them.
+        let more = [
+            "-oIdentitiesOnly=yes",
+            "-oStrictHostKeyChecking=accept-new",
+            "-oLogLevel=ERROR",
+            "-oConnectTimeout=30",
+        ];
+        files.into_iter().chain(more.map(str::to_owned)).collect()
+    }
+}
+
+/// A cable from a slot of a machine to the bridge, as QEMU's `-netdev` takes it.
+pub(super) fn cable(node: Node, slot: u8) -> Result<String> {
+    nodes::make_network(LINKS[0])?;
+    // A run that was killed leaves it.
+    remove_cable(node, slot);
+    let tap = tap(node, slot);
+    Cmd::new("ip").args(["tuntap", "add", &tap, "mode", "tap"]).read()?;
+    Cmd::new("ip").args(["link", "set", &tap, "master", &LINKS[0].bridge(), "up"]).read()?;
+    Ok(format!("tap,ifname={tap},script=no,downscript=no"))
+}
+
+/// Removes it, if it is there.
+pub(super) fn remove_cable(node: Node, slot: u8) {
+    Cmd::new("ip").args(["link", "delete", &tap(node, slot)]).succeeds();
+}
+
+fn tap(node: Node, slot: u8) -> String {
+    format!("{}t{}{slot}", prefix(), node.number())
+}
