@@ -1,8 +1,8 @@
 //! Lets corosync start before pmxcfs while `pvecm create` restarts both.
 //!
 //! The units start pmxcfs first, which gives corosync its file. It finds no corosync, and looks again only after five seconds
-//! (pmxcfs: loop.c); restarting it takes three. But the old pmxcfs takes a second from unmounting /etc/pve to its end, and corosync's
-//! start is queued by then: with its file, and released from the units' order, corosync is up in time.
+//! (pmxcfs: loop.c); restarting it takes two. But the old pmxcfs takes more than a second to end, and corosync's start is queued by
+//! then: with its file, and released from the units' order, corosync is up in time. Before that, `pvecm` would restart it again.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -14,6 +14,7 @@ use tools::services;
 
 const LOOK: Duration = Duration::from_millis(20);
 const QUEUED: Duration = Duration::from_secs(10);
+const PMXCFS: &str = "pve-cluster";
 const RELEASE: [&str; 4] = ["start", "--no-block", "--job-mode=ignore-dependencies", "corosync"];
 
 /// Watches for that moment while `create` runs. Where it is missed or fails, the units keep their order, which only takes longer.
@@ -34,7 +35,7 @@ fn watch(node: &Node, mut goes_on: impl FnMut() -> bool) -> anyhow::Result<()> {
         match &written {
             // It appears whole, by a rename (PVE/Corosync.pm, `atomic_write_conf`).
             None => written = node.read_bytes(SHARED_CONF)?,
-            Some(_) if node.exists(SHARED_CONF) => {}
+            Some(_) if services::query(node, &[PMXCFS], QUEUED)?[PMXCFS].is_active() => {}
             // The same bytes, so pmxcfs has nothing to write and to reload (pmxcfs: dcdb.c, `dcdb_sync_corosync_conf`).
             Some(conf) => {
                 node.write(LOCAL_CONF, conf, FileMode::Public)?;
@@ -62,7 +63,14 @@ mod tests {
             look += 1;
             match look {
                 2 => fake.write(SHARED_CONF, "totem {}"),
-                4 => std::fs::remove_file(fake.path(SHARED_CONF)).unwrap(),
+                4 => {
+                    // The fake's pmxcfs gives corosync its file at once, which one without a cluster does not.
+                    [SHARED_CONF, LOCAL_CONF]
+                        .iter()
+                        .for_each(|path| std::fs::remove_file(fake.path(path)).unwrap());
+                    fake.machine().units.get_mut("pve-cluster.service").unwrap().active =
+                        "deactivating".to_owned();
+                }
                 _ => {}
             }
             look <= looks
@@ -72,8 +80,8 @@ mod tests {
     }
 
     #[test]
-    fn corosync_gets_its_file_and_starts_once_pmxcfs_goes_and_not_before() {
-        assert_eq!([after(1), after(3)], [(false, None), (false, None)]);
+    fn corosync_gets_its_file_and_starts_once_pmxcfs_begins_to_end_and_not_before() {
+        assert_eq!([after(1).0, after(3).0], [false, false]);
         assert_eq!(after(4), (true, Some("totem {}".to_owned())));
     }
 }

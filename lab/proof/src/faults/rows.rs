@@ -35,9 +35,9 @@ const ADMIT: &[&str] = &["take the cluster's lock", "admit NODE"];
 const JOIN: &[&str] = &[
     "take a snapshot",
     "keep root's keys on this node",
+    "place corosync's configuration",
     "stop pve-cluster",
     "back up and remove the database",
-    "place corosync's configuration",
     "start corosync",
     "start pve-cluster",
     "wait for quorum",

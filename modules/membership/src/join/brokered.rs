@@ -20,10 +20,46 @@ const SERVICE_TIME: Duration = Duration::from_secs(60);
 pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) -> anyhow::Result<()> {
     let material = Material::open(run.node, &request.node, sealed)?;
     check::material_faults(&material, &request.cluster_name, &request.links)?;
-    match request.with_guests {
-        true => packed::pack(run, &request.node)?,
-        false => ensure_no_guests(run.node, &request.node)?,
+    // knet needs two seconds to find the others, and pmxcfs nearly as long to end. One that runs without a cluster never speaks to
+    // corosync. The database of a node with guests may outlive a join that is cut off, and must not boot beside the cluster's files.
+    if request.with_guests {
+        packed::pack(run, &request.node)?;
+        clear_database(run)?;
+        place_configuration(run, material)?;
+    } else {
+        ensure_no_guests(run.node, &request.node)?;
+        place_configuration(run, material)?;
+        clear_database(run)?;
     }
+    // corosync first, where the units' order is the other way round: a pmxcfs that finds none tries again only
+    // seconds later (pmxcfs: loop.c).
+    run.step("start corosync", |run| {
+        let node = run.node;
+        services::systemctl(node, &["start", "corosync"], run.deadline.left(node))
+            .map_err(|error| watch::exited(node).context(format!("{error:#}")))?;
+        Ok(((), String::new()))
+    })?;
+    run.step("start pve-cluster", |run| {
+        services::systemctl(run.node, &["start", "pve-cluster"], run.deadline.left(run.node))?;
+        Ok(((), String::new()))
+    })?;
+    finish::wait_for_membership(run, &request.cluster_name, &request.node)?;
+    finish::complete(run, &request.node, api)
+}
+
+/// And has corosync begin to start.
+fn place_configuration(run: &mut Run<'_>, material: Material) -> anyhow::Result<()> {
+    run.step("place corosync's configuration", |run| {
+        run.mark("pmxcfs", "stopped")?;
+        run.node.create_public_dir("/etc/corosync")?;
+        run.node.write(AUTHKEY, material.authkey.expose(), FileMode::PrivateReadOnly)?;
+        run.node.write(LOCAL_CONF, material.corosync_conf.as_bytes(), FileMode::Public)?;
+        services::systemctl(run.node, &["start", "--no-block", "corosync"], SERVICE_TIME)?;
+        Ok(((), format!("config version {}", material.config_version)))
+    })
+}
+
+fn clear_database(run: &mut Run<'_>) -> anyhow::Result<()> {
     run.step("stop pve-cluster", |run| {
         run.mark("pmxcfs", "stopped")?;
         services::systemctl(run.node, &["stop", "pve-cluster"], SERVICE_TIME)?;
@@ -39,28 +75,5 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) 
             run.node.remove(path)?;
         }
         Ok(((), backup))
-    })?;
-    run.step("place corosync's configuration", |run| {
-        run.node.create_public_dir("/etc/corosync")?;
-        run.node.write(AUTHKEY, material.authkey.expose(), FileMode::PrivateReadOnly)?;
-        run.node.write(LOCAL_CONF, material.corosync_conf.as_bytes(), FileMode::Public)?;
-        Ok(((), format!("config version {}", material.config_version)))
-    })?;
-    drop(material);
-    // corosync first, where the units' order is the other way round: a pmxcfs that finds none tries again only
-    // seconds later (pmxcfs: loop.c).
-    run.step("start corosync", |run| {
-        let node = run.node;
-        services::systemctl(node, &["start", "corosync"], run.deadline.left(node))
-            .map_err(|error| watch::exited(node).context(format!("{error:#}")))?;
-        let votes =
-            watch::while_running(node, run.deadline, |soon| observe::wait_until_votes_suffice(node, soon))?;
-        Ok(((), format!("{} of {} votes", votes.total_votes, votes.expected_votes)))
-    })?;
-    run.step("start pve-cluster", |run| {
-        services::systemctl(run.node, &["start", "pve-cluster"], run.deadline.left(run.node))?;
-        Ok(((), String::new()))
-    })?;
-    finish::wait_for_membership(run, &request.cluster_name, &request.node)?;
-    finish::complete(run, &request.node, api)
+    })
 }

@@ -22,6 +22,8 @@ pub(super) const UNITS: [&str; 2] = ["pvedaemon", "pveproxy"];
 /// systemd takes a job that nobody waits for at once.
 const QUEUED: Duration = Duration::from_secs(30);
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts";
+const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
+const PROXY_PID: &str = "/run/pveproxy/pveproxy.pid";
 
 /// Mark of a node that has been a quorate member in this join: its database is the cluster's, and others count on it.
 pub(super) const MEMBER: &str = "member";
@@ -73,8 +75,9 @@ pub(super) fn wait_until_quorate(
 fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {
     let node = run.node;
     run.deadline.wait(node, "/etc/pve to show the cluster's files", Duration::from_millis(100), || {
-        if node.read(SHARED_CONF)?.is_none() {
-            return Ok(Progress::Pending(format!("no {SHARED_CONF}")));
+        // Nodes that join together may have quorum among themselves for a moment, with corosync.conf and nothing else.
+        if let Some(lacking) = [SHARED_CONF, AUTHORITY].into_iter().find(|path| !node.exists(path)) {
+            return Ok(Progress::Pending(format!("no {lacking}")));
         }
         let mut others = node.list("/etc/pve/nodes")?;
         others.retain(|name| name != own);
@@ -150,8 +153,21 @@ fn begin_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
         for error in units.iter().filter_map(|unit| begin_reload(run.node, unit).err()) {
             run.warn(format!("the API may not have been restarted: {error:#}"));
         }
-        Ok(((), units.join(", ")))
+        let late = retire_workers(run.node).err().map(|error| format!(" | its old workers stay: {error:#}"));
+        Ok(((), units.join(", ") + &late.unwrap_or_default()))
     })
+}
+
+/// Tells the workers of a pveproxy that restarts to finish their connections and take no more. It would do that itself five seconds
+/// after its restart (PVE/Daemon.pm, `$terminate_old_workers`), and until then they show the former certificate now and then. New
+/// connections wait at its socket.
+fn retire_workers(node: &Node) -> anyhow::Result<()> {
+    let Some(pid) = node.read(PROXY_PID)? else { return Ok(()) };
+    let output =
+        node.run(&Cmd::new("pkill", ["--parent", pid.trim(), "--full", "^pveproxy worker"], QUEUED))?;
+    // With 1 there was none (pkill(1)).
+    ensure!(matches!(output.code, Some(0 | 1)), "{}", output.tail());
+    Ok(())
 }
 
 /// Has a daemon of the API restart, and does not wait for it. To reload one that runs, systemd would load all of the API's Perl once

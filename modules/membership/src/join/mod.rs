@@ -51,10 +51,11 @@ const DATABASE: [&str; 3] = [
     "/var/lib/pve-cluster/config.db-wal",
     "/var/lib/pve-cluster/config.db-shm",
 ];
+const COROSYNC_FILES: [&str; 2] = ["/etc/corosync", "/var/lib/corosync"];
 /// What a join changes for corosync and PVE's services, outside /etc/pve (`PVE/Cluster/Setup.pm`).
 const SYSTEM_FILES: [&str; 5] = [
-    "/etc/corosync",
-    "/var/lib/corosync",
+    COROSYNC_FILES[0],
+    COROSYNC_FILES[1],
     "/etc/ssh/ssh_known_hosts",
     "/etc/cron.d/vzdump",
     "/root/etc_cron_vzdump.org",

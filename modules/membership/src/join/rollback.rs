@@ -11,7 +11,7 @@ use operation::Run;
 use operation::snapshot::{self, Snapshot};
 use tools::{names, services, sshd};
 
-use super::{ACCESS_FILES, DATABASE, PVE_KEYS, SYSTEM_FILES, api, backup, finish, ssh};
+use super::{ACCESS_FILES, COROSYNC_FILES, DATABASE, PVE_KEYS, SYSTEM_FILES, api, backup, finish, ssh};
 use crate::guests::packed;
 
 const SERVICE_TIME: Duration = Duration::from_secs(60);
@@ -39,6 +39,11 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     // Before they are packed, nothing of pmxcfs has changed.
     let is_before_packing = run.marked("with_guests").is_some() && run.marked("pmxcfs").is_none();
     if !guests.is_empty() && is_alone && !has_own_database && !is_before_packing {
+        // Its corosync began before its database went, and would go on giving the cluster a vote.
+        if run.marked("pmxcfs").is_some() {
+            services::systemctl(run.node, &["stop", "corosync"], SERVICE_TIME)?;
+            snapshot.restore(&COROSYNC_FILES)?;
+        }
         run.warn(format!(
             "the node has guests by now ({}), so it was left as it is",
             guests.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")

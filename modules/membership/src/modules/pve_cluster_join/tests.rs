@@ -138,12 +138,16 @@ fn without_waiting_for_the_api_its_restart_is_begun() {
     let fake = joiner();
     let mut args = brokered(&fake);
     args["wait_for_api"] = json!(false);
+    fake.write("/run/pveproxy/pveproxy.pid", "237\n");
     let result = call(&fake, args);
     assert_eq!(result["changed"], true, "{result:?}");
     let steps: Vec<&str> =
         result["steps"].as_array().unwrap().iter().filter_map(|step| step["name"].as_str()).collect();
     assert!(steps.contains(&"begin to restart the API") && !steps.contains(&"wait for the API"), "{steps:?}");
-    assert!(fake.calls().contains(&"systemctl kill --signal=HUP --kill-who=main pveproxy".to_owned()));
+    let place = |call: &str| fake.calls().iter().position(|made| made.starts_with(call)).expect(call);
+    // Before the signal, pveproxy would start workers with the former certificate in their place.
+    assert!(place("systemctl kill --signal=HUP --kill-who=main pveproxy") < place("pkill --parent 237 "));
+    assert!(place("systemctl start --no-block corosync") < place("systemctl stop pve-cluster"));
 }
 
 #[test]

@@ -196,6 +196,39 @@ fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
 }
 
 #[test]
+fn a_node_that_has_lived_on_with_its_own_database_keeps_its_guests_and_gives_no_vote() {
+    let fake = joiner();
+    let args = brokered(&fake);
+    let mut is_first = true;
+    fake.on(move |_, cmd| {
+        assert!(cmd.line() != "systemctl stop pve-cluster" || !std::mem::take(&mut is_first), "killed");
+        None
+    });
+    let killed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| call(&fake, args.clone())));
+    assert!(killed.is_err() && fake.machine().is_active("corosync.service"));
+    fake.machine().put_guest(100, "qemu", "pve2", "memory: 512\n");
+    let result = call(&fake, args);
+    assert!(result["msg"].to_string().contains("this node has guests (100)"), "{result:?}");
+    assert!(!fake.machine().is_active("corosync.service") && !fake.path("/etc/corosync/authkey").exists());
+    assert!(fake.path("/etc/pve/nodes/pve2/qemu-server/100.conf").exists());
+}
+
+#[test]
+fn nodes_that_have_quorum_among_themselves_alone_make_no_certificates() {
+    let fake = joiner();
+    let args = brokered(&fake);
+    fake.on(|machine, cmd| {
+        if cmd.line() == "systemctl start pve-cluster" {
+            machine.cluster_files.retain(|path, _| !path.ends_with("pve-root-ca.pem"));
+        }
+        None
+    });
+    let result = call(&fake, args);
+    assert!(result["msg"].to_string().contains("no /etc/pve/pve-root-ca.pem"), "{result:?}");
+    assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
+}
+
+#[test]
 fn what_is_being_undone_is_undone_whoever_asks_it_to_end() {
     let fake = joiner();
     let args = brokered(&fake);
