@@ -146,7 +146,9 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("check that the node can boot", |run| {
         let text = "do not reboot this node before that is repaired, then run sddc.pve.upgrade again";
         let detail = ensure_bootable(run.node, release).context(text)?;
-        ensure_loaders(run.node, release, &record.accepted).context(text)?;
+        if let Some(accepted) = ensure_loaders(run.node, release, &record.accepted).context(text)? {
+            run.warn(accepted);
+        }
         // Updated services restart; who is to be rebooted must be a member again before.
         observe::wait_until_writable(run.node, run.deadline)?;
         Ok(((), detail))
@@ -171,20 +173,21 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
     Ok(format!("kernel {kernel} boots next"))
 }
 
-/// What only shows with the new packages: a loader that was not renewed, and the checklist's failures about booting.
-fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<()> {
+/// What only shows with the new packages: a loader that was not renewed, and the checklist's failures about booting. Returns
+/// why the checklist did not run, where that is accepted.
+fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<Option<String>> {
     let program = release.checklist;
     let listed = tools::checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
-    let silence = listed.as_ref().err().filter(|_| !accepted.iter().any(|id| id == "checklist"));
-    let silence = silence
-        .map(|error| Finding::error("checklist", format!("{program} did not run to its end: {error:#}")));
+    let mut silence =
+        listed.as_ref().err().map(|error| format!("{program} did not run to its end: {error:#}"));
+    let refused = silence.take_if(|_| !accepted.iter().any(|id| id == "checklist"));
     let mut messages = listed.unwrap_or_default();
     messages.retain(|message| {
         let text = message.text.to_lowercase();
         message.level == Level::Fail && (text.contains("boot") || text.contains("grub"))
     });
     let mut found = checklist::findings(release, program, &messages, accepted);
-    found.extend(silence);
+    found.extend(refused.map(|text| Finding::error("checklist", text)));
     if !accepted.iter().any(|id| id == OLD_LOADER) {
         let lines =
             match efi::outdated(node) {
@@ -201,5 +204,5 @@ fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow
         "{}. If the node boots in spite of one, add its id to pve_upgrade_accept",
         fatal.join("; ")
     );
-    Ok(())
+    Ok(silence)
 }

@@ -268,7 +268,9 @@ fn no_reboot_is_due_while_the_checklist_does_not_run() {
     let fake = member();
     fake.answer("pve8to9", 2, "Can't locate PVE/Storage.pm");
     fails(&call(&fake, "present"), "[ERROR checklist]");
-    assert_eq!(resumed(&fake, "checklist")["stage"], "installed");
+    let accepted = resumed(&fake, "checklist");
+    assert_eq!(accepted["stage"], "installed");
+    assert!(accepted["warnings"].to_string().contains("pve8to9 did not run to its end"), "{accepted:?}");
 }
 
 #[test]
