@@ -33,19 +33,28 @@ READ = ("share", "failed", "msg", "cause", "checks", "view", "looks")
 PHASES = ("resume", "ready", "device", "form", "sources", "keep")
 
 
-def results(names: list[str], task_vars: dict[str, Any], *, of_all: bool = False) -> dict[str, str]:
-    """Return what steps read of the results that each host that is still in the play has registered.
+def results(
+    names: list[str], hosts: list[str], task_vars: dict[str, Any]
+) -> tuple[dict[str, str], str | None]:
+    """Return what steps read of the results that these hosts have registered, and the first view among them.
 
-    With `of_all` also of those that have left it, marked so. As JSON: core would copy each value again.
+    A host that has left the play is marked so. A view names every node, so it has only the fields in which it
+    differs from the first. All as JSON: core would copy each value again.
     """
     found, left, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
+    common = None
     # A result has no templates, which core would look for in each value.
     untemplated = getattr(variables, "raw_get", variables.get)
-    for host in task_vars["ansible_play_hosts_all" if of_all else "ansible_play_hosts"]:
+    for host in hosts:
         own = untemplated(host)
         read = {key: own[name][key] for name in names for key in READ if key in own.get(name, {})}
+        if view := read.get("view"):
+            common = common or view
+            read["view"] = {key: value for key, value in view.items() if (key, value) not in common.items()}
+            # Those of a validation have been judged by it.
+            read.pop("checks", None)
         found[host] = json.dumps(read if host in left else {**read, "has_left": True})
-    return found
+    return found, common and json.dumps(common)
 
 
 def overreach(result: dict[str, Any], task_vars: dict[str, Any]) -> str | None:
@@ -71,7 +80,10 @@ class ActionModule(BinaryAction):
             args["variables"] = self._variables(roles, task_vars)
         if after := args.get("after"):
             names = [after] if isinstance(after, str) else list(after)
-            args["results"] = results(names, task_vars, of_all=args.get("step") == "summarise")
+            hosts = task_vars["ansible_play_hosts_all" if args.get("step") == "summarise" else "ansible_play_hosts"]
+            args["results"], args["common_view"] = results(
+                names, [args["host"]] if args.get("only_own") else hosts, task_vars
+            )
         first = latest = super()._run_module(task_vars)
         if named := overreach(first, task_vars):
             return {"failed": True, "msg": f"the answer of a node names {named}: do not trust that node"}

@@ -1,5 +1,5 @@
 //! `cargo xtask large [--write]`: `site.yml`, run by Ansible itself for more nodes than a machine carries, and what each node
-//! costs the controller. The nodes are `modules/programs/examples/simulated.rs`.
+//! costs the controller. The nodes are `modules/programs/examples/simulated.rs`. Then [`sizes`], for single modules.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::acceptance::play::{Play, Run};
-use crate::page;
+use crate::{page, sizes};
 use xtask::project::Project;
 use xtask::tree::{self, Tree};
 use xtask::{build, stage, venv};
@@ -57,9 +57,12 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         println!("{row}");
         writeln!(table, "{row}")?;
     }
+    let of_modules = sizes::table(project)?;
+    print!("{of_modules}");
     if is_write {
         let path = project.path("BENCHMARKS.md");
-        fs::write(&path, page::insert(&fs::read_to_string(&path)?, MARKS, &table)?)?;
+        let text = page::insert(&fs::read_to_string(&path)?, MARKS, &table)?;
+        fs::write(&path, page::insert(&text, sizes::MARKS, &of_modules)?)?;
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ mod measure;
 mod page;
 mod quorum_watch;
 mod second_opinion;
+mod sizes;
 mod soak;
 mod steps;
 mod stop_at_step;

@@ -7,7 +7,7 @@ use std::io::Write;
 
 use serde_json::{Map, Value};
 
-use crate::redact;
+use crate::{redact, shorten};
 
 /// Scrubs, prints and ends the process: 1 with `failed`, else 0.
 ///
@@ -16,6 +16,7 @@ pub fn finish(result: Map<String, Value>) -> ! {
     let code = i32::from(result.get("failed") == Some(&Value::Bool(true)));
     let mut result = Value::Object(result);
     redact::scrub(&mut result);
+    shorten::result(&mut result);
     let mut line = serde_json::to_vec(&result).unwrap_or_else(|_| {
         br#"{"failed":true,"msg":"internal error: the result cannot be written as JSON: please report it"}"#.to_vec()
     });

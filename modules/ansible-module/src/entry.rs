@@ -115,7 +115,7 @@ fn serve(
     });
     let checked = validate(spec.options, &spec.relations, raw);
     checked.secrets.iter().for_each(|secret| redact::add(secret));
-    let shown = shown_arguments(&checked);
+    let shown = invocation.inject_invocation.then(|| shown_arguments(&checked));
     let Checked { params, given, problems, .. } = checked;
     let mut warnings = Vec::new();
 
@@ -145,7 +145,7 @@ fn serve(
     if !warnings.is_empty() {
         result.insert("warnings".to_owned(), warnings.into());
     }
-    if invocation.inject_invocation {
+    if let Some(shown) = shown {
         let mut inner = Map::new();
         inner.insert("module_args".to_owned(), Value::Object(shown));
         result.insert("invocation".to_owned(), Value::Object(inner));

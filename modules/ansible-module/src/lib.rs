@@ -26,14 +26,16 @@ mod options;
 mod outcome;
 pub mod python;
 pub mod redact;
+mod shorten;
 pub mod soundness;
 mod spec;
 pub mod validate;
 
 pub use ansible_module_derive::{Choices, Options};
 pub use entry::{main, main_with};
+pub use input::{MOST_BYTES, MOST_VALUES};
 pub use invocation::{Invocation, Module};
 pub use manual::{Attribute, Ret, SeeAlso, Spec, Support};
 pub use options::{OptionType, Options, OrDefault, derived};
 pub use outcome::{Diff, Failure, Outcome};
-pub use spec::{Kind, Opt, Preset, Relations, RequiredIf};
+pub use spec::{Kind, Most, Opt, Preset, Relations, RequiredIf};

@@ -43,6 +43,7 @@ use crate::validate::out_of_range;
 /// |---|---|
 /// | `default = 60`, `"text"`, `[22, 80]` | its default |
 /// | `range = 10..=3600` | what the number, or each of a list, must be within |
+/// | `most = LIMIT` | the [`crate::Most`] entries of a list |
 /// | `no_log`, `not_secret`, `shorthand = "name"`, `version_added = "1.1.0"` | what these builders of [`Opt`] say |
 /// | `like = SHARED` | text, default, range and secrecy are those of this `Opt`, which several modules have |
 ///

@@ -57,6 +57,9 @@ fn option(opt: &Opt) -> Vec<String> {
     if opt.range.is_some() && inner != Kind::Int {
         defects.push("only an int, or a list of ints, has a range".to_owned());
     }
+    if opt.most.is_some() && opt.kind != Kind::List {
+        defects.push("only a list has a limit of entries".to_owned());
+    }
     for choice in opt.choices {
         let value = serde_json::Value::from(*choice);
         if !convert(inner, &value).is_ok_and(|converted| equal(&converted, &in_type(inner, choice))) {

@@ -79,6 +79,20 @@ impl Relations {
     pub const NONE: Relations = Relations { mutually_exclusive: &[], required_if: &[], required_by: &[] };
 }
 
+/// How many entries a list may have.
+#[derive(Clone, Copy, Debug)]
+pub struct Most {
+    /// So many.
+    pub count: usize,
+    /// What to do with more.
+    pub remedy: &'static str,
+}
+
+impl Most {
+    /// Of a list that has no limit of its own.
+    pub const ANY: Most = Most { count: 10_000, remedy: "pass them in several tasks" };
+}
+
 /// One option.
 #[derive(Clone, Copy, Debug)]
 pub struct Opt {
@@ -96,6 +110,8 @@ pub struct Opt {
     pub choices: &'static [&'static str],
     /// The lowest and the highest value of a whole number, or of each of a list.
     pub range: Option<(i64, i64)>,
+    /// The limit of a list, where it is not [`Most::ANY`].
+    pub most: Option<Most>,
     /// Secret, known not to be secret, or not said.
     pub no_log: Option<bool>,
     /// Options of a mapping, or of each element of a list of mappings.
@@ -120,6 +136,7 @@ impl Opt {
             default: None,
             choices: &[],
             range: None,
+            most: None,
             no_log: None,
             options: &[],
             shorthand: None,
@@ -179,6 +196,12 @@ impl Opt {
     #[must_use]
     pub const fn range(self, range: RangeInclusive<i64>) -> Opt {
         Opt { range: Some((*range.start(), *range.end())), ..self }
+    }
+
+    /// How many entries the list may have. ansible-core has no such thing.
+    #[must_use]
+    pub const fn most(self, most: Most) -> Opt {
+        Opt { most: Some(most), ..self }
     }
 
     /// The value is a secret: never logged, never returned.

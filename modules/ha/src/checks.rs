@@ -8,7 +8,7 @@ use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
 use formats::guest_config::GuestConfig;
-use formats::ha_config::{Section, may_run};
+use formats::ha_config::{Rules, Section};
 use formats::network::Network;
 use formats::room::Room;
 use formats::{ceph, timeouts, votequorum};
@@ -215,7 +215,8 @@ struct Placed<'a> {
 
 fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
     let known = cluster_of(subject)?;
-    let (rules, mut placed) = (subject.config.placement(), Vec::new());
+    let placement = subject.config.placement();
+    let (rules, mut placed) = (Rules::of(&placement), Vec::new());
     for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
         let sid = resource.sid();
         // One that does not exist is reported by the check of rules.
@@ -223,7 +224,7 @@ fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
         let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
         let vmid = resource.id.parse()?;
         let config = guests::config(subject.node, home, kind, vmid)?;
-        let places = known.nodes.iter().filter(|node| *node != home && may_run(&rules, &sid, node));
+        let places = known.nodes.iter().filter(|node| *node != home && rules.may_run(&sid, node));
         placed.push(Placed {
             resource,
             vmid,

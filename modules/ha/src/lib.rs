@@ -63,11 +63,6 @@ impl Config {
         let of_groups = ha_config::rules_of_groups(&self.groups, &self.resources);
         self.rules.iter().cloned().chain(of_groups).collect()
     }
-
-    /// A resource by its name.
-    pub fn resource(&self, sid: &str) -> Option<&Section> {
-        self.resources.iter().find(|resource| resource.sid() == sid)
-    }
 }
 
 /// What is wanted. Nothing else is touched.

@@ -49,13 +49,18 @@ pub fn plan(there: &Config, wanted: &Wanted) -> Plan {
         });
         plan.after.shutdown_policy = Some(policy.clone());
     }
+    // The first of a name counts.
+    let places: BTreeMap<String, usize> =
+        there.resources.iter().map(Section::sid).zip(0..there.resources.len()).rev().collect();
     for resource in wanted.resources.iter().filter(|resource| !resource.is_absent()) {
-        plan_resource(&mut plan, resource);
+        plan_resource(&mut plan, resource, places.get(&resource.name).copied());
     }
     wanted.rules.iter().filter(|rule| !rule.is_absent()).for_each(|rule| plan_rule(&mut plan, rule));
-    for resource in wanted.resources.iter().filter(|resource| resource.is_absent()) {
-        drop_resource(&mut plan, &resource.name);
-    }
+    let gone = wanted
+        .resources
+        .iter()
+        .filter(|resource| resource.is_absent() && places.contains_key(&resource.name));
+    drop_resources(&mut plan, &Vec::from_iter(gone.map(|resource| resource.name.as_str())));
     plan
 }
 
@@ -122,9 +127,10 @@ fn replace_or_add(sections: &mut Vec<Section>, section: Section) {
     }
 }
 
-fn plan_resource(plan: &mut Plan, wanted: &WantedResource) {
+/// `place` is where it stands among the resources, unless it is new.
+fn plan_resource(plan: &mut Plan, wanted: &WantedResource, place: Option<usize>) {
     let sid = &wanted.name;
-    let there = plan.after.resource(sid).cloned();
+    let there = place.map(|at| plan.after.resources[at].clone());
     let changes = differing(there.as_ref(), wanted);
     if there.is_some() && changes.is_empty() {
         return;
@@ -154,7 +160,10 @@ fn plan_resource(plan: &mut Plan, wanted: &WantedResource) {
     }
     let was_recovered = there.is_some_and(|there| there.is_recovered());
     plan.steps.push(Step { line, command, is_daring: after.is_recovered() && !was_recovered });
-    replace_or_add(&mut plan.after.resources, after);
+    match place {
+        Some(at) => plan.after.resources[at] = after,
+        None => plan.after.resources.push(after),
+    }
 }
 
 fn plan_rule(plan: &mut Plan, wanted: &WantedRule) {
@@ -220,22 +229,23 @@ fn is_same_rule(there: &Section, wanted: &Section) -> bool {
 }
 
 /// PVE takes the resource out of its rules, and with it a rule that has no other (PVE/HA/Config.pm, `delete_service_from_config`).
-fn drop_resource(plan: &mut Plan, sid: &str) {
-    if plan.after.resource(sid).is_none() {
+fn drop_resources(plan: &mut Plan, sids: &[&str]) {
+    if sids.is_empty() {
         return;
     }
-    plan.after.resources.retain(|resource| resource.sid() != sid);
+    let gone: BTreeSet<&str> = sids.iter().copied().collect();
+    plan.after.resources.retain(|resource| !gone.contains(resource.sid().as_str()));
     for rule in &mut plan.after.rules {
-        let left: Vec<&str> = rule.list("resources").into_iter().filter(|one| *one != sid).collect();
+        let left: Vec<&str> = rule.list("resources").into_iter().filter(|one| !gone.contains(one)).collect();
         let left = left.join(",");
         rule.values.insert("resources".to_owned(), left);
     }
     plan.after.rules.retain(|rule| !rule.list("resources").is_empty());
-    plan.steps.push(Step {
+    plan.steps.extend(sids.iter().map(|sid| Step {
         line: format!("remove {sid}"),
         command: words(&["ha-manager", "remove", sid]),
         is_daring: false,
-    });
+    }));
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ha_config::{Section, together};
+use formats::ha_config::{Rules, Section};
 
 use super::Config;
 
@@ -30,10 +30,11 @@ pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
         }
     }
     let rules: Vec<&Section> = config.rules.iter().filter(|rule| rule.is_enabled()).collect();
+    let known: BTreeSet<String> = config.resources.iter().map(Section::sid).collect();
     for rule in &rules {
         let name = &rule.id;
         let resources = rule.list("resources");
-        for sid in resources.iter().filter(|sid| config.resource(sid).is_none()) {
+        for sid in resources.iter().filter(|sid| !known.contains(**sid)) {
             faults.push(format!("rule {name} names {sid}, which is not a resource of high availability"));
         }
         for node in rule.nodes().keys().filter(|node| !cluster.nodes.contains(**node)) {
@@ -58,17 +59,13 @@ pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
 
 fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<String> {
     let mut faults = Vec::new();
-    let about_nodes: Vec<&&Section> = rules.iter().filter(|rule| rule.kind == "node-affinity").collect();
-    let of = |resources: &BTreeSet<String>| -> Vec<&&Section> {
-        let names = |rule: &&&&Section| rule.list("resources").iter().any(|sid| resources.contains(*sid));
-        about_nodes.iter().filter(names).copied().collect()
-    };
+    let by_resource = Rules::of(&config.rules);
     let list =
-        |rules: &[&&Section]| rules.iter().map(|rule| rule.id.as_str()).collect::<Vec<_>>().join(" and ");
+        |rules: &[&Section]| rules.iter().map(|rule| rule.id.as_str()).collect::<Vec<_>>().join(" and ");
     let mut seen = BTreeSet::new();
     for resource in &config.resources {
-        let group = together(&config.rules, &resource.sid());
-        let found = of(&group);
+        let group = by_resource.together(&resource.sid());
+        let found = by_resource.about_nodes(&group);
         if found.len() > 1 && seen.insert(group.clone()) {
             let group: Vec<String> = group.into_iter().collect();
             faults.push(format!(
@@ -80,8 +77,8 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
     }
     for rule in rules.iter().filter(|rule| rule.kind == "resource-affinity") {
         let resources: BTreeSet<String> = rule.list("resources").into_iter().map(str::to_owned).collect();
-        let found = of(&resources);
-        let is_graded = |rule: &&&Section| rule.nodes().values().collect::<BTreeSet<_>>().len() > 1;
+        let found = by_resource.about_nodes(&resources);
+        let is_graded = |rule: &&Section| rule.nodes().values().collect::<BTreeSet<_>>().len() > 1;
         if let Some(graded) = found.iter().copied().find(is_graded) {
             faults.push(format!(
                 "rule {} prefers some of its nodes to others, and {} is about its resources too: give all its nodes one priority",
@@ -92,7 +89,7 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
             continue;
         }
         let is_together = |sid: &&String| {
-            let others = together(&config.rules, sid);
+            let others = by_resource.together(sid);
             resources.iter().filter(|other| others.contains(*other)).count() > 1
         };
         if let Some(sid) = resources.iter().find(is_together) {

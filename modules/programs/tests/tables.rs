@@ -1,7 +1,10 @@
 //! What holds for the tables of all modules.
 
 use ansible_module::docs::documentation;
-use ansible_module::{Module, soundness};
+use ansible_module::validate::{Class, validate};
+use ansible_module::{Kind, MOST_BYTES, MOST_VALUES, Module, Most, soundness};
+use serde_json::{Map, Value};
+use shell::limits;
 
 fn all() -> Vec<&'static Module> {
     [&programs::modules(), machines::modules::ON_INSTALLERS, lab_modules::MODULES].concat()
@@ -35,6 +38,36 @@ fn every_timeout_has_a_range() {
     for module in all() {
         for option in module.spec.options.iter().filter(|option| option.name.ends_with("timeout")) {
             assert!(option.range.is_some(), "{}: {}", module.spec.name, option.name);
+        }
+    }
+}
+
+#[test]
+fn every_list_of_nodes_guests_or_interfaces_has_the_limit_that_the_page_states() {
+    let page = include_str!("../../../docs/limits.md").replace(",0", "0");
+    for Most { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, Most::ANY] {
+        assert!(page.contains(&format!("| {count} | {remedy} |")), "{count}: {remedy}");
+    }
+    for most in [MOST_BYTES >> 20, MOST_VALUES as u64] {
+        assert!(page.contains(&format!("| {most} | |")), "{most}");
+    }
+    for module in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
+        for option in module.spec.options.iter().filter(|option| option.kind == Kind::List) {
+            let limit = match option.name {
+                "nodes" | "hosts" | "views" => limits::NODES.count,
+                "guests" | "resources" => limits::GUESTS.count,
+                "interfaces" => limits::INTERFACES.count,
+                _ => option.most.unwrap_or(Most::ANY).count,
+            };
+            let refusals = |count| {
+                let args = Map::from_iter([(option.name.to_owned(), vec![Value::Null; count].into())]);
+                let problems = validate(module.spec.options, &module.spec.relations, args).problems;
+                problems.iter().position(|problem| problem.class == Class::Length)
+            };
+            let place = format!("{}: {}", module.spec.name, option.name);
+            assert_eq!(refusals(limit + 1), Some(0), "{place}");
+            // Those of nodes are the only ones that a cluster comes near.
+            assert_eq!(refusals(limit.min(limits::NODES.count)), None, "{place}");
         }
     }
 }

@@ -63,10 +63,12 @@ pub(crate) fn again(step: &mut Step<'_>, part: &Part, is_outdated: bool) -> Resu
 
     let Some(check) = part.check.as_ref().filter(|_| !step.is_check) else { return Ok(Vec::new()) };
     let (plan, variables) = (step.plan()?, part.variables()?);
+    let peers =
+        step.args.peers.as_ref().ok_or_else(|| Failure::new("this step needs the option \"peers\""))?;
     let outcome = step.ask(pve_preflight::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         node: Some(part.node.name.clone()),
-        nodes: Some(plan.peers.iter().map(Into::into).collect()),
+        nodes: Some(peers.iter().map(Into::into).collect()),
         purpose: plan.purpose_of(part).into(),
         bridges: variables.pve_bridges.clone().into(),
         ports: variables.pve_ports.clone(),

@@ -60,7 +60,7 @@ fn set(step: &mut Step<'_>, part: &Part, state: State) -> Result<(), Failure> {
         state,
         claim: step.args.run_id.clone(),
         // It is renewed before every wave.
-        lifetime: 60 + 2 * plan.parts.len() as u64,
+        lifetime: 60 + 2 * plan.hosts.len() as u64,
         audit: part.variables()?.pve_audit,
         ..step.defaults()?
     };

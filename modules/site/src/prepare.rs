@@ -69,7 +69,7 @@ fn only_ports(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failur
     let (plan, variables) = (step.plan()?, &preparation.variables);
     Ok(Args {
         cluster_name: plan.cluster_name.clone(),
-        nodes: plan.nodes.iter().map(Into::into).collect(),
+        nodes: step.nodes()?,
         tcp_ports: variables.pve_firewall_tcp_ports.clone(),
         udp_ports: variables.pve_firewall_udp_ports.clone(),
         corosync_ports: variables.pve_firewall_corosync_ports.clone(),

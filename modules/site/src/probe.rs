@@ -44,8 +44,8 @@ pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<Measured,
 pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, part) = (step.plan()?, step.part()?);
     let mut all: Vec<Measured> = Vec::new();
-    for other in &plan.parts {
-        all.extend(step.shared(&other.host)?);
+    for host in &plan.hosts {
+        all.extend(step.shared(host)?);
     }
     let is_outdated = all.iter().any(|one| one.is_outdated);
     if is_outdated || !plan.is_probed {

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use formats::excerpts::{ComparedFacts, PublicFacts};
+use formats::inventory::Described;
 use host::SecretString;
 use membership::modules::pve_inventory_info::spec::Written;
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use shell::limits;
 use shell::vocabulary::{AUTHOR, MSG, ROOT};
 
 use super::admit::Admission;
@@ -47,10 +50,17 @@ pub(crate) struct Args {
     pub step: Name,
     /// For the step V(begin): the groups of nodes that the inventory names.
     pub node_groups: Option<Vec<String>>,
-    /// RV(document) of the latest plan.
+    /// RV(document) of the latest plan, or what RV(own) has for this host.
     #[option(kind = Dict)]
     pub plan: Option<Plan>,
+    /// For steps that prepare a node or repair its keys: RV(nodes) of that plan.
+    #[option(kind = Dict, most = limits::NODES)]
+    pub nodes: Option<Vec<Described<PublicFacts>>>,
+    /// For the step V(recheck): RV(peers) of that plan.
+    #[option(kind = Dict, most = limits::NODES)]
+    pub peers: Option<Vec<Described<ComparedFacts>>>,
     /// For a plan: as O(sddc.pve.pve_inventory_info#module:hosts).
+    #[option(most = limits::NODES)]
     pub hosts: Option<Vec<Written>>,
     /// For a look: the file that says that the user's script has run.
     pub script_mark: Option<String>,
@@ -71,6 +81,9 @@ pub(crate) struct Args {
     pub roles: Option<Vec<String>>,
     /// The controller sends what each host has registered by these names as O(results).
     pub after: Option<Vec<String>>,
+    /// It sends only those of this host.
+    #[option(default = false)]
+    pub only_own: bool,
     /// The controller sends C(pve_join_password) as O(password).
     #[option(default = false)]
     pub logs_in: bool,
@@ -81,6 +94,8 @@ pub(crate) struct Args {
     pub variables: Option<Map<String, Value>>,
     /// Set by the controller: see O(after).
     pub results: Option<BTreeMap<String, String>>,
+    /// Set by the controller: the fields of a view that O(results) leave out where they are the same.
+    pub common_view: Option<Map<String, Value>>,
     /// Set by the controller: the inventory name of the host.
     pub host: Option<String>,
     /// Set by the controller: the name under which this run claims nodes.
@@ -132,6 +147,14 @@ const EXAMPLES: &str = r#"- name: Gather the facts of the nodes for a plan
 const RETURNS: &[Ret] = &[
     Ret::new("document", Kind::Str, &["The plan, as JSON."])
         .returned("by steps that make or change the plan"),
+    Ret::new("own", Kind::Dict, &["For each host, as much of the plan as its steps need, as JSON."])
+        .returned("with a plan"),
+    Ret::new("nodes", Kind::List, &["Each node with its names, addresses and host keys, as JSON."])
+        .elements(Kind::Str)
+        .returned("with a plan"),
+    Ret::new("peers", Kind::List, &["Each node with what checks compare between nodes, as JSON."])
+        .elements(Kind::Str)
+        .returned("with a plan"),
     Ret::new(
         "phase",
         Kind::Str,

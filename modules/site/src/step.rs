@@ -3,13 +3,14 @@
 use ansible_module::{Failure, Invocation, Outcome};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
+use formats::inventory::WantedNode;
 use health::validate::View;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::call::{Arguments, Caller};
-use super::fields::{Fields, fields, sharing, unreadable};
+use super::fields::{Fields, fields, read, sharing, unreadable};
 use super::plan::{Part, Plan};
 use super::spec::Args;
 
@@ -27,8 +28,8 @@ pub(crate) struct Registered {
     pub checks: Option<Vec<Finding>>,
     /// Of `pve_cluster_join`.
     pub cause: Option<String>,
-    /// Of `pve_cluster_validate`.
-    pub view: Option<View>,
+    /// Of `pve_cluster_validate`: the view without what all have in common.
+    view: Option<Fields>,
     pub looks: Option<u32>,
 }
 
@@ -68,6 +69,13 @@ impl<'a> Step<'a> {
         self.args.plan.as_ref().ok_or_else(|| Failure::new("this step needs the option \"plan\""))
     }
 
+    /// All nodes of the inventory.
+    pub fn nodes(&self) -> Result<Vec<WantedNode>, Failure> {
+        let nodes =
+            self.args.nodes.as_ref().ok_or_else(|| Failure::new("this step needs the option \"nodes\""))?;
+        Ok(nodes.iter().map(Into::into).collect())
+    }
+
     /// What the plan has for this host.
     pub fn part(&self) -> Result<&'a Part, Failure> {
         let host = self.args.host.as_deref().unwrap_or_default();
@@ -85,6 +93,14 @@ impl<'a> Step<'a> {
     /// What a host shared in the step before; nothing where it is lost, was skipped or got no result.
     pub fn shared<T: DeserializeOwned>(&self, host: &str) -> Result<Option<T>, Failure> {
         self.registered(host)?.unwrap_or_default().shared()
+    }
+
+    /// What a host saw when it validated the cluster.
+    pub fn view_of(&self, host: &str) -> Result<Option<View>, Failure> {
+        let Some(own) = self.registered(host)?.and_then(|registered| registered.view) else {
+            return Ok(None);
+        };
+        read(&self.args.common_view.clone().into_iter().flatten().chain(own).collect()).map(Some)
     }
 
     /// The facts of this node now.

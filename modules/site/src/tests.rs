@@ -189,8 +189,11 @@ impl Run {
     /// One step on one host.
     fn on(&mut self, host: &str, step: &str, more: Value) -> Value {
         let results: Value = self.results.iter().map(|(host, result)| (host, result.to_string())).collect();
+        let is_once = ["plan", "judge", "return", "admit", "close", "summarise"].contains(&step);
+        let plan = if is_once { &self.plan["document"] } else { &self.plan["own"][host] };
         let mut args = json!({
-            "step": step, "host": host, "plan": self.plan["document"], "results": results, "variables": self.hosts[host].1,
+            "step": step, "host": host, "plan": plan, "nodes": self.plan["nodes"], "peers": self.plan["peers"],
+            "results": results, "variables": self.hosts[host].1,
             "script_mark": self.script_mark, "run_id": "this-run", "key": "k".repeat(43),
         });
         args.as_object_mut().unwrap().extend(fields::fields(more));

@@ -3,12 +3,12 @@
 
 use ansible_module::Failure;
 use health::modules::pve_cluster_validate;
-use health::validate::{View, upper_checks};
+use health::validate::upper_checks;
 use membership::modules::pve_cluster_trust;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::fields::{Fields, fields, read, sharing};
+use super::fields::{Fields, fields, sharing};
 use super::prepare;
 use super::step::Step;
 
@@ -26,13 +26,6 @@ pub(crate) enum Proof {
     Compared,
 }
 
-/// What the steps of this file share.
-#[derive(Default, Deserialize, Serialize)]
-struct Shared {
-    view: Option<View>,
-    proof: Option<Proof>,
-}
-
 impl Proof {
     /// Nothing of a host whose last task was another one.
     pub fn of(step: &Step<'_>, host: &str) -> Result<Option<Self>, Failure> {
@@ -40,7 +33,7 @@ impl Proof {
         if registered.failed && registered.looks.is_some() {
             return Ok(Some(Self::Failed));
         }
-        Ok(registered.shared::<Shared>().ok().flatten().and_then(|shared| shared.proof))
+        Ok(registered.shared().ok().flatten())
     }
 }
 
@@ -56,7 +49,7 @@ pub(crate) fn keep(step: &mut Step<'_>) -> Result<Fields, Failure> {
     if is_trusted
         && let Ok(seen) = step.apply(pve_cluster_validate::spec::Args { timeout: 1, ..validation(step)? })
     {
-        result.extend(sharing(read::<Shared>(&seen)?));
+        result.extend(seen.into_iter().filter(|(field, _)| field == "view"));
     }
     Ok(result)
 }
@@ -70,16 +63,15 @@ pub(crate) fn trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
 pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, part) = (step.plan()?, step.part()?);
     let (mut views, mut has_view) = (Vec::new(), false);
-    for other in &plan.parts {
-        let registered = step.registered(&other.host)?.unwrap_or_default();
-        let view = registered.shared::<Shared>()?.and_then(|shared| shared.view).or(registered.view);
-        has_view |= view.is_some() && other.host == part.host;
+    for host in &plan.hosts {
+        let view = step.view_of(host)?;
+        has_view |= view.is_some() && *host == part.host;
         views.extend(view.map(Some));
     }
-    let is_proven = views.len() == plan.parts.iter().filter(|part| part.patience.is_some()).count();
-    let result = |proof| {
-        let mut result = fields(json!({ "is_proven": is_proven }));
-        result.extend(sharing(Shared { proof, view: None }));
+    let views_shared = views.len();
+    let result = |proof: Option<Proof>| {
+        let mut result = fields(json!({ "is_proven": views_shared == plan.validated }));
+        result.extend(sharing(proof));
         result
     };
     // With --limit there are views of some members only, and each of those was validated.
@@ -101,7 +93,7 @@ fn repairs(step: &Step<'_>) -> Result<Option<pve_cluster_trust::spec::Args>, Fai
     let (plan, variables) = (step.plan()?, step.part()?.variables()?);
     let args = pve_cluster_trust::spec::Args {
         cluster_name: plan.cluster_name.clone(),
-        nodes: plan.nodes.iter().map(Into::into).collect(),
+        nodes: step.nodes()?,
         renew_days: variables.pve_trust_renew_days,
         audit: variables.pve_audit,
         timeout: variables.pve_trust_timeout,

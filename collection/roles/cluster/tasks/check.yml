@@ -20,7 +20,8 @@
 - name: Try the package sources and the password
   sddc.pve.pve_site:
     step: try
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    nodes: "{{ __pve_plan.nodes }}"
     logs_in: "{{ inventory_hostname in __pve_plan.tries_password }}"
   when: inventory_hostname in __pve_plan.acts.try
   register: __pve_tried

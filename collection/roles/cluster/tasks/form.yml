@@ -29,7 +29,7 @@
         - name: Claim the nodes
           sddc.pve.pve_site:
             step: claim
-            plan: "{{ __pve_checked.document }}"
+            plan: "{{ __pve_checked.own[inventory_hostname] }}"
             logs_in: "{{ inventory_hostname in __pve_checked.tries_password }}"
           register: __pve_step
           any_errors_fatal: true
@@ -37,7 +37,7 @@
         - name: Measure corosync's links
           sddc.pve.pve_site:
             step: measure
-            plan: "{{ __pve_checked.document }}"
+            plan: "{{ __pve_checked.own[inventory_hostname] }}"
             after: __pve_step
           register: __pve_step
           any_errors_fatal: true
@@ -45,7 +45,9 @@
         - name: Check the prepared nodes
           sddc.pve.pve_site:
             step: recheck
-            plan: "{{ __pve_checked.document }}"
+            plan: "{{ __pve_checked.own[inventory_hostname] }}"
+            peers: "{{ __pve_checked.peers }}"
+            only_own: true
             after: __pve_step
             roles: [inventory, cluster]
           register: __pve_info
@@ -90,8 +92,8 @@
         - name: Release the nodes
           sddc.pve.pve_site:
             step: release
-            # A plan that has failed has no document.
-            plan: "{{ __pve_plan.document | default(__pve_checked.document) }}"
+            # A plan that has failed has no parts.
+            plan: "{{ (__pve_plan.own | default(__pve_checked.own))[inventory_hostname] }}"
 
     - name: Prove that the cluster is healthy
       ansible.builtin.import_tasks: validate.yml

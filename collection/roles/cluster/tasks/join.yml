@@ -44,7 +44,8 @@
 - name: Stop what a failed join has left running
   sddc.pve.pve_site:
     step: stop
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    only_own: true
     admissions: "{{ __pve_admitted.share }}"
     after: __pve_step
   when: __pve_step is failed or inventory_hostname in __pve_admitted.unadmitted

@@ -5,14 +5,15 @@
     - name: Set up what the members lack, and validate the cluster
       sddc.pve.pve_site:
         step: keep
-        plan: "{{ __pve_plan.document }}"
+        plan: "{{ __pve_plan.own[inventory_hostname] }}"
+        nodes: "{{ __pve_plan.nodes }}"
       register: __pve_step
       any_errors_fatal: true
 
     - name: Compare what the members see
       sddc.pve.pve_site:
         step: compare
-        plan: "{{ __pve_plan.document }}"
+        plan: "{{ __pve_plan.own[inventory_hostname] }}"
         after: __pve_step
       register: __pve_step
       any_errors_fatal: true

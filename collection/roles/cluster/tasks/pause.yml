@@ -9,7 +9,7 @@
 - name: Disarm high availability meanwhile
   sddc.pve.pve_site:
     step: disarm
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
   when: inventory_hostname in __pve_plan.acts.disarm
   any_errors_fatal: true
 

@@ -2,7 +2,8 @@
 - name: Check that every node can have the package sources
   sddc.pve.pve_site:
     step: try
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    nodes: "{{ __pve_plan.nodes }}"
   when: inventory_hostname in __pve_plan.acts.try
   any_errors_fatal: true
 

@@ -2,7 +2,8 @@
 - name: Repair host keys and certificates
   sddc.pve.pve_site:
     step: trust
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    nodes: "{{ __pve_plan.nodes }}"
     # Ansible keeps connections open, and would not notice that nobody gets in any more.
     disconnect: "{{ __pve_plan.phase == 'form' }}"
   when: inventory_hostname in __pve_plan.patience
@@ -22,7 +23,7 @@
 - name: Compare what the members see
   sddc.pve.pve_site:
     step: compare
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
     after: __pve_step
   when: inventory_hostname in __pve_plan.patience
   register: __pve_step

@@ -2,7 +2,8 @@
 - name: Set up what the nodes lack
   sddc.pve.pve_site:
     step: prepare
-    plan: "{{ __pve_plan.document }}"
+    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    nodes: "{{ __pve_plan.nodes }}"
   when: inventory_hostname in __pve_plan.acts.prepare
   register: __pve_prepared
   any_errors_fatal: true

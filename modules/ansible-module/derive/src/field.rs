@@ -61,7 +61,7 @@ impl<'a> Field<'a> {
             "options" => self.options = Some(meta.value()?.parse()?),
             "like" => self.like = Some(meta.value()?.parse()?),
             "no_log" | "not_secret" => self.rest.push(quote!(.#word())),
-            "range" | "shorthand" | "version_added" => {
+            "range" | "most" | "shorthand" | "version_added" => {
                 let value: Expr = meta.value()?.parse()?;
                 self.rest.push(quote!(.#word(#value)));
             }

@@ -119,6 +119,9 @@ fn option(opt: &Opt) -> Value {
     if let (Some(first), Some((lowest, highest))) = (description.first_mut(), opt.range) {
         first.push_str(&format!(" Range: {lowest} to {highest}."));
     }
+    if let (Some(first), Some(most)) = (description.first_mut(), opt.most) {
+        first.push_str(&format!(" At most {} entries.", most.count));
+    }
     let mut map = Map::from_iter([("description".to_owned(), description.into())]);
     map.extend(type_and_values(opt));
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);

@@ -3,6 +3,7 @@
 //! Only the first error reaches a user (as with `AnsibleModule`), so the order matters. Knows no internals of the
 //! task, no output.
 
+mod lengths;
 mod ranges;
 mod relations;
 mod secrets;
@@ -43,6 +44,8 @@ pub enum Class {
     SubParameterType,
     /// A number out of its range, which ansible-core does not check.
     Range,
+    /// A list with more entries than its limit, likewise.
+    Length,
 }
 
 /// One error.
@@ -126,6 +129,7 @@ impl Check {
 
     /// Defaults, required options, types, choices and relations of one level, then the levels below it.
     fn level(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
+        self.lengths(options, params);
         values::write_out(options, params);
         self.note_secrets(options, params);
         self.note_unsupported(options, params);

@@ -182,31 +182,59 @@ pub fn render(sections: &[Section]) -> String {
     text
 }
 
-/// Strict rules about nodes that hold for a resource: for one that they name, and for those that stay with that one.
-fn binding<'r>(rules: &'r [Section], sid: &str) -> Vec<&'r Section> {
-    let strict =
-        rules.iter().filter(|rule| rule.kind == "node-affinity" && rule.is_enabled() && rule.is_strict());
-    let with_it = together(rules, sid);
-    strict.filter(|rule| rule.list("resources").iter().any(|one| with_it.contains(*one))).collect()
-}
+/// Rules by the resources that they name, for whoever asks about many.
+pub struct Rules<'r>(BTreeMap<&'r str, Vec<&'r Section>>);
 
-/// Whether no strict rule keeps a resource from a node.
-pub fn may_run(rules: &[Section], sid: &str, node: &str) -> bool {
-    binding(rules, sid).iter().all(|rule| rule.priority(node).is_some())
+impl<'r> Rules<'r> {
+    /// Of those that are enabled.
+    pub fn of(rules: &'r [Section]) -> Self {
+        let mut naming: BTreeMap<&str, Vec<&Section>> = BTreeMap::new();
+        for rule in rules.iter().filter(|rule| rule.is_enabled()) {
+            rule.list("resources").into_iter().for_each(|sid| naming.entry(sid).or_default().push(rule));
+        }
+        Self(naming)
+    }
+
+    fn naming(&self, sid: &str) -> impl Iterator<Item = &'r Section> + use<'_, 'r> {
+        self.0.get(sid).into_iter().flatten().copied()
+    }
+
+    /// The resource and all that rules keep on its node, also through others.
+    pub fn together(&self, sid: &str) -> BTreeSet<String> {
+        let is_joining =
+            |rule: &Section| rule.kind == "resource-affinity" && rule.value("affinity") == Some("positive");
+        let (mut found, mut seen, mut next) = (BTreeSet::new(), BTreeSet::new(), vec![sid]);
+        while let Some(one) = next.pop() {
+            found.insert(one.to_owned());
+            let joining =
+                self.naming(one).filter(|rule| is_joining(rule) && seen.insert(std::ptr::from_ref(*rule)));
+            next.extend(joining.flat_map(|rule| rule.list("resources")));
+        }
+        found
+    }
+
+    /// The rules about nodes that name one of these resources, each once and in their order.
+    pub fn about_nodes(&self, resources: &BTreeSet<String>) -> Vec<&'r Section> {
+        let all =
+            resources.iter().flat_map(|sid| self.naming(sid)).filter(|rule| rule.kind == "node-affinity");
+        BTreeMap::from_iter(all.map(|rule| (std::ptr::from_ref(rule), rule))).into_values().collect()
+    }
+
+    /// Whether no strict rule keeps a resource, or one that stays with it, from a node.
+    pub fn may_run(&self, sid: &str, node: &str) -> bool {
+        self.about_nodes(&self.together(sid))
+            .iter()
+            .all(|rule| !rule.is_strict() || rule.priority(node).is_some())
+    }
 }
 
 /// The nodes among which the manager chooses for a resource (PVE/HA/Rules/NodeAffinity.pm, `get_node_affinity`): those of the highest
 /// priority that are up. One that no rule names has the lowest, where the rule is not strict.
 pub fn choice<'n>(rules: &[Section], sid: &str, up: &[&'n str]) -> Vec<&'n str> {
-    let with_it = together(rules, sid);
-    let rule = rules.iter().find(|rule| {
-        let resources = rule.list("resources");
-        rule.kind == "node-affinity"
-            && rule.is_enabled()
-            && resources.iter().any(|one| with_it.contains(*one))
-    });
+    let rules = Rules::of(rules);
+    let rule = rules.about_nodes(&rules.together(sid)).first().copied();
     let priority = |name: &str| rule?.priority(name);
-    let allowed: Vec<&str> = up.iter().copied().filter(|name| may_run(rules, sid, name)).collect();
+    let allowed: Vec<&str> = up.iter().copied().filter(|name| rules.may_run(sid, name)).collect();
     let highest = allowed.iter().map(|name| priority(name)).max().flatten();
     allowed.into_iter().filter(|name| priority(name) == highest).collect()
 }
@@ -240,26 +268,6 @@ pub fn apart<'r>(rules: &'r [Section], sid: &str) -> BTreeSet<&'r str> {
     let negative = about_resources(rules).filter(|rule| rule.is_negative());
     let named = negative.map(|rule| rule.list("resources")).filter(|list| list.contains(&sid));
     named.flatten().filter(|other| *other != sid).collect()
-}
-
-/// A resource and all that rules keep on its node.
-pub fn together(rules: &[Section], sid: &str) -> BTreeSet<String> {
-    let mut found = BTreeSet::from([sid.to_owned()]);
-    let positive: Vec<Vec<&str>> = about_resources(rules)
-        .filter(|rule| rule.value("affinity") == Some("positive"))
-        .map(|rule| rule.list("resources"))
-        .collect();
-    loop {
-        let before = found.len();
-        for resources in &positive {
-            if resources.iter().any(|one| found.contains(*one)) {
-                found.extend(resources.iter().map(|one| (*one).to_owned()));
-            }
-        }
-        if found.len() == before {
-            return found;
-        }
-    }
 }
 
 /// A resource that somebody wants. What is `None` stays as it is.
@@ -443,9 +451,14 @@ mod tests {
         let (loose, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
         assert_eq!(choice(&loose, "vm:100", &["pve1", "pve2", "pve3"]), ["pve2", "pve3"]);
         assert_eq!(choice(&loose, "vm:100", &["pve1"]), ["pve1"]);
-        assert!(!may_run(&strict, "vm:100", "pve1") && may_run(&strict, "vm:100", "pve2"));
+        assert!(
+            !Rules::of(&strict).may_run("vm:100", "pve1") && Rules::of(&strict).may_run("vm:100", "pve2")
+        );
         assert!(apart(&loose, "vm:100").is_empty());
-        assert_eq!(together(&parse(rule.replace("negative", "positive").as_bytes()), "vm:100").len(), 1);
+        assert_eq!(
+            Rules::of(&parse(rule.replace("negative", "positive").as_bytes())).together("vm:100").len(),
+            1
+        );
     }
 
     #[test]
@@ -491,9 +504,9 @@ mod tests {
                     node-affinity: c\n\tdisable\n\tnodes pve3\n\tresources vm:102\n\tstrict 1\n\n\
                     node-affinity: d\n\tnodes pve3\n\tresources vm:102\n\n";
         let rules = parse(text.as_bytes());
-        assert!(may_run(&rules, "vm:100", "pve2") && !may_run(&rules, "vm:100", "pve3"));
-        assert!(!may_run(&rules, "vm:101", "pve3"));
-        assert!(may_run(&rules, "vm:102", "pve1"));
+        assert!(Rules::of(&rules).may_run("vm:100", "pve2") && !Rules::of(&rules).may_run("vm:100", "pve3"));
+        assert!(!Rules::of(&rules).may_run("vm:101", "pve3"));
+        assert!(Rules::of(&rules).may_run("vm:102", "pve1"));
     }
 
     #[test]
@@ -501,8 +514,8 @@ mod tests {
         let groups = parse(b"group: san\n\tnodes pve1,pve2:1\n\trestricted 1\n\ngroup: any\n\tnodes pve1\n");
         let resources = parse(b"vm: 100\n\tgroup san\n\nvm: 101\n\tgroup any\n\nct: 102\n");
         let rules = rules_of_groups(&groups, &resources);
-        assert!(may_run(&rules, "vm:100", "pve2") && !may_run(&rules, "vm:100", "pve3"));
-        assert!(may_run(&rules, "vm:101", "pve3") && may_run(&rules, "ct:102", "pve3"));
+        assert!(Rules::of(&rules).may_run("vm:100", "pve2") && !Rules::of(&rules).may_run("vm:100", "pve3"));
+        assert!(Rules::of(&rules).may_run("vm:101", "pve3") && Rules::of(&rules).may_run("ct:102", "pve3"));
     }
 
     #[test]

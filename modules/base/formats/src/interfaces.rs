@@ -300,6 +300,22 @@ fn address_line(address: IpNet, name: &str) -> String {
     format!("post-up ip address replace {address} dev {name}")
 }
 
+/// The bonds and bridges that have an interface: in a sound file one at most.
+#[derive(Debug, Default)]
+pub struct Holders(BTreeMap<String, Vec<String>>);
+
+impl Holders {
+    /// All of them.
+    pub fn all(&self, name: &str) -> &[String] {
+        self.0.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    /// The first.
+    pub fn of(&self, name: &str) -> Option<&str> {
+        self.all(name).first().map(String::as_str)
+    }
+}
+
 impl Interfaces {
     /// Reads a file.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
@@ -359,6 +375,27 @@ impl Interfaces {
         self.all.iter().find(|(_, one)| one.members().contains(&name)).map(|(holder, _)| holder.as_str())
     }
 
+    /// The same for all interfaces, for whoever asks about many.
+    pub fn holders(&self) -> Holders {
+        let mut holders = Holders::default();
+        for (holder, one) in &self.all {
+            for member in one.members() {
+                holders.0.entry(member.to_owned()).or_default().push(holder.clone());
+            }
+        }
+        holders
+    }
+
+    /// An interface and its aliases, as far as the file has them.
+    pub fn with_aliases<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a String, &'a Interface)> {
+        let aliases = self.all.range(format!("{name}:")..format!("{name};"));
+        self.all
+            .get_key_value(name)
+            .into_iter()
+            .chain(aliases)
+            .filter(move |(own, _)| without_alias(own) == name)
+    }
+
     /// What an interface is directly built on. A bridge's port `eno1.20` needs no stanza of its own.
     pub fn lower<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
         match self.all.get(name) {
@@ -382,7 +419,7 @@ impl Interfaces {
     /// The addresses that an interface gets from people's own lines, and from its aliases.
     pub fn beside(&self, name: &str) -> Vec<IpNet> {
         let lines = self.all.get(name).into_iter().flat_map(|one| one.lines.iter().flatten());
-        let aliases = self.all.iter().filter(|(own, _)| *own != name && without_alias(own) == name);
+        let aliases = self.with_aliases(name).filter(|(own, _)| *own != name);
         let of_aliases = aliases.flat_map(|(_, one)| one.addresses.iter().flatten().copied());
         lines.filter_map(|line| commands::address(line, name)).chain(of_aliases).collect()
     }

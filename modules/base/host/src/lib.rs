@@ -10,6 +10,7 @@ pub mod paths;
 mod process;
 mod real;
 mod terminal;
+pub mod threads;
 pub mod web;
 
 use std::net::SocketAddr;

@@ -3,6 +3,7 @@
 
 pub mod audit;
 pub mod commas;
+pub mod limits;
 pub mod needs;
 pub mod operating;
 pub mod settings;

@@ -2,7 +2,7 @@
 //! and packets that are too long for a port vanish without an error. Pure.
 
 use anyhow::ensure;
-use formats::interfaces::{Interface, Interfaces, Kind, MTU, dotted};
+use formats::interfaces::{Holders, Interface, Interfaces, Kind, MTU, dotted};
 use tools::links::Link;
 
 use super::wanted::Wanted;
@@ -10,7 +10,13 @@ use super::wanted::Wanted;
 const USUAL: u32 = 1500;
 
 /// A new bridge or bond without an MTU gets that of the members whose addresses it takes, else the least of all.
-pub(super) fn inherit(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) {
+pub(super) fn inherit(
+    file: &mut Interfaces,
+    before: &Interfaces,
+    holders: &Holders,
+    name: &str,
+    links: &[Link],
+) {
     let one = &file.all[name];
     if one.mtu().is_some() || before.all.get(name).is_some_and(|old| old.kind(name) == one.kind(name)) {
         return;
@@ -25,7 +31,7 @@ pub(super) fn inherit(file: &mut Interfaces, before: &Interfaces, name: &str, li
     let numbered = members
         .iter()
         .filter(|member| has_address(member) || file.below(member).into_iter().any(has_address));
-    let of = |member: &&str| of_card(file, member, links).unwrap_or_else(|| effective(file, member));
+    let of = |member: &&str| of_card(file, member, links).unwrap_or_else(|| effective(file, holders, member));
     let mtu = numbered.map(of).min().or_else(|| members.iter().map(of).min());
     file.entry(name).settings.extend(mtu.filter(|mtu| *mtu != USUAL).map(|mtu| (MTU, mtu.to_string())));
 }
@@ -37,11 +43,12 @@ pub(super) fn fit(
     present: &[&Wanted],
     links: &[Link],
 ) -> anyhow::Result<()> {
+    let (holders, former) = (&file.holders(), &before.holders());
     for name in present.iter().map(|one| &one.name) {
-        let is_same =
-            effective(file, name) == effective(before, name) && file.below(name) == before.below(name);
+        let is_same = effective(file, holders, name) == effective(before, former, name)
+            && file.below(name) == before.below(name);
         if !is_same {
-            fit_below(file, before, name, present, links)?;
+            fit_below(file, [holders, former], name, present, links)?;
         }
     }
     // What it has without a line needs none.
@@ -52,20 +59,21 @@ pub(super) fn fit(
             continue;
         };
         file.entry(name).settings.remove(MTU);
-        if effective(file, name) != mtu {
+        if effective(file, holders, name) != mtu {
             file.entry(name).settings.insert(MTU, mtu.to_string());
         }
     }
     for (upper, _) in file.all.iter().filter(|(_, one)| !one.is_of_ovs()) {
         for lower in file.lower(upper) {
-            let pair = |file: &Interfaces| (effective(file, upper), effective(file, lower));
-            let (above, written) = pair(file);
-            let is_new_member = file.holder(lower) == Some(upper) && before.holder(lower) != Some(upper);
+            let pair = |file, holders| (effective(file, holders, upper), effective(file, holders, lower));
+            let (above, written) = pair(file, holders);
+            let is_new_member = holders.of(lower) == Some(upper) && former.of(lower) != Some(upper);
             let below = of_card(file, lower, links)
                 .filter(|_| is_new_member)
                 .map_or(written, |live| live.min(written));
             ensure!(
-                above <= below || before.lower(upper).contains(&lower) && pair(before) == (above, below),
+                above <= below
+                    || before.lower(upper).contains(&lower) && pair(before, former) == (above, below),
                 "the MTU {below} of {lower} does not suit the MTU {above} of {upper}, which is built on it: give both an mtu"
             );
         }
@@ -76,7 +84,7 @@ pub(super) fn fit(
 /// Raises what is below an interface to its MTU, as Proxmox VE demands; a slave has that of its bond.
 fn fit_below(
     file: &mut Interfaces,
-    before: &Interfaces,
+    [holders, former]: [&Holders; 2],
     name: &str,
     present: &[&Wanted],
     links: &[Link],
@@ -89,11 +97,11 @@ fn fit_below(
             continue;
         }
         let own = file.all.get(&lower).and_then(Interface::mtu).unwrap_or(USUAL);
-        let is_slave = is_bond && file.holder(&lower) == Some(name);
+        let is_slave = is_bond && holders.of(&lower) == Some(name);
         let is_given = present.iter().any(|other| other.name == lower && other.mtu.is_some());
         let least = of_card(file, &lower, links).filter(|_| !is_given).unwrap_or(own).min(own);
         // Somebody has lowered it, because its network carries no more.
-        let is_limit = least < USUAL && least < mtu && !(is_slave && before.holder(&lower) == Some(name));
+        let is_limit = least < USUAL && least < mtu && !(is_slave && former.of(&lower) == Some(name));
         let is_unsuited = own < mtu || own > mtu && is_slave;
         ensure!(
             !(is_limit || is_unsuited && is_given),
@@ -114,13 +122,13 @@ fn of_card(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
 }
 
 /// The MTU that ifupdown2 gives an interface: its own, else that of its bond or of a VLAN's parent.
-fn effective<'a>(file: &'a Interfaces, mut name: &'a str) -> u32 {
+fn effective<'a>(file: &'a Interfaces, holders: &'a Holders, mut name: &'a str) -> u32 {
     for _ in 0..=file.all.len() {
         let one = file.all.get(name);
         if let Some(mtu) = one.and_then(|one| one.mtu().or_else(|| one.option("ovs-mtu")?.parse().ok())) {
             return mtu;
         }
-        let bond = file.holder(name).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond);
+        let bond = holders.of(name).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond);
         match bond.or(one.map_or(dotted(name), |one| one.parent(name))) {
             Some(next) => name = next,
             None => break,

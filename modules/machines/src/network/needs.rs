@@ -1,7 +1,7 @@
 //! What the interfaces that stay need of those that change. Pure.
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Interface, Interfaces, Kind, dotted};
+use formats::interfaces::{Holders, Interface, Interfaces, Kind, dotted};
 
 /// Parts of commands that work only for the interface that has the addresses.
 const OF_ROUTING: [&str; 9] = [
@@ -23,15 +23,16 @@ pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Res
         gateways(before, after, &name)?;
     }
     // The bond takes all packets of its slaves.
-    let is_on_slave = |file: &Interfaces, name: &str| {
+    let (holders, former) = (after.holders(), before.holders());
+    let is_on_slave = |file: &Interfaces, holders: &Holders, name: &str| {
         let parent = file.all.get(name).and_then(|one| one.parent(name)).or(dotted(name))?;
-        let bond = file.holder(parent).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond)?;
+        let bond = holders.of(parent).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond)?;
         Some((parent.to_owned(), bond.to_owned()))
     };
     for name in after.all.iter().flat_map(|(name, one)| one.members().into_iter().chain([name.as_str()])) {
-        let is_old = (before.all.contains_key(name) || before.holder(name).is_some())
-            && is_on_slave(before, name).is_some();
-        if let Some((parent, bond)) = is_on_slave(after, name).filter(|_| !is_old) {
+        let is_old = (before.all.contains_key(name) || former.of(name).is_some())
+            && is_on_slave(before, &former, name).is_some();
+        if let Some((parent, bond)) = is_on_slave(after, &holders, name).filter(|_| !is_old) {
             bail!(
                 "VLAN {name} would get no packets, as {parent} is a slave of {bond}: put the VLAN on {bond}"
             );
@@ -79,13 +80,16 @@ fn mentions(line: &str, name: &str) -> bool {
 fn gateways(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
     let Some(new) = after.all.get(name) else { return Ok(()) };
     for (family, option) in ["gateway", "gateway6"].into_iter().enumerate() {
+        if new.gateways[family].is_none() {
+            continue;
+        }
         let is_rival = |one: &Interface| {
             one.gateways[family].is_some()
                 && (metric(one), one.option("vrf")) == (metric(new), new.option("vrf"))
         };
         let [had, has] = [before, after].map(|file| file.all.values().filter(|one| is_rival(one)).count());
         let rival = after.all.iter().find(|(own, one)| *own != name && is_rival(one));
-        let is_added = is_rival(new) && has > had && !before.all.get(name).is_some_and(is_rival);
+        let is_added = has > had && !before.all.get(name).is_some_and(is_rival);
         let rival = rival.map_or("", |(rival, _)| rival);
         ensure!(
             !is_added || rival.is_empty(),

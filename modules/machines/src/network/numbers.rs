@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Interfaces, Kind, family, without_alias};
+use formats::interfaces::{Holders, Interfaces, Kind, family, without_alias};
 use ipnet::IpNet;
 use tools::links::Link;
 
@@ -30,16 +30,15 @@ const OF_ADDRESSES: [&str; 12] = [
 pub(super) fn take_over_members(
     file: &mut Interfaces,
     before: &Interfaces,
+    holders: &Holders,
     name: &str,
     wanted: &[Wanted],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let mut top = name.to_owned();
-    for _ in 0..file.all.len() {
-        top = file.holder(&top).unwrap_or(&top).to_owned();
-    }
+    let above = std::iter::successors(Some(name), |below| holders.of(below)).take(file.all.len() + 1);
+    let top = above.last().unwrap_or(name).to_owned();
     for member in new_members(file, before, name) {
-        for from in file.all.keys().filter(|one| without_alias(one) == member).cloned().collect::<Vec<_>>() {
+        for from in Vec::from_iter(file.with_aliases(&member).map(|(from, _)| from.clone())) {
             let had_gateway = file.all[&from].gateways.iter().any(Option::is_some);
             for family in 0..2 {
                 if given_gateway(wanted, &from, family)? == Some(None) {
@@ -63,7 +62,12 @@ pub(super) fn take_over_members(
 }
 
 /// Gives the interfaces what is wanted for them.
-pub(super) fn number(file: &mut Interfaces, before: &Interfaces, wanted: &[Wanted]) -> anyhow::Result<()> {
+pub(super) fn number(
+    file: &mut Interfaces,
+    before: &Interfaces,
+    holders: &Holders,
+    wanted: &[Wanted],
+) -> anyhow::Result<()> {
     let present = || wanted.iter().filter(|one| one.state == State::Present);
     for one in present() {
         let name = &one.name;
@@ -71,7 +75,7 @@ pub(super) fn number(file: &mut Interfaces, before: &Interfaces, wanted: &[Wante
             if file.all[name].has(address.addr()) || file.beside(name).contains(&address) {
                 continue;
             }
-            if let Some(holder) = file.holder(name) {
+            if let Some(holder) = holders.of(name) {
                 bail!("{name} is part of {holder}, so it can't have an address: give it to {holder}");
             }
             let owners = file.all.iter().filter(|(_, other)| other.has(address.addr()));

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Interface, Interfaces, Kind, dotted, without_alias};
+use formats::interfaces::{Holders, Interface, Interfaces, Kind, dotted, without_alias};
 use tools::links::Link;
 
 use super::wanted::{State, Wanted};
@@ -44,17 +44,19 @@ pub(super) fn plan(before: &Interfaces, wanted: &[Wanted], links: &[Link]) -> an
     for one in &absent {
         after.all.entry(one.name.clone()).and_modify(|gone| gone.settings.clear());
     }
+    // From here on no interface gets or loses a member.
+    let holders = after.holders();
     for one in &present {
-        connect(&mut after, before, &one.name)?;
+        connect(&mut after, before, &holders, &one.name)?;
     }
     present.sort_by_cached_key(|one| after.below(&one.name).len());
     for one in &present {
-        mtus::inherit(&mut after, before, &one.name, links);
+        mtus::inherit(&mut after, before, &holders, &one.name, links);
     }
     for one in &present {
-        numbers::take_over_members(&mut after, before, &one.name, &wanted, links)?;
+        numbers::take_over_members(&mut after, before, &holders, &one.name, &wanted, links)?;
     }
-    numbers::number(&mut after, before, &wanted)?;
+    numbers::number(&mut after, before, &holders, &wanted)?;
     for one in &absent {
         remove(&mut after, before, &one.name, &absent, links)?;
     }
@@ -75,13 +77,11 @@ pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) ->
 }
 
 /// Makes sure that what an interface gets is its own.
-fn connect(file: &mut Interfaces, before: &Interfaces, name: &str) -> anyhow::Result<()> {
+fn connect(file: &mut Interfaces, before: &Interfaces, holders: &Holders, name: &str) -> anyhow::Result<()> {
     ensure!(!file.below(name).contains(&name), "{name} is built on itself: check its ports and slaves");
     let is_bond = file.all[name].kind(name) == Kind::Bond;
     for member in new_members(file, before, name) {
-        let mut others =
-            file.all.iter().filter(|(other, one)| *other != name && one.members().contains(&&*member));
-        if let Some((holder, _)) = others.next() {
+        if let Some(holder) = holders.all(&member).iter().find(|other| *other != name) {
             bail!(
                 "{member} belongs to {holder} on this node: name another card for {name}, or give {holder} others"
             );
@@ -108,7 +108,7 @@ fn remove(
 ) -> anyhow::Result<()> {
     let Some(former) = before.all.get(name) else { return Ok(()) };
     let stays = |upper: &&String| !absent.iter().any(|gone| gone.name == **upper);
-    if let Some(upper) = file.all.keys().filter(stays).find(|upper| file.below(upper).contains(&name)) {
+    if let Some(upper) = file.all.keys().filter(|upper| file.below(upper).contains(&name)).find(stays) {
         bail!("{upper} is built on {name}: change or remove it too");
     }
     file.all.retain(|own, _| own != name && without_alias(own) != name);
@@ -133,7 +133,7 @@ fn start(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link])
     needed.extend((!is_as_it_was || old.is_none()).then_some(name));
     let needed: Vec<String> =
         needed.into_iter().filter(|one| dotted(one).is_none()).map(str::to_owned).collect();
-    let is_newly_below = is_below(file) && !is_below(before);
+    let is_unused = is_as_it_was && old.is_none() && (!is_below(file) || is_below(before));
     for one in needed {
         let own = file.entry(&one);
         // Lines of its own may make it, as those of a tunnel do.
@@ -146,7 +146,7 @@ fn start(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link])
     }
     if !is_as_it_was {
         file.entry(name).is_auto = true;
-    } else if old.is_none() && !is_newly_below {
+    } else if is_unused {
         file.all.remove(name);
     }
     Ok(())

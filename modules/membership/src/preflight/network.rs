@@ -1,12 +1,12 @@
 //! Checks of names, interfaces and reachability.
 
 use std::net::{IpAddr, SocketAddr};
-use std::thread;
 use std::time::Duration;
 
 use formats::finding::Finding;
 use formats::network::is_same;
 use host::Cmd;
+use host::threads::{WAITING, together};
 use preparation::prepare::firewall;
 use tools::names;
 use tools::network::{InterfaceState, interface};
@@ -68,14 +68,7 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     if nodes.is_empty() {
         return Finding::skipped("no nodes are named");
     }
-    let answers: Vec<anyhow::Result<Option<Misresolution>>> = thread::scope(|scope| {
-        let threads: Vec<_> = nodes
-            .iter()
-            .map(|node| scope.spawn(|| misresolution(context, &node.name, &node.address)))
-            .collect();
-        let defect = || anyhow::anyhow!("resolving panicked: please report it");
-        threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Err(defect()))).collect()
-    });
+    let answers = together(nodes, WAITING, |node| misresolution(context, &node.name, &node.address));
     let (mut wrong, mut is_unreachable) = (Vec::new(), false);
     for answer in answers {
         let Some(Misresolution { text, is_of_address }) = answer? else { continue };
@@ -215,20 +208,9 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         return Finding::skipped("no other node or no port to reach");
     }
     let limit = CONNECT.min(context.timeout);
-    let failures: Vec<Option<String>> = thread::scope(|scope| {
-        let threads: Vec<_> = targets
-            .iter()
-            .map(|(name, address)| {
-                scope.spawn(move || {
-                    let error = context.node.connect(*address, limit).err()?;
-                    Some(format!("{name} {address}: {}", reason(&error, limit)))
-                })
-            })
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|_| Some("connecting panicked".into())))
-            .collect()
+    let failures = together(&targets, WAITING, |(name, address)| {
+        let error = context.node.connect(*address, limit).err()?;
+        Some(format!("{name} {address}: {}", reason(&error, limit)))
     });
     let failures: Vec<String> = failures.into_iter().flatten().collect();
     if failures.is_empty() {

@@ -2,13 +2,13 @@
 
 use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
-use std::thread;
 use std::time::Duration;
 
 use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
 use formats::facts::{Address, Link};
 use formats::network::is_same;
+use host::threads::{WAITING, together};
 use host::{Cmd, Deadline, Node, Socket};
 use serde_json::Value;
 use tools::{cfgtool, network};
@@ -151,38 +151,28 @@ fn silence(error: &Error) -> Option<Silence> {
 /// Looks whether the hosts that do not answer are there at all.
 fn explain(node: &Node, ways: &mut [Way]) {
     let is_open = |silence: Option<Silence>| matches!(silence, None | Some(Silence::Absent));
-    let silent: Vec<&mut Way> =
+    let mut silent: Vec<&mut Way> =
         ways.iter_mut().filter(|way| way.is_silent() && is_open(way.silence)).collect();
+    let addresses = Vec::from_iter(silent.iter().map(|way| SocketAddr::new(way.address, SSH)));
+    let answers = together(&addresses, WAITING, |address| node.connect(*address, HANDSHAKE));
+    for (way, answer) in silent.iter_mut().zip(answers) {
+        // A rejection says "unreachable", too: of a host that is there.
+        let is_rejected = way.silence == Some(Silence::Absent);
+        way.silence = match answer {
+            Ok(_) => Some(if is_rejected { Silence::Refused } else { Silence::Dropped }),
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Some(Silence::Dropped),
+            Err(error) => silence(&error).or(way.silence),
+        };
+    }
+    silent.retain(|way| way.silence.is_none());
     if silent.is_empty() {
         return;
     }
-    thread::scope(|scope| {
-        let looks: Vec<_> = silent
-            .into_iter()
-            .map(|way| {
-                scope.spawn(move || {
-                    // A rejection says "unreachable", too: of a host that is there.
-                    let is_rejected = way.silence == Some(Silence::Absent);
-                    way.silence = match node.connect(SocketAddr::new(way.address, SSH), HANDSHAKE) {
-                        Ok(_) => Some(if is_rejected { Silence::Refused } else { Silence::Dropped }),
-                        Err(error) if error.kind() == ErrorKind::ConnectionRefused => Some(Silence::Dropped),
-                        Err(error) => silence(&error).or(way.silence),
-                    };
-                    way
-                })
-            })
-            .collect();
-        let waiting: Vec<&mut Way> = looks.into_iter().filter_map(|look| look.join().ok()).collect();
-        let unknown: Vec<&mut Way> = waiting.into_iter().filter(|way| way.silence.is_none()).collect();
-        if unknown.is_empty() {
-            return;
-        }
-        let missing = missing_neighbours(node);
-        for way in unknown {
-            let is_missing = missing.iter().any(|address| is_same(address, &way.ear.address));
-            way.silence = Some(if is_missing { Silence::Absent } else { Silence::Unknown });
-        }
-    });
+    let missing = missing_neighbours(node);
+    for way in silent {
+        let is_missing = missing.iter().any(|address| is_same(address, &way.ear.address));
+        way.silence = Some(if is_missing { Silence::Absent } else { Silence::Unknown });
+    }
 }
 
 /// Addresses on this node's networks for which no host has answered (ip-neighbour(8)).

@@ -2,13 +2,12 @@
 //! go and the controller may be off, so a failure is a warning. Each step may be repeated.
 
 use std::collections::BTreeMap;
-use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use ha::disarm;
 use host::paths::OUTAGE;
-use host::{Deadline, Node};
+use host::{Deadline, Node, threads};
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
@@ -180,14 +179,8 @@ impl<'n> Shutdown<'n> {
         &mut self,
         work: impl Fn(&Self, &str) -> anyhow::Result<String> + Sync,
     ) -> BTreeMap<String, String> {
-        let (all, work) = (&*self, &work);
-        let answers = thread::scope(|scope| {
-            let threads =
-                Vec::from_iter(all.members.keys().map(|name| (name, scope.spawn(move || work(all, name)))));
-            Vec::from_iter(threads.into_iter().map(|(name, thread)| {
-                (name.clone(), thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            }))
-        });
+        let names = Vec::from_iter(self.members.keys());
+        let answers = threads::together(&names, names.len(), |name| ((*name).clone(), work(self, name)));
         let mut failed = BTreeMap::new();
         for (name, answer) in answers {
             match answer {

@@ -2,12 +2,11 @@
 //! and by force in the end (PVE/API2/Nodes.pm, `stopall`). Its own command has no limit for the whole.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 use std::time::Duration;
 
 use anyhow::ensure;
 use formats::guest_config::GuestConfig;
+use host::threads::together;
 use host::{Deadline, Node, Progress};
 use tools::guests;
 
@@ -35,7 +34,7 @@ pub(super) fn stop_all(
     for (later, order) in orders.values().enumerate().rev() {
         let limit = deadline.within(node, share(deadline.left(node), later));
         let runs = |guest: &Stopped, now: &[(u32, guests::Kind)]| now.contains(&(guest.vmid, guest.kind));
-        let asked = together(order, |(guest, config)| {
+        let asked = together(order, TOGETHER, |(guest, config)| {
             let patience = config.startup.down.map_or(SHUTDOWN, Duration::from_secs).min(limit.left(node));
             guests::shut_down(node, guest.kind, guest.vmid, patience).is_ok_and(|output| output.is_success())
         });
@@ -52,7 +51,7 @@ pub(super) fn stop_all(
         })?;
         let late = Vec::from_iter(order.iter().filter(|(guest, _)| runs(guest, &now)));
         // Whether that worked is seen in the end.
-        together(&late, |(guest, config)| {
+        together(&late, TOGETHER, |(guest, config)| {
             guests::stop(node, guest.kind, guest.vmid, config.lock.is_some()).is_ok()
         });
         forced.extend(late.iter().map(|(guest, _)| guest.title()));
@@ -67,23 +66,6 @@ pub(super) fn stop_all(
 fn share(left: Duration, later: usize) -> Duration {
     let later = u32::try_from(later).unwrap_or(u32::MAX - 1);
     left.saturating_sub(KEPT.saturating_mul(later)).max(left / (later + 1))
-}
-
-/// Whether the work succeeded for each of them.
-fn together<T: Sync>(all: &[T], work: impl Fn(&T) -> bool + Sync) -> Vec<bool> {
-    let (next, mut done) = (AtomicUsize::new(0), vec![false; all.len()]);
-    let worker = || {
-        let mine = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        Vec::from_iter(mine.take_while(|at| *at < all.len()).filter(|at| work(&all[*at])))
-    };
-    thread::scope(|scope| {
-        let workers = Vec::from_iter((0..all.len().min(TOGETHER)).map(|_| scope.spawn(worker)));
-        workers
-            .into_iter()
-            .flat_map(|worker| worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .for_each(|at| done[at] = true);
-    });
-    done
 }
 
 #[cfg(test)]

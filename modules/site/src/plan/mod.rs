@@ -32,7 +32,11 @@ pub(crate) struct Plan {
     /// A member was brought back in this run.
     pub has_returned: bool,
     /// The hosts that have answered, in the inventory's order.
+    pub hosts: Vec<String>,
+    /// What each of them does.
     pub parts: Vec<Part>,
+    /// How many of them are validated.
+    pub validated: usize,
     /// The node that creates the cluster, or admits the others.
     pub primary: Option<String>,
     pub is_creating: bool,
@@ -177,6 +181,24 @@ impl Plan {
         self.parts.iter().find(|part| Some(&part.node.name) == self.primary.as_ref())
     }
 
+    /// What a step on one host gets: the parts of other hosts, and what is known of them, would grow with the cluster.
+    fn of_host(&self, own: &Part) -> Self {
+        Self {
+            cluster_name: self.cluster_name.clone(),
+            passed: self.passed.clone(),
+            hosts: self.hosts.clone(),
+            parts: vec![own.clone()],
+            primary: self.primary.clone(),
+            waves: Vec::new(),
+            nodes: Vec::new(),
+            peers: Vec::new(),
+            facts: Vec::new(),
+            expected: self.expected.clone(),
+            absent: self.absent.clone(),
+            ..*self
+        }
+    }
+
     pub fn purpose_of(&self, part: &Part) -> Purpose {
         let is_primary = Some(&part.node.name) == self.primary.as_ref();
         if self.is_creating && is_primary { Purpose::Create } else { Purpose::Join }
@@ -186,7 +208,7 @@ impl Plan {
     pub fn give_up(&mut self, name: &str, failure: String) {
         self.expected.retain(|expected| expected != name);
         if let Some(part) = self.parts.iter_mut().find(|part| part.node.name == name) {
-            part.patience = None;
+            self.validated -= usize::from(part.patience.take().is_some());
             part.join.get_or_insert_default().failure = Some(failure);
         }
     }

@@ -34,7 +34,10 @@ struct Tasks<'a> {
     absent: &'a [String],
     not_validated: Vec<&'static str>,
     patience: BTreeMap<&'a str, super::Patience>,
-    /// The whole plan, as text for the same reason.
+    /// For the steps that each host does: its own plan, and all nodes where it needs them. As texts for the same reason.
+    own: BTreeMap<&'a str, String>,
+    nodes: Vec<String>,
+    /// The whole plan, for the steps that run once.
     document: String,
 }
 
@@ -80,12 +83,7 @@ impl Plan {
                 ("return", hosts(&|part| part.is_behind)),
                 ("create", hosts(&|part| self.purpose_of(part) == Purpose::Create)),
             ]),
-            peers: self
-                .peers
-                .iter()
-                .filter(|_| !checks.is_empty())
-                .map(|peer| json!(peer).to_string())
-                .collect(),
+            peers: self.peers.iter().map(|peer| json!(peer).to_string()).collect(),
             checks,
             creation: self.primary().filter(|_| self.is_creating).map(creation),
             members: &self.expected,
@@ -97,6 +95,12 @@ impl Plan {
                 .iter()
                 .filter_map(|part| Some((part.host.as_str(), part.patience?)))
                 .collect(),
+            own: self
+                .parts
+                .iter()
+                .map(|part| (part.host.as_str(), json!(self.of_host(part)).to_string()))
+                .collect(),
+            nodes: self.nodes.iter().map(|node| json!(node).to_string()).collect(),
             document: json!(self).to_string(),
         }))
     }

@@ -99,6 +99,8 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         facts: nodes.iter().filter(|_| !decided.behind.is_empty()).map(Described::of).collect(),
         tolerated_failures: decided.forecast.last().map(|last| last.after.tolerated_failures),
         passed,
+        hosts: parts.iter().map(|part| part.host.clone()).collect(),
+        validated: parts.iter().filter(|part| part.patience.is_some()).count(),
         parts,
         expected,
         primary: decided.primary,

@@ -278,6 +278,9 @@ fn the_plan_grows_with_the_nodes_and_its_waves_with_their_logarithm() {
     let bytes = |plan: &Value| plan["document"].as_str().unwrap().len();
     let (few, many) = (plan(5), plan(50));
     assert!(bytes(&many) < 11 * bytes(&few), "{} and {}", bytes(&few), bytes(&many));
+    // A host is told little more than the names of the others.
+    let own = |plan: &Value| plan["own"]["pve2"].as_str().unwrap().len();
+    assert!(own(&many) - own(&few) < 45 * 20, "{} and {}", own(&few), own(&many));
     let waves: Vec<usize> =
         many["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
     assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
@@ -290,4 +293,17 @@ fn guests_come_along_only_where_every_node_has_reported_what_could_collide() {
     assert!(run.plan_after("look")["shown"].to_string().contains("set it for the whole group"));
     let plan = Run::fresh(2).with("pve_join_with_guests", json!(["pve2"])).plan_after("look");
     assert_eq!(plan["with_guests"], json!(["pve2"]));
+}
+
+#[test]
+fn a_view_has_what_all_have_in_common_unless_it_has_its_own() {
+    let mut run = Run::fresh(2);
+    run.confirmed();
+    run.task(|_, host| match host {
+        "pve1" => json!({ "view": { "node": host } }),
+        _ => json!({ "view": { "node": host, "members": [] } }),
+    });
+    run.on("pve1", "compare", json!({ "common_view": { "members": ["pve1", "pve2"] } }));
+    let views = &run.calls.last().unwrap().2["views"];
+    assert_eq!((&views[0]["members"], &views[1]["members"]), (&json!(["pve1", "pve2"]), &json!([])));
 }

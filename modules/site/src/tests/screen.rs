@@ -113,7 +113,7 @@ fn no_other_cluster_is_called_healthy() {
         |run| {
             let mut plan: plan::Plan = serde_json::from_str(run.plan["document"].as_str().unwrap()).unwrap();
             plan.give_up("pve3", "it failed".to_owned());
-            run.plan = json!({ "document": json!(plan).to_string(), "patience": { "pve1": {}, "pve2": {} } });
+            run.plan = plan.into_fields(None).unwrap().into();
             validated(run);
         },
         "complete: pve3 did not join",

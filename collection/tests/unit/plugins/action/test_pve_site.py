@@ -80,6 +80,20 @@ def test_only_hosts_of_the_play_share_their_results(step):
     assert sent["results"] == {"a": '{"share": 1}', "b": '{"msg": "killed"}'}
 
 
+def test_a_step_that_reads_its_own_result_gets_no_other(step):
+    hostvars = {host: {"last": {"share": host}} for host in "ab"}
+    _result, [sent] = step({"after": "last", "only_own": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
+    assert sent["results"] == {"a": '{"share": "a"}'}
+
+
+def test_what_views_have_in_common_is_sent_once(step):
+    views = {"a": {"members": ["a", "b"]}, "b": {"members": ["a", "b"]}, "c": {"members": None}}
+    hostvars = {host: {"last": {"view": view, "checks": [{}]}} for host, view in views.items()}
+    _result, [sent] = step({"after": "last"}, ansible_play_hosts=[*views], hostvars=hostvars)
+    assert sent["common_view"] == '{"members": ["a", "b"]}'
+    assert [*sent["results"].values()] == ['{"view": {}}', '{"view": {}}', '{"view": {"members": null}}']
+
+
 def test_results_of_several_tasks_become_one(step):
     hostvars = {"a": {"checked": {"checks": []}, "tried": {"share": 1}}}
     _result, [sent] = step({"after": ["checked", "tried"]}, ansible_play_hosts=["a"], hostvars=hostvars)

@@ -8,12 +8,14 @@ use ansible_module::{Choices, Failure, Kind, Opt, Options, Ret, SeeAlso, Spec};
 use formats::ceph::{WantedOsd, WantedPool};
 use serde::Deserialize;
 use serde_json::Value;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, ELAPSED, MSG};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// All nodes of the cluster, in the order of the inventory.
+    #[option(most = limits::NODES)]
     pub nodes: Vec<PlannedNode>,
     /// With V(absent), only RV(removal) is planned.
     #[option(default = "present")]

@@ -6,6 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
@@ -16,7 +17,7 @@ pub struct Args {
     /// A free IPv4 address in a network that all nodes share, or V(absent).
     pub address: String,
     /// All members with their facts, which have their addresses.
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// The migration network that is about to be set, which must not have the address.
     pub migration_network: Option<String>,

@@ -7,6 +7,7 @@ use formats::inventory::WantedNode;
 use serde::Deserialize;
 use serde_json::Value;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{
     AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, ROOT, SECONDS, STEPS,
 };
@@ -42,7 +43,7 @@ pub struct Args {
     /// to use a storage that has backups.
     pub backup_keep: Option<String>,
     /// All nodes with their facts, which have their addresses in the migration network.
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Checks that may fail, by id.
     #[option(choices = ["migration-network", "mail-server", "backup-schedule", "backup-storage", "backup-shared"])]

@@ -8,6 +8,7 @@ use formats::inventory::WantedNode;
 use serde::Deserialize;
 use serde_json::Value;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
@@ -21,7 +22,7 @@ pub struct Args {
     ///
     /// C(state) is V(started), V(stopped), V(disabled), V(ignored), or V(absent): high availability does not know the
     /// guest, which keeps running. What is not given stays, or is what Proxmox VE takes for a new one.
-    #[option(default = [])]
+    #[option(default = [], most = limits::GUESTS)]
     pub resources: Vec<Value>,
     /// Rules, either about O(rules[].nodes) or with an O(rules[].affinity).
     #[option(options = RULE, default = [])]
@@ -30,7 +31,7 @@ pub struct Args {
     #[option(choices = ["freeze", "failover", "conditional", "migrate"])]
     pub shutdown_policy: Option<String>,
     /// All nodes with their facts, which say who could be reached, and what each has for guests.
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Checks that may fail, by id.
     #[option(choices = [

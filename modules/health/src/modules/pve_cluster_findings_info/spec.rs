@@ -8,6 +8,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::finding::Finding;
 use membership::modules::pve_inventory_info::spec::Written;
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT, SECONDS};
 
 use crate::validate::View;
@@ -18,6 +19,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// The hosts of the inventory group, as M(sddc.pve.pve_inventory_info) takes them.
+    #[option(most = limits::NODES)]
     pub hosts: Vec<Written>,
     /// What M(sddc.pve.pve_cluster_validate) returned with O(sddc.pve.pve_cluster_validate#module:report_only) on each
     /// host, by its name in the inventory: C(checks), C(view), C(ok) and C(msg). Of a host that did not answer, C(msg)

@@ -2,6 +2,7 @@
 
 use ansible_module::{Kind, Options, Relations, Ret, SeeAlso, Spec};
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 
 use crate::validate::{Expected, View};
@@ -13,6 +14,7 @@ pub struct Args {
     pub cluster_name: Option<String>,
     /// All nodes that the cluster should have, no more and no fewer: their names, with or without a domain, or their
     /// addresses. When neither this nor O(count) is given, the nodes that the cluster lists.
+    #[option(most = limits::NODES)]
     pub nodes: Option<Vec<String>>,
     /// Members that are known to be off, as for maintenance. That they are off is a warning.
     #[option(default = [])]
@@ -25,7 +27,7 @@ pub struct Args {
     pub links: Option<Vec<u8>>,
     /// What this module returned as RV(view) on the members, to be compared. This node's own may be among them. A
     /// C(null), which a node that is not a member returns, counts as no view of it.
-    #[option(kind = Raw)]
+    #[option(kind = Raw, most = limits::NODES)]
     pub views: Option<Vec<Option<View>>>,
     /// Checks to skip, such as those that ran a moment ago when O(views) are compared.
     #[option(default = [])]

@@ -5,6 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, SECONDS, STEPS,
 };
@@ -34,7 +35,7 @@ pub struct Args {
     #[option(not_secret)]
     pub key_checksum: Option<String>,
     /// What M(sddc.pve.pve_network) is given afterwards. It is only checked here.
-    #[option(options = INTERFACE, default = [])]
+    #[option(options = INTERFACE, default = [], most = limits::INTERFACES)]
     pub interfaces: Vec<Wanted>,
     /// Likewise.
     pub first_bridge: Option<String>,

@@ -5,6 +5,7 @@
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, STEPS};
 
 use crate::network::Wanted;
@@ -15,7 +16,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// Interfaces that the node should have. What you leave out stays as it is.
-    #[option(options = INTERFACE)]
+    #[option(options = INTERFACE, most = limits::INTERFACES)]
     pub interfaces: Vec<Wanted>,
     /// A node that would have no bridge gets one of this name, over the interface with its gateway.
     pub first_bridge: Option<String>,

@@ -11,6 +11,7 @@ use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::Node;
 use host::https::Fingerprint;
+use host::threads::{WAITING, together};
 use host::web::Identity;
 use shell::audit::Entry;
 use shell::steps::Steps;
@@ -174,18 +175,14 @@ fn machines_that_run(node: &Node, args: &Args) -> BTreeMap<String, String> {
     };
     let unseen = args.nodes.iter().filter(|wanted| wanted.info.is_none() && is_named(wanted));
     let unseen = unseen.filter_map(|wanted| Some((wanted, wanted.address.parse::<IpAddr>().ok()?)));
-    std::thread::scope(|threads| {
-        let looks: Vec<_> = unseen
-            .flat_map(|(wanted, address)| PORTS.map(|port| (wanted, SocketAddr::new(address, port))))
-            .map(|(wanted, address)| {
-                threads.spawn(move || {
-                    let answers = node.connect(address, Duration::from_secs(2)).is_ok();
-                    answers.then(|| (wanted.name.clone(), format!("port {}", address.port())))
-                })
-            })
-            .collect();
-        looks.into_iter().filter_map(|look| look.join().ok().flatten()).collect()
-    })
+    let ports = Vec::from_iter(
+        unseen.flat_map(|(wanted, address)| PORTS.map(|port| (wanted, SocketAddr::new(address, port)))),
+    );
+    let looks = together(&ports, WAITING, |(wanted, address)| {
+        let answers = node.connect(*address, Duration::from_secs(2)).is_ok();
+        answers.then(|| (wanted.name.clone(), format!("port {}", address.port())))
+    });
+    looks.into_iter().flatten().collect()
 }
 
 /// Whether others than the machines can read the medium, or none is needed to ask.

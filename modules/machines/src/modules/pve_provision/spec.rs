@@ -5,6 +5,7 @@
 use ansible_module::{Choices, Kind, Opt, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, SECONDS, STEPS};
 
 use crate::provision::wanted::Wanted;
@@ -19,7 +20,7 @@ pub struct Args {
     #[option(default = "present")]
     pub state: State,
     /// All nodes of the inventory. Installation settings are needed for those in O(reinstall) only.
-    #[option(kind = Dict, options = NODE, default = [])]
+    #[option(kind = Dict, options = NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<Wanted>,
     /// Nodes that are reinstalled, by node name or name in the inventory. Their disks are wiped.
     #[option(default = [])]

@@ -2,13 +2,14 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, ELAPSED, MSG, SECONDS, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// Names of the nodes that are asked about; all when none is given.
-    #[option(default = [])]
+    #[option(default = [], most = limits::NODES)]
     pub nodes: Vec<String>,
     /// What RV(lines) was last time: waits until it differs, or all nodes are V(ready) or V(failed).
     #[option(default = [])]

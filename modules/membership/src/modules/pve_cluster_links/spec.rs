@@ -6,6 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
 };
@@ -20,6 +21,7 @@ pub struct Args {
     /// All members, each with its links. A link that no member names is removed, except link 0. An address or a priority
     /// that is not named stays as it is; the priority 0 removes one. With O(hosts[].info), an address that the member lacks is
     /// refused.
+    #[option(most = limits::NODES)]
     pub hosts: Vec<Written>,
     /// Network of each link by its number, as in V({1: 10.10.2.0/24}). Each member takes the one address that its
     /// O(hosts[].info) has there.

@@ -8,6 +8,7 @@ use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::corosync_conf::{LinkAddress, by_number};
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION, ROOT,
     SECONDS, STEPS, VOTES,
@@ -35,6 +36,7 @@ pub struct Args {
     pub state: State,
     /// The nodes. Several are admitted one after the other, and each gets the same, final corosync.conf; all of them must
     /// then be started together.
+    #[option(most = limits::NODES)]
     pub nodes: Vec<Asked>,
     /// Refuse to remove a node that has been a member, so that only unfinished admissions are undone. For
     /// O(state=absent).
@@ -42,7 +44,7 @@ pub struct Args {
     pub only_pending: bool,
     /// IDs of guests that may go with the nodes: the cluster forgets their configuration, and only the copy has it. Any
     /// other guest on a node makes the module refuse. For O(state=absent).
-    #[option(default = [])]
+    #[option(default = [], most = limits::GUESTS)]
     pub guests: Vec<u32>,
     /// Refusals of O(state=absent) to ignore.
     ///

@@ -6,6 +6,7 @@ use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
 
 use crate::plan::{Request, links};
@@ -17,7 +18,7 @@ pub struct Args {
     pub cluster_name: String,
     /// All nodes of the wanted cluster, in the order in which they should join, with the facts of those that could be
     /// reached.
-    #[option(options = &NODE)]
+    #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Name of the node that should create the cluster, or of the member that should admit the others. When not given,
     /// the only node with guests that is not in O(with_guests) creates it, else the first; and the first quorate

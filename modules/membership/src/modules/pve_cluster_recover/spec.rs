@@ -6,6 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
@@ -14,7 +15,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// All nodes of the cluster, with the facts of those that could be asked.
-    #[option(options = &NODE)]
+    #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Carry out those remedies that are safe, on the node that this runs on: run it on every node. Without it nothing is
     /// changed.

@@ -4,6 +4,7 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
@@ -25,7 +26,7 @@ pub struct Args {
     ///
     /// With O(scope=cluster), also those below the name of a node that is off or that the cluster does not list: their
     /// configuration goes, and only the copy has it.
-    #[option(default = [])]
+    #[option(default = [], most = limits::GUESTS)]
     pub guests: Vec<u32>,
     /// Refusals to ignore.
     ///

@@ -6,6 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 use crate::trust::Request;
@@ -17,7 +18,7 @@ pub struct Args {
     pub cluster_name: String,
     /// The nodes of the cluster, with their facts: their host keys come over the connection to each node, which is
     /// trusted already. Nothing is changed about a member whose facts are not given.
-    #[option(options = &NODE)]
+    #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// A certificate that expires within this many days is renewed. Proxmox VE makes it for 730 days.
     #[option(default = 30, range = 0..=700)]

@@ -7,6 +7,7 @@ use formats::facts::NodeFacts;
 use formats::inventory::WantedLink;
 use formats::inventory::hosts::Host;
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
 
 /// Checked arguments.
@@ -15,6 +16,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// The hosts of the inventory group, in its order.
+    #[option(most = limits::NODES)]
     pub hosts: Vec<Written>,
     /// Names that somebody has given for nodes: node names, full host names, names of the inventory or addresses, in
     /// whatever case. One that no node has fails the task, and the message lists the nodes.

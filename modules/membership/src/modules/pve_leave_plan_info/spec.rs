@@ -5,6 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, NODE, SECONDS};
 
 /// Checked arguments.
@@ -13,7 +14,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// All nodes of the inventory, with the facts of those that answered.
-    #[option(options = &NODE)]
+    #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Names of the nodes that leave.
     pub leave: Vec<String>,

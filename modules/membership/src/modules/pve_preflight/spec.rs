@@ -5,6 +5,7 @@
 use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::{Deserialize, Deserializer};
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, ROOT, SECONDS, STEPS};
 
 use crate::preflight::{Purpose, Wanted, WantedFile};
@@ -18,7 +19,7 @@ pub struct Args {
     /// just a name or an address, so an inventory's group will do. When not given, this node is checked by itself.
     ///
     /// With addresses, the nodes must also reach each other, and their links are compared.
-    #[option(options = NAMED_NODE, shorthand = "name")]
+    #[option(options = NAMED_NODE, shorthand = "name", most = limits::NODES)]
     pub nodes: Option<Vec<WantedNode>>,
     /// This node's name in O(nodes). The host name up to the first dot when not given.
     pub node: Option<String>,

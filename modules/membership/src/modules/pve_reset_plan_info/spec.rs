@@ -4,6 +4,7 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, MSG, SECONDS};
 
 /// Checked arguments.
@@ -12,7 +13,7 @@ pub struct Args {
     /// Name of the cluster, for messages.
     pub cluster_name: String,
     /// The result of M(sddc.pve.pve_cluster_reset) in check mode on each node.
-    #[option(kind = Dict)]
+    #[option(kind = Dict, most = limits::NODES)]
     pub looks: Vec<Look>,
     /// How many nodes Ansible resets at once.
     #[option(default = 5)]

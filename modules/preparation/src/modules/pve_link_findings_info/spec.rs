@@ -5,6 +5,7 @@
 use ansible_module::{Options, SeeAlso, Spec};
 use serde::Deserialize;
 use serde_json::Value;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, STEPS};
 
 use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT, OK, REPORT};
@@ -13,9 +14,11 @@ use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT, OK, REPORT};
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// The C(row) that M(sddc.pve.pve_link_probe_info) returned on each node. C(null) counts as nothing.
+    #[option(most = limits::NODES)]
     pub rows: Vec<Value>,
     /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node when it stopped the responder. Without it
     /// the two directions can't be distinguished.
+    #[option(most = limits::NODES)]
     pub listeners: Option<Vec<Value>>,
     #[option(like = LATENCY_LIMIT)]
     pub latency_limit: u32,

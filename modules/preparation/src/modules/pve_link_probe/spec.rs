@@ -7,6 +7,7 @@ use formats::corosync_conf::LinkAddress;
 use host::SecretString;
 use serde::Deserialize;
 use serde_json::Value;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CHECKS, ELAPSED, LINK, MSG, ROOT, STEPS};
 
 use crate::modules::probing::{
@@ -49,10 +50,12 @@ pub struct Args {
     ///
     /// For O(state=compared) what O(state=absent) returned as RV(listener) on all nodes. Without it the two directions
     /// can't be distinguished. C(null) counts as nothing.
+    #[option(most = limits::NODES)]
     pub listeners: Option<Vec<Value>>,
     #[option(like = COUNT)]
     pub count: u32,
     /// What O(state=probed) returned as RV(row) on all nodes, for O(state=compared). C(null) counts as nothing.
+    #[option(most = limits::NODES)]
     pub rows: Option<Vec<Value>>,
     #[option(like = LATENCY_LIMIT)]
     pub latency_limit: u32,

@@ -6,6 +6,7 @@ use ansible_module::{Options, SeeAlso, Spec};
 use host::SecretString;
 use serde::Deserialize;
 use serde_json::Value;
+use shell::limits;
 use shell::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
 
 use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, ROW, TIMEOUT};
@@ -14,6 +15,7 @@ use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, ROW, 
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node, this one too. C(null) counts as nothing.
+    #[option(most = limits::NODES)]
     pub listeners: Vec<Value>,
     #[option(kind = Str, like = KEY)]
     pub key: SecretString,

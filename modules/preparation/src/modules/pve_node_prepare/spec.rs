@@ -5,6 +5,7 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::{Deserialize, Serialize};
+use shell::limits;
 use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 use crate::prepare::firewall::Ports;
@@ -16,7 +17,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// All nodes of the cluster, with the facts of those that could be reached.
-    #[option(options = &NODE)]
+    #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Where the packages of Proxmox VE come from. V(keep) leaves the sources of apt as they are.
     ///

@@ -6,6 +6,7 @@ use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, STEPS};
 
 use crate::modules::FORKS;
@@ -22,7 +23,7 @@ pub struct Args {
     #[option(default = [])]
     pub names: Vec<String>,
     /// All nodes with their facts, for O(step=plan).
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     #[option(like = FORKS)]
     pub forks: usize,

@@ -7,6 +7,7 @@ use formats::inventory::WantedNode;
 use host::SecretString;
 use serde::Deserialize;
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, SECONDS, STEPS,
 };
@@ -28,7 +29,7 @@ pub struct Args {
     #[option(default = [])]
     pub only: Vec<String>,
     /// All freshly installed nodes with their facts, for a whole cluster.
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// Names of the archive's members that do not come back.
     #[option(default = [])]

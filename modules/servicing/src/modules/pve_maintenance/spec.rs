@@ -6,6 +6,7 @@ use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::{Deserialize, Serialize};
 use shell::audit::Audit;
+use shell::limits;
 use shell::vocabulary::{
     ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, STEPS,
 };
@@ -25,10 +26,10 @@ pub struct Args {
     pub state: State,
     /// All nodes with their facts, which say what each has for guests: memory, bridges, snippets, processor. Storages are
     /// judged only if M(sddc.pve.pve_cluster_info) was asked for them.
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// IDs of guests that may be shut down where they can't move.
-    #[option(default = [])]
+    #[option(default = [], most = limits::GUESTS)]
     pub shutdown: Vec<u32>,
     /// The node is not switched off yet: the guests of O(shutdown) keep running, unless high availability manages them.
     /// Run the module again without this before a reboot.

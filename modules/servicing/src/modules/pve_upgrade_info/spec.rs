@@ -5,6 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use serde::Deserialize;
+use shell::limits;
 use shell::vocabulary::{ANY_SECONDS, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, STEPS};
 
 /// Checked arguments.
@@ -20,10 +21,10 @@ pub struct Args {
     #[option(default = [])]
     pub accept: Vec<String>,
     /// All nodes with their facts, as for M(sddc.pve.pve_maintenance).
-    #[option(options = &NODE, default = [])]
+    #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
     /// IDs of guests that may be shut down where they can't move.
-    #[option(default = [])]
+    #[option(default = [], most = limits::GUESTS)]
     pub shutdown: Vec<u32>,
     /// Whether disks on local storages may be copied.
     #[option(default = false)]

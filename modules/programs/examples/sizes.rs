@@ -1,0 +1,118 @@
+//! `sizes MODULE COUNT`: calls a module in check mode on the fake node, with so many nodes, guests or interfaces, and prints the
+//! microseconds from its arguments to its result, and the most kB that the process has held. `cargo xtask large` runs it.
+
+use std::fs;
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, Options, Outcome};
+use anyhow::{Context, Result, bail, ensure};
+use fake::calling::{called, fields, invocation};
+use fake::forming::checked;
+use fake::{Fake, golden};
+use formats::excerpts::ComparedFacts;
+use ha::modules::pve_ha;
+use host::Node;
+use machines::modules::pve_network;
+use membership::modules::{pve_cluster_plan_info, pve_preflight};
+use observe::gather::gather;
+use serde_json::{Value, json};
+
+const NETWORK: &str = "auto vmbr0\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\tgateway 10.88.0.1\n\tbridge-ports eno1\n";
+
+fn main() -> Result<()> {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let [module, count] = words.as_slice() else { bail!("usage: sizes MODULE COUNT") };
+    let count: u32 = count.parse()?;
+    let took = match module.as_str() {
+        "pve_cluster_plan_info" => plan(count),
+        "pve_preflight" => preflight(count),
+        "pve_ha" => high_availability(count),
+        "pve_network" => network(count),
+        _ => bail!("{module} is not measured"),
+    }?;
+    let status = fs::read_to_string("/proc/self/status")?;
+    let held = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
+    println!("{} {}", took.as_micros(), held.trim().trim_end_matches(" kB"));
+    Ok(())
+}
+
+fn timed<A: Options>(
+    module: &Module,
+    run: fn(&Node, A, bool) -> Result<Outcome, Failure>,
+    fake: &Fake,
+    args: &Value,
+) -> Result<Duration> {
+    let (clock, text) = (Node::real(), args.to_string());
+    let began = clock.monotonic();
+    let call = checked(invocation(module, serde_json::from_str(&text)?), true);
+    let result = Value::from(fields(called(run, &fake.node(), &call)));
+    let printed = result.to_string();
+    let took = clock.monotonic().saturating_sub(began);
+    ensure!(result["failed"] != true, "{printed:.1000}");
+    Ok(took)
+}
+
+/// Nodes that are in no cluster, each with this part of its facts.
+fn nodes(count: u32, part: fn(formats::facts::NodeFacts) -> Value) -> Vec<Value> {
+    let node = |number| {
+        let (name, address) = (format!("pve{number}"), format!("10.88.0.{}", 10 + number));
+        let mut facts = gather(&Fake::standalone(&name, &address).node(), Duration::from_secs(1));
+        facts.host_keys.clear();
+        json!({ "name": name, "address": address, "info": part(facts) })
+    };
+    (1..=count).map(node).collect()
+}
+
+fn plan(count: u32) -> Result<Duration> {
+    let args = json!({ "cluster_name": "oracle", "nodes": nodes(count, |facts| json!(facts)) });
+    timed(
+        &pve_cluster_plan_info::MODULE,
+        pve_cluster_plan_info::run,
+        &Fake::standalone("pve1", "10.88.0.11"),
+        &args,
+    )
+}
+
+fn preflight(count: u32) -> Result<Duration> {
+    let nodes = nodes(count, |facts| json!(ComparedFacts::from(facts)));
+    let args = json!({ "cluster_name": "oracle", "nodes": nodes, "report_only": true });
+    timed(&pve_preflight::MODULE, pve_preflight::run, &Fake::standalone("pve1", "10.88.0.11"), &args)
+}
+
+/// Each guest becomes a resource, and one rule has every tenth.
+fn high_availability(count: u32) -> Result<Duration> {
+    let fake =
+        Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+    fake.answer("sendmail -bp", 0, "Mail queue is empty\n");
+    fake.write("/etc/pve/storage.cfg", "nfs: nas\n\tserver x\n");
+    let ids = 100..100 + count;
+    let guest = |id: u32| {
+        let node = format!("pve{}", 1 + id % 3);
+        fake.write(
+            &format!("/etc/pve/nodes/{node}/qemu-server/{id}.conf"),
+            format!("memory: 2048\nscsi0: nas:{id}/a.qcow2\n"),
+        );
+        (id.to_string(), json!({ "node": node, "type": "qemu", "version": 1 }))
+    };
+    fake.write("/etc/pve/.vmlist", json!({ "ids": Value::from_iter(ids.clone().map(guest)) }).to_string());
+    // The first program lets pmxcfs show what follows from the files.
+    gather(&fake.node(), Duration::from_secs(1));
+    let resources = Vec::from_iter(ids.map(|id| format!("vm:{id}")));
+    let rule = json!({ "name": "near", "resources": Vec::from_iter(resources.iter().step_by(10)), "nodes": ["pve1", "pve2"], "strict": true });
+    let args = json!({ "cluster_name": "oracle", "resources": resources, "rules": [rule] });
+    timed(&pve_ha::MODULE, pve_ha::run, &fake, &args)
+}
+
+/// A new bridge for each VLAN.
+fn network(count: u32) -> Result<Duration> {
+    let fake = Fake::standalone("pve1", "10.88.0.11").with_network(NETWORK);
+    fake.write(formats::interfaces::FILE, NETWORK);
+    let status = fake.machine().read("/var/lib/dpkg/status");
+    fake.write(
+        "/var/lib/dpkg/status",
+        status + "\nPackage: ifupdown2\nStatus: install ok installed\nVersion: 3.3.0\n",
+    );
+    let bridge = |id| json!({ "name": format!("vmbr{id}"), "ports": [format!("eno2.{id}")] });
+    let args = json!({ "cluster_name": "oracle", "interfaces": Vec::from_iter((1..=count).map(bridge)) });
+    timed(&pve_network::MODULE, pve_network::run, &fake, &args)
+}
