@@ -80,7 +80,9 @@ class ActionModule(BinaryAction):
             args["variables"] = self._variables(roles, task_vars)
         if after := args.get("after"):
             names = [after] if isinstance(after, str) else list(after)
-            hosts = task_vars["ansible_play_hosts_all" if args.get("step") == "summarise" else "ansible_play_hosts"]
+            hosts = task_vars[
+                "ansible_play_hosts_all" if args.get("step") == "summarise" else "ansible_play_hosts"
+            ]
             args["results"], args["common_view"] = results(
                 names, [args["host"]] if args.get("only_own") else hosts, task_vars
             )

@@ -123,6 +123,8 @@ fn a_node_that_is_off_explains_all_that_the_others_miss_of_it() {
             "  Follows from it: ceph-copies, ceph-monitors, ceph-osds, ha-links, ha-manager and 3 more",
         ]
     );
+    let page = include_str!("../../../../docs/trouble.md").replace("node3", "pve3");
+    assert!(page.contains(&lines(&found, 2).join("\n")), "docs/trouble.md shows something else");
 }
 
 #[test]

@@ -82,7 +82,9 @@ def test_only_hosts_of_the_play_share_their_results(step):
 
 def test_a_step_that_reads_its_own_result_gets_no_other(step):
     hostvars = {host: {"last": {"share": host}} for host in "ab"}
-    _result, [sent] = step({"after": "last", "only_own": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
+    _result, [sent] = step(
+        {"after": "last", "only_own": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars
+    )
     assert sent["results"] == {"a": '{"share": "a"}'}
 
 
