@@ -19,47 +19,56 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # Tests build earlier releases.
-          fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/as-root
-        env:
-          SDDC_PVE_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
-          SDDC_PVE_RUN: ${{ github.run_number }}
         with:
           command: .ci/run
           logs: change
 
-  slices:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+  release:
+    if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-24.04
-    outputs:
-      numbers: ${{ steps.rota.outputs.numbers }}
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - id: rota
+      - uses: ./.github/actions/as-root
+        with:
+          command: cargo xtask release
+          logs: release
+
+  areas:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
         shell: bash
         run: |
-          numbers=$(cargo xtask rota | sed -n 's/^slice \([0-9]*\).*/\1/p' | paste -sd,)
-          echo "numbers=[$numbers]" >>"$GITHUB_OUTPUT"
+          names=$(sed -n 's/^\[\(.*\)\]$/"\1"/p' xtask/long-tests.txt | paste -sd,)
+          echo "names=[$names]" >>"$GITHUB_OUTPUT"
 
-  rota:
-    needs: slices
+  long-tests:
+    needs: areas
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 300
     strategy:
       fail-fast: false
       max-parallel: 8
       matrix:
-        slice: ${{ fromJSON(needs.slices.outputs.numbers) }}
+        area: ${{ fromJSON(needs.areas.outputs.names) }}
     steps:
       - uses: actions/checkout@v4
         with:
+          # Some tests build earlier releases.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/as-root
         with:
-          command: cargo xtask test --slice ${{ matrix.slice }}
-          logs: slice-${{ matrix.slice }}
+          command: cargo xtask test --area ${{ matrix.area }}
+          logs: ${{ matrix.area }}

@@ -1,5 +1,5 @@
-//! `cargo xtask check`: what a person runs after an edit. Formats, invariants, and the unit tests of the crates that differ from
-//! the last commit; needs neither root nor Docker.
+//! `cargo xtask check`: what a person runs after an edit. Formats, invariants, and the unit tests of the crates that have
+//! changed; needs neither root nor Docker.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,15 +8,12 @@ use anyhow::{Result, ensure};
 
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{change, test, tidy, venv};
+use crate::{test, tidy, venv};
 
 /// The command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask check");
-    let mut changed = change::since(project, "HEAD")?;
-    if let (true, Some(base)) = (changed.is_empty(), change::base(project)?) {
-        changed = change::since(project, &base)?;
-    }
+    let changed = changed_paths(project)?;
     let with = |ending: &str| -> Vec<&String> {
         changed.iter().filter(|path| path.ends_with(ending) && project.path(path).exists()).collect()
     };
@@ -42,6 +39,17 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     Ok(())
 }
 
+/// The paths with uncommitted changes. If there are none, the paths that the last commit changed.
+fn changed_paths(project: &Project) -> Result<Vec<String>> {
+    let git = |args: &str| Cmd::new("git").args(args.split(' ')).dir(project.root()).read();
+    let mut paths =
+        git("diff -z --name-only --no-renames HEAD --")? + &git("ls-files -z --others --exclude-standard")?;
+    if paths.is_empty() {
+        paths = git("diff-tree -z -r -m --root --name-only --no-commit-id HEAD --")?;
+    }
+    Ok(paths.split_terminator('\0').map(str::to_owned).collect())
+}
+
 /// Of the crate that has this file.
 fn manifest(project: &Project, path: &str) -> Option<PathBuf> {
     let folders = Path::new(path).ancestors().filter(|folder| !folder.as_os_str().is_empty());
@@ -51,6 +59,25 @@ fn manifest(project: &Project, path: &str) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn uncommitted_changes_are_checked_or_else_the_last_commit() {
+        let dir = tempfile::tempdir().unwrap();
+        let project = Project::at(dir.path().to_owned());
+        let git = |args: &str| Cmd::new("git").args(args.split(' ')).dir(dir.path()).read().unwrap();
+        git("init --quiet");
+        for file in ["first", "zwö"] {
+            std::fs::write(project.path(file), file).unwrap();
+            git("add --all");
+            git(
+                "-c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit --quiet --message test",
+            );
+        }
+        assert_eq!(changed_paths(&project).unwrap(), ["zwö"]);
+        std::fs::write(project.path("first"), "").unwrap();
+        std::fs::write(project.path("new file"), "").unwrap();
+        assert_eq!(changed_paths(&project).unwrap(), ["first", "new file"]);
+    }
 
     #[test]
     fn a_file_has_the_tests_of_its_crate() {

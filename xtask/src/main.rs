@@ -1,9 +1,9 @@
 //! Build tool of the project: dispatches `cargo xtask COMMAND` and nothing else.
 //! One file a command; what other tools need as well is in the library.
 
-mod change;
 mod check;
 mod proof;
+mod release;
 mod test;
 mod tidy;
 
@@ -23,11 +23,12 @@ cargo xtask COMMAND
   demo                      three nodes on this machine, formed by playbooks/site.yml
   check                     after an edit: formats, invariants, the unit tests of what changed
   test                      unit and plugin tests, and each playbook on a cluster in the lab
-  test --ci                 also linters, the tests that cover the change, and the next slice of the rota
-  test --full               also the whole rota; resumable
-  test --slice N | NAME…    one slice, or these tests
-  rota                      all tests by slice, with their last pass
-  layer [--full] NAME       one test, its output on the terminal
+  test --ci                 runs .ci/run: the same, and linters, type checks and Molecule
+  test NAME…                these tests; the long ones are listed in xtask/long-tests.txt, which records their results
+  test --area AREA…         the long tests of these areas
+  test --stale MINUTES      the long tests whose last pass is oldest, on two labs for about that time
+  test --full               every test, except for long tests that have passed with this version
+  layer NAME                one test, its output on the terminal
   acceptance [SCENARIO…]    what users are promised, proven on the lab
   exposure HOST…            what machines show, compared with docs/security.md
   lab COMMAND               the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
@@ -37,6 +38,7 @@ cargo xtask COMMAND
   stage [--target TRIPLE…]  the installable collection under target/collections, as it is shipped
   stage --quick | --pip     the same as tests build it, or as pip does
   package                   wheel and Galaxy tarball under target/packages
+  release                   the same, but only if every long test has passed with this version
   venv                      ansible-core, Molecule and the linters under target/venv
   tidy                      the invariants that a look at the sources can decide
   faults [--write] [CELL…]  each step of each operation met by each fault, resumable: docs/crash-safety.md
@@ -68,7 +70,7 @@ fn run(args: &[String]) -> Result<()> {
         "test" => test::run(&project, rest),
         "layer" => test::run_one(&project, rest),
         "check" => check::run(&project, rest),
-        "rota" => test::listing::run(&project, rest),
+        "release" => release::run(&project, rest),
         "demo" => tool::for_lab().and_then(|()| proof::become_it(&project, args)),
         "tidy" => tidy::run(&project, rest),
         "acceptance" | "bench" | "exposure" | "faults" | "formation" | "lab" | "large" | "measure"

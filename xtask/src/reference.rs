@@ -73,7 +73,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 }
 
 /// The layer: the pages are what the command would write.
-pub fn is_fresh(project: &Project, _: bool) -> Result<()> {
+pub fn is_fresh(project: &Project) -> Result<()> {
     for (name, text) in pages(project)? {
         let written = fs::read_to_string(project.path(name)).context(name)?;
         ensure!(written == text, "{name} is out of date: run `cargo xtask docs`");

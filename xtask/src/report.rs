@@ -14,9 +14,8 @@ use crate::{tool, venv};
 
 /// A telephone, and a desktop.
 const WIDTHS: [u32; 2] = [390, 1280];
-/// Clusters, each a file of `xtask/report`. The long form adds one that takes long to write.
-const CASES: [&str; 5] = ["healthy", "sick", "silent", "hostile", "tame"];
-const LONG: &str = "many";
+/// Clusters, each a file of `xtask/report`.
+const CASES: [&str; 6] = ["healthy", "sick", "silent", "hostile", "tame", "many"];
 /// Fewer texts than any report has: a page that is empty passes everything else.
 const TEXTS: usize = 60;
 
@@ -51,18 +50,17 @@ impl Scheme {
 }
 
 /// The layer.
-pub fn report(project: &Project, is_full: bool) -> Result<()> {
+pub fn report(project: &Project) -> Result<()> {
     venv::ensure(project)?;
     let browser = Browser::at(project, project.target().join("report"))?;
     // Texts of the hostile cluster lead here: whoever follows one is seen.
     let canary = TcpListener::bind("127.0.0.1:0").context("no port for the canary")?;
     canary.set_nonblocking(true)?;
-    let cases: Vec<&str> = CASES.into_iter().chain(is_full.then_some(LONG)).collect();
-    write_reports(project, &browser.place, &cases, canary.local_addr()?.port())?;
+    write_reports(project, &browser.place, &CASES, canary.local_addr()?.port())?;
 
     let mut count = 0;
     for scheme in [Scheme::Light, Scheme::Dark] {
-        let renderings = browser.measure(&cases, &WIDTHS, scheme)?;
+        let renderings = browser.measure(&CASES, &WIDTHS, scheme)?;
         for rendering in &renderings {
             let at = format!("{} at {} px, {}", rendering.name, rendering.width, scheme.name());
             ensure!(rendering.faults.is_empty(), "{at}:\n{}", rendering.faults.join("\n"));
@@ -70,14 +68,13 @@ pub fn report(project: &Project, is_full: bool) -> Result<()> {
             count += rendering.texts;
         }
         same_shape(&renderings)?;
-        let pictured = if is_full { cases.as_slice() } else { &["sick"] };
-        for rendering in renderings.iter().filter(|rendering| pictured.contains(&rendering.name.as_str())) {
+        for rendering in &renderings {
             browser.picture(rendering, scheme)?;
         }
     }
     faults_are_found(&browser)?;
     ensure!(canary.accept().is_err(), "a report fetched what a node's answer named");
-    println!("{} reports, {count} texts measured, pictures in {}", cases.len(), browser.place.display());
+    println!("{} reports, {count} texts measured, pictures in {}", CASES.len(), browser.place.display());
     Ok(())
 }
 

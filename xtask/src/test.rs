@@ -1,198 +1,192 @@
-//! `cargo xtask test`: the chosen tests, one line each as it ends; and the closing count.
-//! Each runs as a process of its own (`cargo xtask layer NAME`) with a deadline and its log; this file
-//! knows nothing about what a test does.
+//! `cargo xtask test`: runs the selected tests, prints a line for each and a summary, and records the results of long tests.
+//! Each test is a process of its own (`cargo xtask layer NAME`) with a timeout and a log. This file does not know what a test does.
 
-mod choice;
 mod collection;
-mod lanes;
 mod layers;
-pub mod listing;
 mod packages;
 mod progress;
-mod record;
 mod roles;
 mod sanity;
+mod schedule;
+mod selection;
 mod tally;
+mod verdict;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
-use xtask::rota::Rota;
+use anyhow::{Context, Result, bail, ensure};
+use xtask::long_tests::{self, Pass, VERSION};
 use xtask::unable;
 
 use crate::command::Cmd;
 use crate::duration::clock;
 use crate::project::Project;
-use crate::{build, change, lab_number, proof, stage, tool};
-use choice::{Change, Choice, Job};
-use layers::Lane;
-use layers::Layer;
+use crate::{build, lab_number, proof, tool, tree};
 pub use layers::memory_or_disk;
+use layers::{Lane, Layer};
 use progress::Progress;
-use record::Record;
+use schedule::{LABS, Lab, Place, Runner};
+use selection::{Job, Selection};
 use tally::Tally;
+use verdict::Verdict;
 
-/// Seconds that a test has after its deadline to put its things away.
+/// Seconds that a test gets after its timeout to clean up.
 const GRACE: &str = "60";
 
-/// How much longer the long form of a layer may take.
-const LONGER: u32 = 5;
-
-/// How a test ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    Passed,
-    Failed,
-    /// This machine or clone can't run it, or what it needs has failed.
-    NotRun,
-}
-
-/// What every test is played with.
+/// One run of the command.
 struct Run<'a> {
     project: &'a Project,
-    choice: Choice,
+    selection: Selection,
     logs: PathBuf,
-    record: Mutex<Record>,
-    /// Only the whole product is long enough to be worth resuming, and only over the same sources.
-    sources: Option<String>,
     progress: Progress,
+    /// When the first long test started.
+    long_tests_started: OnceLock<Instant>,
+    /// Errors of the run itself. Its lock also serialises the updates of the list of long tests.
+    errors: Mutex<Vec<String>>,
 }
 
-/// The command: `test [--ci | --full | --slice NUMBER | NAME…]`.
+/// The command: `test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]`.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
+    if args == ["--ci"] {
+        return Err(Cmd::new(project.path(".ci/run")).replace_us());
+    }
+    let selection = Selection::from_args(args, &long_tests::read(project)?, VERSION)?;
     tool::need("git", "git")?;
     tool::need("timeout", "coreutils")?;
     tool::need("setpriv", "util-linux")?;
-    let choice = Choice::of(args, &Rota::read()?, || {
-        let paths = change::base(project)?.map(|base| change::since(project, &base)).transpose()?;
-        Ok(Change { run: change::run_number(project)?, paths })
-    })?;
-    let labs = Lane::ALL
-        .into_iter()
-        .filter(|lane| lane.has_lab() && choice.jobs.iter().any(|job| job.lane == *lane));
-    let labs: Vec<Lane> = labs.collect();
     let logs = project.target().join("test-logs");
     fs::create_dir_all(&logs).with_context(|| format!("can't make {}", logs.display()))?;
     let start = Instant::now();
-    println!("running {} tests, logs in {}", choice.jobs.len(), logs.display());
-    choice.notes.iter().for_each(|note| println!("{note}"));
-    if !labs.is_empty() {
+    let names: Vec<&str> = selection.jobs.iter().map(|job| job.name.as_str()).collect();
+    println!("running {} tests: {}\nlogs are in {}", names.len(), names.join(", "), logs.display());
+    selection.notes.iter().for_each(|note| println!("{note}"));
+    let needs_labs = selection.jobs.iter().any(|job| job.lane == Lane::Lab);
+    if needs_labs {
         tool::for_lab()
             .context("tests on nodes can't run; `cargo xtask test unit action` needs no Docker")?;
-        println!("the lab's nodes are made anew, and removed at the end");
+        let (first, second) = (lab_number::number(), lab_number::beside());
+        println!("the nodes of labs {first} and {second} are replaced, and removed at the end");
         proof::build(project)?;
     }
     let run = Run {
         project,
-        record: Mutex::new(Record::open(project)),
-        sources: choice.is_full.then(|| change::digest(project)).transpose()?,
-        progress: Progress::default(),
-        choice,
+        selection,
         logs,
+        progress: Progress::default(),
+        long_tests_started: OnceLock::new(),
+        errors: Mutex::default(),
     };
-    let mut verdicts = run.progress.show_during(start, || {
-        lanes::play(&run.choice.jobs, |job, before, lost| {
-            run.play(job, before, lost).unwrap_or_else(|error| {
-                report(job, Verdict::Failed, None, &format!("{error:#}"));
-                Verdict::Failed
-            })
-        })
-    });
-    for lab in labs {
-        if let Err(error) = run.take_down(lab) {
-            println!("a lab could not be taken down: {error:#}");
-            verdicts.push(("lab down", Verdict::Failed));
-        }
-    }
-    let count = |wanted| verdicts.iter().filter(|(_, verdict)| *verdict == wanted).count();
-    let (passed, failed, not_run) = (count(Verdict::Passed), count(Verdict::Failed), count(Verdict::NotRun));
-    println!("in {}", clock(start.elapsed()));
-    println!("{passed} passed, {failed} failed, {not_run} not run");
-    if failed > 0 { bail!("not everything passed: see {}", run.logs.display()) } else { Ok(()) }
+    let verdicts = run.progress.show_during(start, || schedule::run(&run.selection.jobs, &run));
+    let labs = LABS.into_iter().filter(|_| needs_labs);
+    let left_over = labs.filter_map(|lab| run.take_down(lab).err());
+    let mut errors: Vec<String> = left_over.map(|error| format!("can't remove a lab: {error:#}")).collect();
+    errors.extend(run.errors.into_inner().unwrap_or_else(PoisonError::into_inner));
+    println!("in {}\n{}", clock(start.elapsed()), verdict::summary(&verdicts));
+    ensure!(errors.is_empty(), "{}", errors.join("\n"));
+    let has_failed = verdicts.iter().any(|(_, verdict)| *verdict == Verdict::Failed);
+    ensure!(!has_failed, "not everything passed: see {}", run.logs.display());
+    Ok(())
 }
 
-/// The command: `layer [--full] NAME`, one test with its output on the terminal.
+/// The command: `layer NAME`, one test with its output on the terminal.
 pub fn run_one(project: &Project, args: &[String]) -> Result<()> {
-    let (name, is_full) = match args {
-        [name] => (name, false),
-        [flag, name] if flag == "--full" => (name, true),
-        _ => bail!("usage: cargo xtask layer [--full] NAME"),
-    };
+    let [name] = args else { bail!("usage: cargo xtask layer NAME") };
     match (Layer::named(name), name.strip_prefix("faults-")) {
-        (Some(layer), _) => (layer.run)(project, is_full),
+        (Some(layer), _) => (layer.run)(project),
         (None, Some(row)) => proof::become_it(project, &["faults", "--workers", "2", &format!("{row}/")]),
         (None, None) => proof::become_it(project, &["acceptance", name]),
     }
 }
 
+impl Runner for Run<'_> {
+    fn run(&self, job: &Job, place: Place) -> Verdict {
+        if job.is_long && !matches!(place, Place::Retry(_)) {
+            let elapsed = self.long_tests_started.get_or_init(Instant::now).elapsed();
+            if self.selection.time_limit.is_some_and(|limit| elapsed >= limit) {
+                report(job, Verdict::NotRun, None, "the time is up");
+                return Verdict::NotRun;
+            }
+        }
+        self.prepare(job, place).and_then(|lab| self.start(job, lab)).unwrap_or_else(|error| {
+            report(job, Verdict::Failed, None, &format!("{error:#}"));
+            Verdict::Failed
+        })
+    }
+
+    fn finish(&self, job: &Job, verdict: Verdict, missing: Option<&str>) {
+        if let Some(need) = missing {
+            report(job, verdict, None, &format!("needs {need}"));
+        }
+        if verdict == Verdict::Flaky {
+            let log = self.logs.join(format!("{}.first.log", job.name));
+            report(job, verdict, None, &format!("its first attempt failed, see {}", log.display()));
+        }
+        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        if job.is_long
+            && let Err(error) = self.record(job, verdict)
+        {
+            errors.push(format!("can't record the result of {}: {error:#}", job.name));
+        }
+    }
+}
+
 impl Run<'_> {
-    /// One test, unless it is known how it ends. `before` is the one that has just passed in its lane.
-    fn play(&self, job: &Job, before: Option<&str>, lost: Option<&str>) -> Result<Verdict> {
-        let record = || self.record.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(need) = lost {
-            report(job, Verdict::NotRun, None, &format!("needs {need}"));
-            return Ok(Verdict::NotRun);
+    /// Gets the test's lab ready, if it has one, and returns it.
+    fn prepare(&self, job: &Job, place: Place) -> Result<Option<Lab>> {
+        match place {
+            Place::Local => Ok(None),
+            Place::SameNodes(lab) => Ok(Some(lab)),
+            Place::NewNodes(lab) => self.take_down(lab).map(|()| Some(lab)),
+            Place::Retry(lab) => {
+                println!("{} is repeated once on new nodes", job.name);
+                self.keep_first_logs(&job.name)?;
+                self.prepare(job, Place::NewNodes(lab))
+            }
         }
-        let earlier = record()
-            .last(job.name)
-            .filter(|pass| pass.sources.is_some() && pass.sources == self.sources)
-            .cloned();
-        if let Some(pass) = earlier.filter(|_| !self.is_needed(job)) {
-            report(job, Verdict::Passed, None, &format!("{}, same sources", pass.when));
-            return Ok(Verdict::Passed);
-        }
-        // What any other test has left would make the outcome depend on the choice.
-        if job.lane.has_lab() && (before.is_none() || before != job.follows) {
-            self.take_down(job.lane)?;
-        }
-        let start = Instant::now();
-        let verdict = self.start(job)?;
-        if verdict == Verdict::Passed {
-            record().add(job.name, start.elapsed().as_secs(), self.sources.clone())?;
-        }
-        Ok(verdict)
     }
 
-    fn is_needed(&self, job: &Job) -> bool {
-        self.choice.jobs.iter().any(|other| other.needs.contains(&job.name))
+    /// Renames the logs of a failed attempt, which the next one would overwrite.
+    fn keep_first_logs(&self, name: &str) -> Result<()> {
+        for (dir, ending) in [(self.logs.clone(), ".log"), (self.project.target().join("acceptance"), "")] {
+            let (from, to) = (dir.join(format!("{name}{ending}")), dir.join(format!("{name}.first{ending}")));
+            if from.exists() {
+                if to.is_dir() {
+                    tree::remove(&to)?;
+                }
+                fs::rename(&from, &to).with_context(|| format!("can't rename {}", from.display()))?;
+            }
+        }
+        Ok(())
     }
 
-    fn start(&self, job: &Job) -> Result<Verdict> {
+    fn start(&self, job: &Job, lab: Option<Lab>) -> Result<Verdict> {
         let path = self.logs.join(format!("{}.log", job.name));
         let log = File::create(&path).with_context(|| format!("can't write {}", path.display()))?;
         let start = Instant::now();
-        let is_full = self.choice.is_full;
-        let deadline = if is_full { job.deadline * LONGER } else { job.deadline };
-        // All containers together get no more of a busy processor than one ordinary process (cgroup v1): without this, the
-        // compilers beside them would starve the lab until its nodes lose each other. What the labs wait for comes first too.
-        let niceness = if job.lane.has_lab() || self.is_needed(job) { "0" } else { "10" };
-        let shown = self.progress.begin(job.name, &path);
-        // timeout leads a process group of its own: when we are interrupted, setpriv has it end with us.
+        let shown = self.progress.begin(&job.name, &path);
+        // timeout leads a process group of its own, so setpriv must end it when this process is interrupted.
         let status = Cmd::new("setpriv")
-            .args(["--pdeathsig", "TERM", "nice", "-n", niceness])
-            .args(["timeout", "--kill-after", GRACE, &deadline.as_secs().to_string()])
-            .arg(myself())
-            .arg("layer")
-            .args(is_full.then_some("--full"))
-            .arg(job.name)
+            .args(["--pdeathsig", "TERM"])
+            .args(["timeout", "--kill-after", GRACE, &job.timeout.as_secs().to_string()])
+            .args([&myself(), "layer", &job.name])
             .env("CARGO_TERM_COLOR", "never")
             .env("NO_COLOR", "1")
             .env("TERM", "dumb")
-            .envs(self.environment(job.lane))
+            .envs(self.environment(lab))
             .envs(job.needs.contains(&"build").then(|| (build::STAGED, self.project.root().into())))
-            .envs(self.choice.has("shipped").then(|| (stage::SHIPPED, "1".into())))
             .dir(self.project.root())
             .log(&log)?;
         drop(shown);
+        let passed = Verdict::Passed(start.elapsed());
         let printed = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
         let (verdict, detail) = match status.code() {
-            Some(0) if job.what.is_empty() => (Verdict::Passed, tally::last_line(&printed).to_owned()),
-            Some(0) => (Verdict::Passed, tally::summary(&printed)),
-            Some(124 | 137) => (Verdict::Failed, format!("not done after {}", clock(deadline))),
+            Some(0) if job.what.is_empty() => (passed, tally::last_line(&printed).to_owned()),
+            Some(0) => (passed, tally::summary(&printed)),
+            Some(124 | 137) => (Verdict::Failed, format!("not done after {}", clock(start.elapsed()))),
             Some(code) if code == i32::from(unable::STATUS) => {
                 (Verdict::NotRun, tally::last_line(&printed).to_owned())
             }
@@ -205,26 +199,34 @@ impl Run<'_> {
         Ok(verdict)
     }
 
-    fn take_down(&self, lab: Lane) -> Result<()> {
-        Cmd::new(myself()).args(["lab", "down"]).envs(self.environment(lab)).read().map(drop)
+    fn record(&self, job: &Job, verdict: Verdict) -> Result<()> {
+        let date = Cmd::new("date").args(["--utc", "+%F"]).read()?.trim().to_owned();
+        let now = Pass { version: VERSION.to_owned(), date };
+        long_tests::update(self.project, &job.name, |test| verdict.record(test, now))
     }
 
-    fn environment(&self, lane: Lane) -> Vec<(&'static str, OsString)> {
-        let lab = (lane == Lane::SecondLab).then(|| (lab_number::VARIABLE, lab_number::beside().into()));
-        let proof = lane.has_lab().then(|| (proof::BUILT, "1".into()));
+    fn take_down(&self, lab: Lab) -> Result<()> {
+        Cmd::new(myself()).args(["lab", "down"]).envs(self.environment(Some(lab))).read().map(drop)
+    }
+
+    fn environment(&self, lab: Option<Lab>) -> Vec<(&'static str, OsString)> {
+        let number = (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::beside().into()));
+        let has_proof = self.selection.jobs.iter().any(|job| job.lane == Lane::Lab);
+        let proof = has_proof.then(|| (proof::BUILT, "1".into()));
         let manifest = self.project.path("xtask").into_os_string();
-        lab.into_iter().chain(proof).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
+        number.into_iter().chain(proof).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
     }
 }
 
-/// Our own executable by way of our process: cargo may replace the file while the tests run.
+/// The path of this program by way of its process, because cargo may replace the file while the tests run.
 fn myself() -> String {
     format!("/proc/{}/exe", std::process::id())
 }
 
 fn report(job: &Job, verdict: Verdict, elapsed: Option<Duration>, detail: &str) {
     let word = match verdict {
-        Verdict::Passed => "ok",
+        Verdict::Passed(_) => "ok",
+        Verdict::Flaky => "FLAKY",
         Verdict::Failed => "FAILED",
         Verdict::NotRun => "not run",
     };

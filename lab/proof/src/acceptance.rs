@@ -462,9 +462,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_scenario_is_on_the_rota_but_the_one_that_every_run_has() {
-        let rota = xtask::rota::Rota::read().unwrap();
-        let missing = scenarios().map(|scenario| scenario.name).filter(|name| rota.find(name).is_none());
-        assert_eq!(Vec::from_iter(missing), ["playbooks"]);
+    fn each_scenario_is_a_long_test_unless_every_run_has_it() {
+        let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
+        let missing = scenarios()
+            .map(|scenario| scenario.name)
+            .filter(|name| long.iter().all(|test| test.name != *name));
+        assert_eq!(
+            Vec::from_iter(missing),
+            Vec::from_iter(playbooks::SCENARIOS.iter().map(|scenario| scenario.name))
+        );
     }
 }

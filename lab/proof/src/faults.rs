@@ -219,10 +219,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_row_is_on_the_rota_and_no_other() {
-        let rota = xtask::rota::Rota::read().unwrap();
-        let mut listed =
-            Vec::from_iter(rota.entries().filter_map(|entry| entry.name.strip_prefix("faults-")));
+    fn the_long_tests_list_each_row_and_no_other() {
+        let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
+        let mut listed = Vec::from_iter(long.iter().filter_map(|test| test.name.strip_prefix("faults-")));
         let mut rows = Vec::from_iter(every().iter().map(|(row, _)| row.word()));
         listed.sort_unstable();
         rows.sort();

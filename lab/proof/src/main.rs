@@ -49,7 +49,7 @@ fn run(args: &[String]) -> Result<()> {
         ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
         // What the test command plays of it.
-        ["layer", "soak", rounds] => soak::layer(&project, *rounds == "all"),
+        ["layer", "soak"] => soak::layer(&project),
         _ => bail!("{args:?} is not understood: `cargo xtask` lists the commands"),
     }
 }

@@ -22,7 +22,7 @@ use xtask::{stage, venv};
 
 const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--write] [--restart]";
 const ROUNDS: usize = 50;
-/// Rounds of the covering selection: enough that nodes which were reset form a cluster again.
+/// Rounds of the long test: enough that nodes which were reset form a cluster again.
 const FEW: usize = 2;
 const NODES: u8 = 3;
 const LINKS: u8 = 2;
@@ -45,13 +45,10 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     soak(project, &options)
 }
 
-/// What the test command runs: all rounds, or a few.
-pub fn layer(project: &Project, is_full: bool) -> Result<()> {
+/// What the test command runs: a few rounds.
+pub fn layer(project: &Project) -> Result<()> {
     stage::for_tests(project)?;
-    soak(
-        project,
-        &Options { rounds: if is_full { ROUNDS } else { FEW }, is_write: false, is_restart: !is_full },
-    )
+    soak(project, &Options { rounds: FEW, is_write: false, is_restart: true })
 }
 
 fn parse(args: &[String]) -> Result<Options> {

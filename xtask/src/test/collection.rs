@@ -15,7 +15,7 @@ use crate::{package, stage, venv};
 const NAME: &str = "sddc.pve";
 
 /// Role variables: declared, prefixed, with agreeing defaults.
-pub fn roles(project: &Project, _: bool) -> Result<()> {
+pub fn roles(project: &Project) -> Result<()> {
     venv::ensure(project)?;
     let mut findings = Vec::new();
     let mut count = 0;
@@ -36,7 +36,7 @@ pub fn roles(project: &Project, _: bool) -> Result<()> {
 }
 
 /// ansible-lint's production profile on the collection and the scenarios, yamllint, ruff and mypy.
-pub fn lint(project: &Project, _: bool) -> Result<()> {
+pub fn lint(project: &Project) -> Result<()> {
     prepare(project)?;
     let python = ["collection", "lab", "modules", "playbooks", "xtask", "hatch_build.py"];
     program(project, "yamllint").args(["--strict", "."]).run()?;
@@ -66,7 +66,7 @@ pub fn lint(project: &Project, _: bool) -> Result<()> {
 }
 
 /// The unit tests of the action plugin.
-pub fn action(project: &Project, _: bool) -> Result<()> {
+pub fn action(project: &Project) -> Result<()> {
     prepare(project)?;
     program(project, "python")
         .args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/unit"])
@@ -77,7 +77,7 @@ pub fn action(project: &Project, _: bool) -> Result<()> {
 }
 
 /// Every module is listed and shown by ansible-doc, every role as well.
-pub fn manual(project: &Project, _: bool) -> Result<()> {
+pub fn manual(project: &Project) -> Result<()> {
     prepare(project)?;
     let modules = modules(project)?;
     let listed: Value = json(program(project, "ansible-doc").args(["--list", "--json", NAME]))?;
@@ -110,13 +110,13 @@ pub fn manual(project: &Project, _: bool) -> Result<()> {
 }
 
 /// The tarball that is published: Galaxy takes it, it is installed, and each module taken out of it works alone.
-pub fn galaxy(project: &Project, is_full: bool) -> Result<()> {
+pub fn galaxy(project: &Project) -> Result<()> {
     prepare(project)?;
     let tarball = package::package(project, &project.target().join("galaxy-packages"))?.tarball;
     let place = project.target().join("galaxy");
     tree::remove(&place)?;
     fs::create_dir_all(&place)?;
-    import(project, &place, &tarball, is_full)?;
+    import(project, &place, &tarball)?;
     let galaxy = |command: &str| program(project, "ansible-galaxy").args(["collection", command]);
     let size = fs::metadata(&tarball)?.len();
     galaxy("install")
@@ -149,13 +149,13 @@ pub fn galaxy(project: &Project, is_full: bool) -> Result<()> {
     Ok(())
 }
 
-/// Galaxy's own importer, whose log must be clean. It gives ansible-lint three minutes, which beside other layers is too little:
-/// there the layer `lint` runs that same version, with more rules.
-fn import(project: &Project, place: &Path, tarball: &Path, is_alone: bool) -> Result<()> {
+/// Galaxy's own importer, whose log must be clean. Its run of ansible-lint is switched off, because it times out
+/// after three minutes on a busy machine. The layer `lint` runs the same version with more rules.
+fn import(project: &Project, place: &Path, tarball: &Path) -> Result<()> {
     let output = venv::program(project, "python")
         .args(["-m", "galaxy_importer.main"])
         .arg(tarball)
-        .env("GALAXY_IMPORTER_RUN_ANSIBLE_LINT", is_alone.to_string())
+        .env("GALAXY_IMPORTER_RUN_ANSIBLE_LINT", "false")
         .env("GALAXY_IMPORTER_REQUIRE_V1_OR_GREATER", "true")
         .env("GALAXY_IMPORTER_CHECK_REQUIRED_TAGS", "true")
         .dir(place)

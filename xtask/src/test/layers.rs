@@ -8,63 +8,39 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use xtask::unable::Unable;
 
-use self::When::{Always, Ci, Rota};
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
 use crate::{build, lab_number, proof, reference, report, stage, tidy, tool, venv};
 
-/// Layers that take turns.
+/// A queue of tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// They would wait for cargo's lock on its directory anyway.
+    /// Tests that compile. They run one at a time, since cargo locks its directory.
     Cargo,
-    /// Python's and Ansible's tools.
+    /// Tests that use Python's and Ansible's tools. They run one at a time, beside the compiler.
     Tools,
-    /// On the lab that the caller has chosen.
+    /// Tests on nodes. They run after all others, on two labs.
     Lab,
-    /// On the lab beside it.
-    SecondLab,
 }
 
-impl Lane {
-    /// Each of them.
-    pub const ALL: [Lane; 4] = [Lane::Cargo, Lane::Tools, Lane::Lab, Lane::SecondLab];
-
-    /// Whether its layers leave nodes behind.
-    pub fn has_lab(self) -> bool {
-        matches!(self, Lane::Lab | Lane::SecondLab)
-    }
-}
-
-/// A part of the whole test.
+/// A test that is defined here, as opposed to a scenario of `proof`.
 pub struct Layer {
     /// Its name on the command line.
     pub name: &'static str,
     /// What it proves, in a few words.
     pub what: &'static str,
-    /// Layers that must have passed for this one to say anything.
+    /// The layers that must pass first.
     pub needs: &'static [&'static str],
-    /// Which runs have it.
-    pub when: When,
-    /// With which layers it takes turns.
+    /// Whether `cargo xtask test` runs it without arguments. Each other layer is named in `.ci/run` or is a long test.
+    pub is_default: bool,
+    /// The queue that it waits in.
     pub lane: Lane,
-    /// The layer itself; the flag asks for its long form, where it has one.
+    /// The test itself.
     pub run: Body,
 }
 
-type Body = fn(&Project, bool) -> Result<()>;
-
-/// Which runs have a layer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum When {
-    /// The README's command too.
-    Always,
-    /// Each run of CI.
-    Ci,
-    /// Those that have its line of the rota.
-    Rota,
-}
+type Body = fn(&Project) -> Result<()>;
 
 /// What a test on nodes needs.
 pub const ON_NODES: &[&str] = &["build", "venv", "image"];
@@ -74,117 +50,106 @@ impl Layer {
     pub fn named(name: &str) -> Option<&'static Layer> {
         LAYERS.iter().find(|layer| layer.name == name)
     }
+
+    /// Makes it part of the README's test command.
+    const fn by_default(self) -> Layer {
+        Layer { is_default: true, ..self }
+    }
 }
 
-/// One that compiles.
-const fn cargo(when: When, name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { name, what, needs: &[], when, lane: Lane::Cargo, run }
+/// A layer that compiles.
+const fn cargo(name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { name, what, needs: &[], is_default: false, lane: Lane::Cargo, run }
 }
 
-/// One that needs nothing.
-const fn tool(when: When, name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { lane: Lane::Tools, ..cargo(when, name, what, run) }
+/// A layer that runs other tools and needs no other layer.
+const fn tool(name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { lane: Lane::Tools, ..cargo(name, what, run) }
 }
 
-/// One that looks at the staged collection.
-const fn staged(when: When, name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { needs: &["build", "venv"], ..tool(when, name, what, run) }
+/// A layer that checks the staged collection.
+const fn staged(name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { needs: &["build", "venv"], ..tool(name, what, run) }
 }
 
-/// One that plays on nodes, when the rota says so.
-const fn played(name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(Rota, name, what, run) }
+/// A layer that runs on lab nodes.
+const fn on_nodes(name: &'static str, what: &'static str, run: Body) -> Layer {
+    Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(name, what, run) }
 }
 
 const METHOD: &str = "site.yml under Molecule with another way to join";
 
 /// Every layer, in the order of running within its lane.
 pub const LAYERS: &[Layer] = &[
-    cargo(Always, "build", "the collection, with its programs", |project, _| stage::for_tests(project)),
-    tool(Always, "venv", "ansible-core and tools at their pinned versions", |project, _| {
-        venv::ensure(project)
-    }),
-    Layer {
-        lane: Lane::Lab,
-        ..cargo(Always, "image", "Debian for the lab's nodes", |project, _| {
-            proof::become_it(project, &["lab", "base"])
-        })
-    },
-    cargo(Always, "unit", "plans, parsers, modules over a fake root", unit),
-    staged(Always, "action", "the plugins", collection::action),
+    cargo("build", "the collection, with its programs", stage::for_tests).by_default(),
+    tool("venv", "ansible-core and tools at their pinned versions", venv::ensure).by_default(),
+    tool("image", "Debian for the lab's nodes", |project| proof::become_it(project, &["lab", "base"]))
+        .by_default(),
+    cargo("unit", "plans, parsers, modules over a fake root", unit).by_default(),
+    staged("action", "the plugins", collection::action).by_default(),
+    staged("reference", "the pages of modules, variables and checks are current", reference::is_fresh)
+        .by_default(),
+    on_nodes("playbooks", "each playbook, on a cluster in the lab", |project| {
+        proof::become_it(project, &["acceptance", "playbooks"])
+    })
+    .by_default(),
+    tool("fmt", "Rust is formatted", fmt),
+    tool("tidy", "invariants of ARCHITECTURE.md", |project| tidy::run(project, &[])),
+    cargo("clippy", "no warning in any target", clippy),
+    staged("roles", "role variables, defaults and their declarations", collection::roles),
+    staged("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint),
     staged(
-        Always,
-        "reference",
-        "the pages of modules, variables and checks are current",
-        reference::is_fresh,
-    ),
-    Layer {
-        when: Always,
-        ..played("playbooks", "each playbook, on a cluster in the lab", |project, _| {
-            proof::become_it(project, &["acceptance", "playbooks"])
-        })
-    },
-    tool(Ci, "fmt", "Rust is formatted", fmt),
-    tool(Ci, "tidy", "invariants of ARCHITECTURE.md", |project, _| tidy::run(project, &[])),
-    cargo(Ci, "clippy", "no warning in any target", clippy),
-    staged(Ci, "roles", "role variables, defaults and their declarations", collection::roles),
-    staged(Ci, "lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint),
-    staged(
-        Rota,
         "shipped",
-        "this run plays the optimised programs: static, and within their budget",
+        "the optimised programs are static and within their size limit; later tests use them",
         shipped,
     ),
-    cargo(Rota, "contract", "the emulator answers as genuine nodes did", |project, _| {
-        contract(project)?.run()
-    }),
-    cargo(Rota, "parsers", "parsers with many more cases, and much more text", parsers),
+    cargo("contract", "the emulator answers as genuine nodes did", |project| contract(project)?.run()),
+    cargo("parsers", "parsers with many more cases, and much more text", parsers),
     Layer {
         needs: &["venv"],
-        ..cargo(Rota, "differential", "arguments as ansible-core itself takes them", differential)
+        ..cargo("differential", "arguments as ansible-core itself takes them", differential)
     },
-    tool(Rota, "workflow", "actionlint accepts the workflow for GitHub", workflow),
-    staged(Rota, "manual", "ansible-doc shows every module and role", collection::manual),
-    staged(Rota, "sanity", "ansible-test's own tests of a collection", sanity::sanity),
-    staged(Rota, "galaxy", "Galaxy's importer, installation from the tarball", collection::galaxy),
-    staged(Rota, "wheel", "wheel and tarball, installed and used without Rust", packages::packages),
-    staged(
-        Rota,
-        "browser",
-        "the report in Chromium: escaped, legible, nothing from elsewhere",
-        report::report,
-    ),
-    played("lab", "nodes, networks and faults of the lab itself", |project, _| {
+    tool("workflow", "actionlint accepts the workflow for GitHub", workflow),
+    staged("manual", "ansible-doc shows every module and role", collection::manual),
+    staged("sanity", "ansible-test's own tests of a collection", sanity::sanity),
+    staged("galaxy", "Galaxy's importer, installation from the tarball", collection::galaxy),
+    staged("wheel", "wheel and tarball, installed and used without Rust", packages::packages),
+    staged("browser", "the report in Chromium: escaped, legible, nothing from elsewhere", report::report),
+    on_nodes("lab", "nodes, networks and faults of the lab itself", |project| {
         proof::become_it(project, &["lab", "selftest"])
     }),
-    played("contract-lab", "so does the emulator over genuine systemd and corosync", |project, _| {
-        proof::program(project)?.args(["lab", "up"]).run()?;
-        contract(project)?.env("PVE_LAB", "1").run()
-    }),
-    played("molecule", "site.yml under Molecule: check, converge, idempotence, verify", |project, _| {
+    on_nodes(
+        "contract-lab",
+        "the emulator answers as genuine nodes did, over real systemd and corosync",
+        |project| {
+            proof::program(project)?.args(["lab", "up"]).run()?;
+            contract(project)?.env("PVE_LAB", "1").run()
+        },
+    ),
+    on_nodes("molecule", "site.yml under Molecule: check, converge, idempotence, verify", |project| {
         molecule(project, "default")?.run()
     }),
-    played("molecule-modules", "the README's play under Molecule", |project, _| {
+    on_nodes("molecule-modules", "the README's play under Molecule", |project| {
         molecule(project, "modules")?.run()
     }),
-    played("molecule-ticket", METHOD, |project, _| method(project, "ticket")),
-    played("molecule-token", METHOD, |project, _| method(project, "token")),
-    played("molecule-ssh", METHOD, |project, _| method(project, "ssh")),
-    played("molecule-api", METHOD, |project, _| method(project, "api")),
-    played("molecule-expect", METHOD, |project, _| method(project, "expect")),
-    played("molecule-auto", METHOD, |project, _| method(project, "auto")),
-    played("soak", "form, add, rejoin, remove, reset: nothing piles up", |project, is_full| {
-        proof::become_it(project, &["layer", "soak", if is_full { "all" } else { "few" }])
+    on_nodes("molecule-ticket", METHOD, |project| method(project, "ticket")),
+    on_nodes("molecule-token", METHOD, |project| method(project, "token")),
+    on_nodes("molecule-ssh", METHOD, |project| method(project, "ssh")),
+    on_nodes("molecule-api", METHOD, |project| method(project, "api")),
+    on_nodes("molecule-expect", METHOD, |project| method(project, "expect")),
+    on_nodes("molecule-auto", METHOD, |project| method(project, "auto")),
+    on_nodes("soak", "form, add, rejoin, remove, reset: nothing piles up", |project| {
+        proof::become_it(project, &["layer", "soak"])
     }),
 ];
 
-fn fmt(project: &Project, _: bool) -> Result<()> {
+fn fmt(project: &Project) -> Result<()> {
     component("rustfmt", "fmt")?;
     Cmd::cargo().args(["fmt", "--all", "--check"]).dir(project.root()).run()
 }
 
 /// Debian has no actionlint.
-fn workflow(project: &Project, _: bool) -> Result<()> {
+fn workflow(project: &Project) -> Result<()> {
     let place = project.target().join("actionlint");
     let program = tool::find("actionlint").unwrap_or(place.join("bin/actionlint"));
     if !program.exists() {
@@ -199,7 +164,7 @@ fn workflow(project: &Project, _: bool) -> Result<()> {
     Cmd::new(program).env("PATH", path).dir(project.root()).run()
 }
 
-fn clippy(project: &Project, _: bool) -> Result<()> {
+fn clippy(project: &Project) -> Result<()> {
     component("clippy", "clippy")?;
     tool::linker()?;
     Cmd::cargo()
@@ -218,7 +183,7 @@ fn clippy(project: &Project, _: bool) -> Result<()> {
         .run()
 }
 
-fn unit(project: &Project, _: bool) -> Result<()> {
+fn unit(project: &Project) -> Result<()> {
     let tests = integration_tests(project)?;
     build::development(project, "test")?
         .args(["--no-fail-fast", "--lib", "--bins"])
@@ -232,7 +197,7 @@ fn unit(project: &Project, _: bool) -> Result<()> {
 }
 
 /// With as much text as the host seam lets through.
-fn parsers(project: &Project, _: bool) -> Result<()> {
+fn parsers(project: &Project) -> Result<()> {
     tool::linker()?;
     Cmd::cargo()
         .args(["test", "--locked", "--profile", "quick", "--package", "programs", "--test", "parsers"])
@@ -250,18 +215,19 @@ pub fn memory_or_disk() -> PathBuf {
     if memory.is_some_and(|line| !line.contains("noexec")) { "/dev/shm".into() } else { env::temp_dir() }
 }
 
-/// Where a run has this layer, `build` has staged the optimised programs for all of it.
-fn shipped(project: &Project, _: bool) -> Result<()> {
+/// Stages the optimised programs in place of the development build, for the rest of the run.
+fn shipped(project: &Project) -> Result<()> {
+    stage::stage(project, &[None])?;
     build::run(project, &[])
 }
 
-fn differential(project: &Project, is_full: bool) -> Result<()> {
+fn differential(project: &Project) -> Result<()> {
     venv::ensure(project)?;
     venv::program(project, "python")
         .arg("modules/ansible-module/tests/differential/compare.py")
         .arg("--validator")
         .arg(build::example(project, "validate")?)
-        .args(["--cases", if is_full { "20000" } else { "2000" }])
+        .args(["--cases", "20000"])
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .run()
 }

@@ -23,7 +23,7 @@ const TASKS: [&str; 4] = [
 ];
 
 /// The layer.
-pub fn packages(project: &Project, _: bool) -> Result<()> {
+pub fn packages(project: &Project) -> Result<()> {
     super::collection::prepare(project)?;
     let packages = package::package(project, &project.target().join("wheel-packages"))?;
     for (name, install, uninstall) in WAYS {

@@ -17,10 +17,10 @@ const WIDTH: usize = 40;
 
 /// The logs of the tests that are running.
 #[derive(Default)]
-pub struct Progress(Mutex<BTreeMap<&'static str, PathBuf>>);
+pub struct Progress(Mutex<BTreeMap<String, PathBuf>>);
 
 /// A test is shown until this is dropped.
-pub struct Shown<'a>(&'a Progress, &'static str);
+pub struct Shown<'a>(&'a Progress, &'a str);
 
 impl Progress {
     /// Shows the tests while this work lasts.
@@ -38,20 +38,20 @@ impl Progress {
     }
 
     /// A test has begun.
-    pub fn begin(&self, name: &'static str, log: &Path) -> Shown<'_> {
-        self.running().insert(name, log.to_owned());
+    pub fn begin<'a>(&'a self, name: &'a str, log: &Path) -> Shown<'a> {
+        self.running().insert(name.to_owned(), log.to_owned());
         Shown(self, name)
     }
 
-    fn running(&self) -> MutexGuard<'_, BTreeMap<&'static str, PathBuf>> {
+    fn running(&self) -> MutexGuard<'_, BTreeMap<String, PathBuf>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn line(&self) -> String {
-        let one = |(name, log): (&&str, &PathBuf)| {
+        let one = |(name, log): (&String, &PathBuf)| {
             let printed = String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned();
             match tally::last_line(&printed).chars().take(WIDTH).collect::<String>() {
-                last if last.is_empty() => (*name).to_owned(),
+                last if last.is_empty() => name.clone(),
                 last => format!("{name} ({last})"),
             }
         };

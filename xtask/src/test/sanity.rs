@@ -23,7 +23,7 @@ const LEFT_OUT: [(&str, &str); 2] = [
 ];
 
 /// Every sanity test that the installed ansible-core has.
-pub fn sanity(project: &Project, _: bool) -> Result<()> {
+pub fn sanity(project: &Project) -> Result<()> {
     prepare(project)?;
     let copy = copy(project)?;
     let home = project.target().join("sanity/home");

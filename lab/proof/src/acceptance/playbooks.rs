@@ -1,5 +1,5 @@
 //! Each playbook at least once, on one cluster: what every run of the tests has. This file owns the order of the stops. A stop is one
-//! run of one playbook and a look at what it did; second runs, refusals and faults belong to the scenarios on the rota.
+//! run of one playbook and a look at what it did; second runs, refusals and faults belong to the long tests.
 
 mod controller;
 mod pair;

@@ -1,0 +1,225 @@
+//! The order in which tests run. Compilers and other tools come first, in two lanes side by side. The tests on nodes start only
+//! afterwards, on two labs: beside a compiler, nodes get so little processor time that corosync loses its members.
+
+use std::collections::VecDeque;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use super::layers::Lane;
+use super::selection::Job;
+use super::verdict::{Verdict, Verdicts};
+
+/// One of the two labs of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lab {
+    /// The lab that `SDDC_PVE_LAB` selects.
+    First,
+    /// The lab with the next lower number.
+    Second,
+}
+
+/// Both labs.
+pub const LABS: [Lab; 2] = [Lab::First, Lab::Second];
+
+/// Where a test runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// On this machine, without nodes.
+    Local,
+    /// In a lab whose nodes are removed first.
+    NewNodes(Lab),
+    /// In a lab, on the nodes that the previous test has left.
+    SameNodes(Lab),
+    /// On new nodes, after a first attempt has failed.
+    Retry(Lab),
+}
+
+/// Runs single tests for the schedule.
+pub trait Runner: Sync {
+    /// Runs a test once.
+    fn run(&self, job: &Job, place: Place) -> Verdict;
+    /// Receives the final verdict of a test. `missing` is the test that it needed and that has not passed.
+    fn finish(&self, job: &Job, verdict: Verdict, missing: Option<&str>);
+}
+
+/// Runs all jobs, and returns their verdicts in the order in which they ended.
+pub fn run(jobs: &[Job], runner: &impl Runner) -> Verdicts {
+    let board = &Board::default();
+    let in_lane = |lane| jobs.iter().filter(move |job| job.lane == lane);
+    thread::scope(|threads| {
+        for lane in [Lane::Cargo, Lane::Tools] {
+            threads.spawn(move || {
+                for job in in_lane(lane) {
+                    board.decide(job, runner, || runner.run(job, Place::Local));
+                }
+            });
+        }
+    });
+    let queue = &Mutex::new(chains(in_lane(Lane::Lab)));
+    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+    thread::scope(|threads| {
+        for lab in LABS {
+            threads.spawn(move || {
+                while let Some(chain) = next() {
+                    run_chain(&chain, lab, board, runner);
+                }
+            });
+        }
+    });
+    board.verdicts().clone()
+}
+
+/// Groups the jobs that reuse each other's nodes.
+fn chains<'a>(jobs: impl Iterator<Item = &'a Job>) -> VecDeque<Vec<&'a Job>> {
+    let mut chains: VecDeque<Vec<&Job>> = VecDeque::new();
+    for job in jobs {
+        match chains.iter_mut().find(|chain| chain.last().map(|last| &last.name) == job.follows.as_ref()) {
+            Some(chain) => chain.push(job),
+            None => chains.push_back(vec![job]),
+        }
+    }
+    chains
+}
+
+/// Runs jobs one after the other in one lab. A job that fails is repeated once on new nodes.
+fn run_chain(chain: &[&Job], lab: Lab, board: &Board, runner: &impl Runner) {
+    let mut place = Place::NewNodes(lab);
+    for job in chain {
+        let verdict = board.decide(job, runner, || match runner.run(job, place) {
+            Verdict::Failed => match runner.run(job, Place::Retry(lab)) {
+                Verdict::Passed(_) => Verdict::Flaky,
+                _ => Verdict::Failed,
+            },
+            verdict => verdict,
+        });
+        place = if verdict.is_pass() { Place::SameNodes(lab) } else { Place::NewNodes(lab) };
+    }
+}
+
+/// The verdicts so far, shared by all lanes.
+#[derive(Default)]
+struct Board {
+    verdicts: Mutex<Verdicts>,
+    changed: Condvar,
+}
+
+impl Board {
+    /// Waits for what the job needs, runs it if that has passed, and publishes the verdict.
+    fn decide(&self, job: &Job, runner: &impl Runner, run: impl FnOnce() -> Verdict) -> Verdict {
+        let missing = job.needs.iter().copied().find(|need| !self.wait_for(need).is_pass());
+        let verdict = if missing.is_some() { Verdict::NotRun } else { run() };
+        runner.finish(job, verdict, missing);
+        self.verdicts().push((job.name.clone(), verdict));
+        self.changed.notify_all();
+        verdict
+    }
+
+    /// Needs no deadline of its own, because each test has a timeout.
+    fn wait_for(&self, name: &str) -> Verdict {
+        let mut verdicts = self.verdicts();
+        loop {
+            if let Some((_, verdict)) = verdicts.iter().find(|(ended, _)| ended == name) {
+                return *verdict;
+            }
+            verdicts = self.changed.wait(verdicts).unwrap_or_else(PoisonError::into_inner);
+        }
+    }
+
+    fn verdicts(&self) -> MutexGuard<'_, Verdicts> {
+        self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    const PASSED: Verdict = Verdict::Passed(Duration::ZERO);
+
+    impl<F: Fn(&str, Place) -> Verdict + Sync> Runner for F {
+        fn run(&self, job: &Job, place: Place) -> Verdict {
+            self(&job.name, place)
+        }
+
+        fn finish(&self, _: &Job, _: Verdict, _: Option<&str>) {}
+    }
+
+    fn job(name: &str, lane: Lane) -> Job {
+        Job { lane, needs: &[], ..Job::on_nodes(name) }
+    }
+
+    fn named(verdicts: &Verdicts) -> Vec<(&str, Verdict)> {
+        verdicts.iter().map(|(name, verdict)| (name.as_str(), *verdict)).collect()
+    }
+
+    #[test]
+    fn the_labs_start_after_the_compilers_and_tools() {
+        let mut jobs = vec![job("scenario", Lane::Lab)];
+        jobs.extend((0..200).map(|n| job(&n.to_string(), [Lane::Cargo, Lane::Tools][n % 2])));
+        let verdicts = run(&jobs, &|_: &str, _| PASSED);
+        assert_eq!(named(&verdicts)[200..], [("scenario", PASSED)]);
+    }
+
+    #[test]
+    fn two_labs_run_side_by_side() {
+        let (started, has_started) = mpsc::channel();
+        let has_started = Mutex::new(has_started);
+        let verdicts = run(&[job("a", Lane::Lab), job("b", Lane::Lab)], &|name: &str, place| {
+            if name == "b" {
+                started.send(place).unwrap();
+            } else {
+                assert_ne!(
+                    has_started.lock().unwrap().recv_timeout(Duration::from_secs(600)).unwrap(),
+                    place
+                );
+            }
+            PASSED
+        });
+        assert_eq!(verdicts.len(), 2);
+    }
+
+    #[test]
+    fn a_test_is_not_run_when_what_it_needs_has_failed() {
+        let needy = |name, lane| Job { needs: &["build"], ..job(name, lane) };
+        let jobs = [job("build", Lane::Cargo), needy("lint", Lane::Tools), needy("scenario", Lane::Lab)];
+        let verdicts = run(&jobs, &|name: &str, place| {
+            assert_eq!((name, place), ("build", Place::Local));
+            Verdict::Failed
+        });
+        assert_eq!(
+            named(&verdicts),
+            [("build", Verdict::Failed), ("lint", Verdict::NotRun), ("scenario", Verdict::NotRun)]
+        );
+    }
+
+    #[test]
+    fn a_scenario_that_fails_is_repeated_once_and_only_a_pass_hands_its_nodes_on() {
+        let names = ["good", "flaky", "broken", "last"];
+        let mut jobs = names.map(|name| job(name, Lane::Lab));
+        for index in 1..jobs.len() {
+            jobs[index].follows = Some(names[index - 1].to_owned());
+        }
+        let attempts = Mutex::new(Vec::new());
+        let verdicts = run(&jobs, &|name: &str, place| {
+            attempts
+                .lock()
+                .unwrap()
+                .push(format!("{name} {}", format!("{place:?}").split('(').next().unwrap()));
+            match (name, place) {
+                ("broken", _) | ("flaky", Place::SameNodes(_)) => Verdict::Failed,
+                _ => PASSED,
+            }
+        });
+        assert_eq!(
+            attempts.into_inner().unwrap().join(", "),
+            "good NewNodes, flaky SameNodes, flaky Retry, broken NewNodes, broken Retry, last NewNodes"
+        );
+        assert_eq!(
+            named(&verdicts),
+            [("good", PASSED), ("flaky", Verdict::Flaky), ("broken", Verdict::Failed), ("last", PASSED)]
+        );
+    }
+}

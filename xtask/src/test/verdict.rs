@@ -1,0 +1,98 @@
+//! How a test ended, and the summary of a run.
+
+use std::time::Duration;
+
+use xtask::long_tests::{LongTest, Pass, Problem};
+
+/// How a test ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// It passed at the first attempt, in this time.
+    Passed(Duration),
+    /// It failed, and passed when it was repeated on new nodes.
+    Flaky,
+    /// It failed in every attempt.
+    Failed,
+    /// This machine or clone can't run it, a test that it needs has failed, or the time was up.
+    NotRun,
+}
+
+/// Names of tests with their verdicts.
+pub type Verdicts = Vec<(String, Verdict)>;
+
+impl Verdict {
+    /// Whether the test passed at the first attempt.
+    pub fn is_pass(self) -> bool {
+        matches!(self, Verdict::Passed(_))
+    }
+
+    /// The word that reports it.
+    pub fn word(self) -> &'static str {
+        match self {
+            Verdict::Passed(_) => "passed",
+            Verdict::Flaky => "flaky",
+            Verdict::Failed => "failed",
+            Verdict::NotRun => "not run",
+        }
+    }
+
+    /// Updates the record of a long test. `now` is what a pass is recorded as.
+    pub fn record(self, test: &mut LongTest, now: Pass) {
+        match self {
+            Verdict::Passed(elapsed) => {
+                (test.seconds, test.last_pass, test.problem) = (elapsed.as_secs().max(1), Some(now), None);
+            }
+            Verdict::Flaky => test.problem = Some(Problem::Flaky),
+            Verdict::Failed => test.problem = Some(Problem::Failed),
+            Verdict::NotRun => {}
+        }
+    }
+}
+
+/// The last lines of a run: the names of the tests that did not pass, and the counts.
+pub fn summary(verdicts: &Verdicts) -> String {
+    let (mut lines, mut counts) = (Vec::new(), Vec::new());
+    for kind in [Verdict::Passed(Duration::ZERO), Verdict::Flaky, Verdict::Failed, Verdict::NotRun] {
+        let alike = verdicts.iter().filter(|(_, verdict)| verdict.word() == kind.word());
+        let names: Vec<&str> = alike.map(|(name, _)| name.as_str()).collect();
+        counts.push(format!("{} {}", names.len(), kind.word()));
+        if !kind.is_pass() && !names.is_empty() {
+            lines.push(format!("{}: {}", kind.word(), names.join(", ")));
+        }
+    }
+    lines.push(counts.join(", "));
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use xtask::long_tests;
+
+    use super::*;
+
+    const PASSED: Verdict = Verdict::Passed(Duration::from_secs(7));
+
+    #[test]
+    fn the_summary_names_what_did_not_pass() {
+        let verdicts = [("a", PASSED), ("b", Verdict::Flaky), ("c", Verdict::Failed), ("d", Verdict::Flaky)];
+        let verdicts = verdicts.map(|(name, verdict)| (name.to_owned(), verdict));
+        assert_eq!(
+            summary(&verdicts.into()),
+            "flaky: b, d\nfailed: c\n1 passed, 2 flaky, 1 failed, 0 not run"
+        );
+    }
+
+    #[test]
+    fn only_a_pass_at_the_first_attempt_is_recorded_as_a_pass() {
+        let mut test = long_tests::parse("[x]\na 50 1.0.0 2030-01-01").unwrap().remove(0);
+        for (verdict, expected) in [
+            (Verdict::Failed, "a 50 1.0.0 2030-01-01 failed"),
+            (Verdict::NotRun, "a 50 1.0.0 2030-01-01 failed"),
+            (Verdict::Flaky, "a 50 1.0.0 2030-01-01 flaky"),
+            (PASSED, "a 7 2.0.0 2030-02-02"),
+        ] {
+            verdict.record(&mut test, Pass { version: "2.0.0".into(), date: "2030-02-02".into() });
+            assert_eq!(Vec::from_iter(test.to_string().split_whitespace()).join(" "), expected);
+        }
+    }
+}
