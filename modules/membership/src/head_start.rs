@@ -4,9 +4,7 @@
 //! (pmxcfs: loop.c); restarting it takes two. But the old pmxcfs takes more than a second to end, and corosync's start is queued by
 //! then: with its file, and released from the units' order, corosync is up in time. Before that, `pvecm` would restart it again.
 
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
-use std::{panic, thread};
 
 use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
 use host::{FileMode, Node};
@@ -19,14 +17,7 @@ const RELEASE: [&str; 4] = ["start", "--no-block", "--job-mode=ignore-dependenci
 
 /// Watches for that moment while `create` runs. Where it is missed or fails, the units keep their order, which only takes longer.
 pub(super) fn beside<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
-    let (running, ended) = mpsc::channel::<()>();
-    thread::scope(|threads| {
-        let watcher =
-            threads.spawn(move || watch(node, || ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout)));
-        let created = create();
-        drop(running);
-        (created, watcher.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
-    })
+    node.watched(LOOK, |goes_on| watch(node, goes_on), create)
 }
 
 fn watch(node: &Node, mut goes_on: impl FnMut() -> bool) -> anyhow::Result<()> {

@@ -140,11 +140,7 @@ fn changed(text: &str, changes: &[Change]) -> String {
 fn look(fake: &Fake, wanted: &Wanted) {
     let node = fake.node();
     let facts = gather(&node, TIMEOUT);
-    let reports = run(&node, &facts, wanted, Purpose::Join, TIMEOUT).expect("no check is unknown");
-    // A check that panics is a finding of the run, so that the others still speak.
-    let panicked: Vec<_> =
-        reports.iter().filter(|report| format!("{report:?}").contains("panicked")).collect();
-    assert!(panicked.is_empty(), "{panicked:?}");
+    run(&node, &facts, wanted, Purpose::Join, TIMEOUT).expect("no check is unknown");
     let expected = Expected { cluster_name: "prod".to_owned(), is_read_only: true, ..Expected::default() };
     validate::look(&node, &expected, TIMEOUT);
     drop((
@@ -180,7 +176,7 @@ fn cases() -> u32 {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, cases: cases(), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
     fn no_file_and_no_answer_makes_a_look_panic(

@@ -2,25 +2,29 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::rc::Rc;
 
-use formats::corosync_conf::{ConfNode, CorosyncConf};
+use formats::corosync_conf::ConfNode;
 use formats::facts::Quorum;
 
 use super::Machine;
+use super::parsed::Parsed;
 
 impl Machine {
     /// Votes, while corosync runs.
     pub(super) fn quorum(&self) -> Option<Quorum> {
+        self.quorum_with(&*self.local_conf()?)
+    }
+
+    /// The same, given the local configuration.
+    pub(super) fn quorum_with(&self, local: &Parsed) -> Option<Quorum> {
         let started = self.corosync_started.filter(|_| self.is_active("corosync.service"))?;
-        let conf = self.corosync_conf()?;
         let settled = self.clock >= started + self.settles;
-        let present: Vec<ConfNode> = conf
-            .nodes()
-            .into_iter()
-            .filter(|node| node.name == self.hostname || (settled && self.is_online(&node.name)))
-            .collect();
-        let expected = self.expected.unwrap_or_else(|| conf.expected_votes() + conf.qdevice_votes());
-        let cast = if self.is_device_voting() { conf.qdevice_votes() } else { 0 };
+        let is_present =
+            |node: &&ConfNode| node.name == self.hostname || (settled && self.is_online(&node.name));
+        let present: Vec<&ConfNode> = local.nodes.iter().filter(is_present).collect();
+        let expected = self.expected.unwrap_or(local.votes);
+        let cast = if self.is_device_voting() { local.conf.qdevice_votes() } else { 0 };
         let total = present.iter().map(|node| node.votes).sum::<u32>() + cast;
         let quorum = expected / 2 + 1;
         Some(Quorum {
@@ -32,16 +36,21 @@ impl Machine {
         })
     }
 
+    fn running_corosync(&self) -> Option<(Quorum, Rc<Parsed>)> {
+        let local = self.local_conf()?;
+        Some((self.quorum_with(&local)?, local))
+    }
+
     fn is_online(&self, name: &str) -> bool {
         self.online.as_ref().is_none_or(|online| online.contains(name))
     }
 
     /// `corosync-quorumtool -s`, with what it prints when corosync is down.
     pub(super) fn quorumtool(&self) -> Result<String, &'static str> {
-        let (Some(quorum), Some(conf)) = (self.quorum(), self.corosync_conf()) else {
+        let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Cannot initialize CMAP service\n");
         };
-        let own = conf.node(&self.hostname).unwrap_or_default();
+        let own = parsed.node(&self.hostname);
         let (verdict, blocked, flags) =
             if quorum.quorate { ("Yes", " ", "Quorate ") } else { ("No", "Activity blocked", "") };
         let mut text = format!(
@@ -57,15 +66,15 @@ impl Machine {
             quorum.total_votes,
             quorum.quorum,
         );
-        let daemons = self.device_flags(&conf);
-        for node in conf.nodes().iter().filter(|node| quorum.members.contains(&node.nodeid)) {
+        let daemons = self.device_flags(&parsed.conf);
+        for node in parsed.nodes.iter().filter(|node| quorum.members.contains(&node.nodeid)) {
             let local = if node.name == self.hostname { " (local)" } else { "" };
             let device =
                 daemons.as_ref().map(|daemons| format!("{:>10} ", daemons(&node.name))).unwrap_or_default();
             let _ = writeln!(text, "{:>10} {:>10} {device}{}{local}", node.nodeid, node.votes, node.name);
         }
         if daemons.is_some() {
-            let cast = if self.is_device_voting() { conf.qdevice_votes() } else { 0 };
+            let cast = if self.is_device_voting() { parsed.conf.qdevice_votes() } else { 0 };
             let _ = writeln!(text, "{:>10} {cast:>10}            Qdevice", 0);
         }
         Ok(text)
@@ -73,12 +82,12 @@ impl Machine {
 
     /// `corosync-cmapctl runtime.members`.
     pub(super) fn cmapctl_members(&self) -> Result<String, &'static str> {
-        let (Some(quorum), Some(conf)) = (self.quorum(), self.corosync_conf()) else {
+        let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n");
         };
         let mut text = String::new();
         for id in quorum.members {
-            let version = self.behind.get(&id).copied().or(conf.config_version()).unwrap_or_default();
+            let version = self.behind.get(&id).copied().or(parsed.version).unwrap_or_default();
             let _ = writeln!(
                 text,
                 "runtime.members.{id}.config_version (u64) = {version}\nruntime.members.{id}.status (str) = joined"
@@ -89,14 +98,14 @@ impl Machine {
 
     /// `corosync-cfgtool -s` on a member.
     pub(super) fn cfgtool(&self, name: &str) -> Result<String, &'static str> {
-        let (Some(quorum), Some(conf)) = (self.quorum(), self.corosync_conf()) else {
+        let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Could not initialize corosync configuration API error 2\n");
         };
-        let own = conf.node(name).unwrap_or_default();
+        let own = parsed.node(name);
         let mut text = format!("Local node ID {}, transport knet\n", own.nodeid);
         for (number, address) in &own.links {
             let _ = writeln!(text, "LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:");
-            for node in conf.nodes() {
+            for node in &parsed.nodes {
                 let up = quorum.members.contains(&node.nodeid) && !self.cut.contains(&(*number, node.nodeid));
                 let state = match (node.nodeid == own.nodeid, up) {
                     (true, _) => "localhost",
@@ -110,15 +119,15 @@ impl Machine {
     }
 
     /// `/etc/pve/.members`.
-    pub(super) fn members_text(&self, conf: Option<&CorosyncConf>, quorum: Option<&Quorum>) -> String {
-        let Some(conf) = conf else {
+    pub(super) fn members_text(&self, shared: Option<&Parsed>, quorum: Option<&Quorum>) -> String {
+        let Some(shared) = shared else {
             return format!("{{\n\"nodename\": {:?},\n\"version\": 0\n}}\n", self.hostname);
         };
         let present: BTreeSet<u32> =
             quorum.map(|quorum| quorum.members.iter().copied().collect()).unwrap_or_default();
         let quorate = u8::from(quorum.is_some_and(|quorum| quorum.quorate));
-        let nodes: Vec<String> = conf
-            .nodes()
+        let nodes: Vec<String> = shared
+            .nodes
             .iter()
             .map(|node| {
                 let (online, ip) = (u8::from(present.contains(&node.nodeid)), node.links.values().next());
@@ -133,8 +142,8 @@ impl Machine {
             "{{\n\"nodename\": {:?},\n\"version\": 3,\n\"cluster\": {{ \"name\": {:?}, \"version\": {}, \"nodes\": {}, \
              \"quorate\": {quorate} }},\n\"nodelist\": {{\n{}\n  }}\n}}\n",
             self.hostname,
-            conf.cluster_name().unwrap_or_default(),
-            conf.config_version().unwrap_or_default(),
+            shared.conf.cluster_name().unwrap_or_default(),
+            shared.version.unwrap_or_default(),
             nodes.len(),
             nodes.join(",\n"),
         )

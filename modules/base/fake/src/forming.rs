@@ -112,7 +112,7 @@ pub fn killed_at(
     let left = Arc::new(AtomicUsize::new(number));
     let count = left.clone();
     fake.on(move |_, cmd| {
-        // Reading programs run side by side and change nothing: only the others are worth a kill.
+        // Reading programs change nothing: only the others are worth a kill.
         let reads =
             ["corosync-quorumtool", "corosync-cfgtool", "corosync-cmapctl", "getent", "ip", "journalctl"];
         let is_reading = reads.contains(&cmd.program.as_str())

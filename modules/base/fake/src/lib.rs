@@ -5,6 +5,9 @@
 //! /etc/pve. What it does not model, a test adds with [`Fake::on`] or [`Fake::answer`]. Only tests
 //! depend on it; nothing of it is in the binary. A hook that panics stands for a process that is killed there: the
 //! locks of this file outlive it.
+//!
+//! Work that a real node does in several threads is done in order here, and time is virtual, so a test makes the same calls
+//! in the same order on every run.
 
 pub mod calling;
 pub mod ceph;
@@ -15,6 +18,7 @@ mod guests;
 mod iptables;
 mod machine;
 mod network;
+mod parsed;
 mod programs;
 mod pve;
 mod qdevice;
@@ -200,6 +204,10 @@ impl Host for FakeHost {
 
     fn monotonic(&self) -> Duration {
         self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).clock
+    }
+
+    fn is_sequential(&self) -> bool {
+        true
     }
 
     fn is_terminating(&self) -> bool {

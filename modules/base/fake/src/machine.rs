@@ -1,14 +1,18 @@
 //! The state of a fake node and how it follows from what was done to it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::net::SocketAddr;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::{Duration, SystemTime};
+use std::{fs, io};
 
-use formats::corosync_conf::{ConfNode, CorosyncConf};
+use formats::corosync_conf::{ConfNode, CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::Address;
 use host::https::{Exchange, HttpsError, Reply};
+
+use super::parsed::{Parsed, parse};
 
 /// A node's state, files apart.
 pub struct Machine {
@@ -100,6 +104,7 @@ const UNITS: [&str; 13] = [
     "chrony",
     "ssh",
 ];
+const MEMBERS: &str = "/etc/pve/.members";
 const DATABASE: &str = "/var/lib/pve-cluster/config.db";
 const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPnwWTvpRCDIDyFcOq9XbuaFbX3Pt4PTWdDVYKbBk7uQ root@fake\n";
@@ -152,13 +157,28 @@ impl Machine {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// Writes a file and the directories above it.
+    /// Writes a file and the directories above it. A reader gets the old content or the new one, never a part. An existing
+    /// file keeps its owner and mode, and a link is followed.
     pub fn write(&self, path: &str, content: impl AsRef<[u8]>) {
-        let path = self.path(path);
-        if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).expect("the fake root can be written");
+        self.replace(&self.path(path), content.as_ref()).expect("the fake root can be written");
+    }
+
+    fn replace(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let old = fs::symlink_metadata(path).ok();
+        if old.as_ref().is_some_and(fs::Metadata::is_symlink) {
+            return self.replace(&path.with_file_name(fs::read_link(path)?), content);
         }
-        fs::write(path, content).expect("the fake root can be written");
+        // Outside every directory that the product lists. One name is enough, since writers hold the machine's lock.
+        let draft = self.root.join(".draft");
+        fs::write(&draft, content)?;
+        if let Some(old) = old {
+            chown(&draft, Some(old.uid()), Some(old.gid()))?;
+            fs::set_permissions(&draft, old.permissions())?;
+        }
+        fs::rename(&draft, path).or_else(|_| {
+            fs::create_dir_all(path.parent().unwrap_or(&self.root))?;
+            fs::rename(&draft, path)
+        })
     }
 
     /// The content of a file, empty when there is none.
@@ -246,7 +266,7 @@ impl Machine {
     pub fn start(&mut self, unit: &str) -> bool {
         let is_fit = match unit {
             "corosync.service" if self.path("/etc/corosync/corosync.conf").exists() => {
-                let fit = self.corosync_conf().is_some_and(|conf| conf.findings().is_empty());
+                let fit = self.local_conf().is_some_and(|local| local.conf.findings().is_empty());
                 self.corosync_started = fit.then_some(self.clock);
                 Some(fit)
             }
@@ -307,7 +327,7 @@ impl Machine {
     pub(super) fn mount_local(&mut self) {
         self.mount_pmxcfs();
         let text = self.members_text(None, None);
-        self.write("/etc/pve/.members", text);
+        self.write(MEMBERS, text);
     }
 
     /// Ends a `pmxcfs -l`.
@@ -317,7 +337,7 @@ impl Machine {
 
     /// What /etc/pve showed belongs to the database that is there.
     fn unmount_pmxcfs(&mut self) {
-        let _ = fs::remove_file(self.path("/etc/pve/.members"));
+        let _ = fs::remove_file(self.path(MEMBERS));
         fs::create_dir_all(self.path("/.pmxcfs")).expect("the fake root can be written");
         fs::rename(self.path("/etc/pve"), self.store()).expect("the fake root can be written");
         fs::create_dir_all(self.path("/etc/pve")).expect("the fake root can be written");
@@ -328,7 +348,7 @@ impl Machine {
     }
 
     fn mount_pmxcfs(&mut self) {
-        if self.path("/etc/pve/.members").exists() {
+        if self.path(MEMBERS).exists() {
             return;
         }
         let has_database = self.path(DATABASE).exists();
@@ -351,7 +371,12 @@ impl Machine {
 
     /// The configuration corosync would start with.
     pub fn corosync_conf(&self) -> Option<CorosyncConf> {
-        CorosyncConf::parse(&self.read("/etc/corosync/corosync.conf")).ok()
+        self.local_conf().map(|local| local.conf.clone())
+    }
+
+    /// The same, from the cache.
+    pub(super) fn local_conf(&self) -> Option<Rc<Parsed>> {
+        parse(&self.read(LOCAL_CONF))
     }
 
     /// Brings what pmxcfs shows in line with the rest.
@@ -359,24 +384,29 @@ impl Machine {
         if !self.is_active("pve-cluster.service") {
             return;
         }
-        let quorum = self.quorum();
-        let shared = self.read("/etc/pve/corosync.conf");
+        let (shared_text, local_text) = (self.read(SHARED_CONF), self.read(LOCAL_CONF));
+        let (shared, local) = (parse(&shared_text).filter(|_| !shared_text.is_empty()), parse(&local_text));
+        let quorum = local.as_ref().and_then(|local| self.quorum_with(local));
         // A local file that is newer stays (pve-cluster `src/pmxcfs/dcdb.c`).
-        let version = |text: &str| CorosyncConf::parse(text).ok().and_then(|conf| conf.config_version());
-        let is_newer = version(&self.read("/etc/corosync/corosync.conf")) > version(&shared);
-        if !shared.is_empty() && !is_newer && quorum.as_ref().is_none_or(|quorum| quorum.quorate) {
-            let listed = |text: &str| CorosyncConf::parse(text).map(|conf| conf.nodes()).unwrap_or_default();
+        let version = |conf: &Option<Rc<Parsed>>| conf.as_ref().and_then(|conf| conf.version);
+        let is_due =
+            !shared_text.is_empty() && shared_text != local_text && version(&local) <= version(&shared);
+        if is_due && quorum.as_ref().is_none_or(|quorum| quorum.quorate) {
+            let listed =
+                |conf: &Option<Rc<Parsed>>| conf.as_ref().map(|conf| conf.nodes.clone()).unwrap_or_default();
             // Whoever was listed is online as before; a new node is not up yet.
-            let before = listed(&self.read("/etc/corosync/corosync.conf"));
+            let before = listed(&local);
             let is_new = |node: &ConfNode| before.iter().all(|listed| listed.nodeid != node.nodeid);
             if !before.is_empty() && listed(&shared).iter().any(is_new) {
                 self.online.get_or_insert(before.into_iter().map(|node| node.name).collect());
             }
-            self.write("/etc/corosync/corosync.conf", &shared);
+            self.write(LOCAL_CONF, &shared_text);
         }
-        let conf = CorosyncConf::parse(&shared).ok().filter(|_| !shared.is_empty());
-        let modelled = || self.members_text(conf.as_ref(), quorum.as_ref());
-        self.write("/etc/pve/.members", self.members.clone().unwrap_or_else(modelled));
+        let members =
+            self.members.clone().unwrap_or_else(|| self.members_text(shared.as_deref(), quorum.as_ref()));
+        if fs::read(self.path(MEMBERS)).ok().as_deref() != Some(members.as_bytes()) {
+            self.write(MEMBERS, members);
+        }
         if !self.path("/etc/pve/.vmlist").exists() {
             self.write("/etc/pve/.vmlist", "{\n\"version\": 0\n\n}\n");
         }

@@ -24,7 +24,7 @@ impl Machine {
         self.is_active("corosync-qdevice.service")
             && self.qnetd_votes
             && self.path(MEMBER).join("Cluster Cert").exists()
-            && self.corosync_conf().is_some_and(|conf| conf.qdevice_votes() > 0)
+            && self.local_conf().is_some_and(|local| local.conf.qdevice_votes() > 0)
     }
 
     /// The column `Qdevice` of quorumtool; none where no member has a device registered.

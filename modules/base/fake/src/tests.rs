@@ -1,5 +1,8 @@
 //! Holds the fake node to what the genuine tools print.
 
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::time::Duration;
 
 use super::*;
@@ -58,11 +61,55 @@ fn a_removed_database_comes_back_as_the_clusters() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     run(&fake, "systemctl stop pve-cluster");
     assert!(!fake.path("/etc/pve/.members").exists());
-    std::fs::remove_file(fake.path("/var/lib/pve-cluster/config.db")).unwrap();
+    fs::remove_file(fake.path("/var/lib/pve-cluster/config.db")).unwrap();
     let conf = golden::file_in(CONF);
     fake.write("/etc/corosync/corosync.conf", &conf);
     fake.machine().cluster_files.insert("/etc/pve/corosync.conf".into(), conf.into_bytes());
     run(&fake, "systemctl start corosync pve-cluster");
     assert!(fake.machine().read("/etc/pve/.members").contains("\"nodes\": 3"));
     assert!(!fake.path("/etc/pve/pve-root-ca.pem").exists());
+}
+
+/// An open file stands for a reader that was preempted between its open and its read.
+#[test]
+fn a_reader_of_the_members_is_not_disturbed_by_a_change() {
+    let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
+    let before = fake.machine().read("/etc/pve/.members");
+    let reader = File::open(fake.path("/etc/pve/.members")).unwrap();
+    fake.machine().online = Some(Default::default());
+    run(&fake, "corosync-quorumtool -s");
+    assert_ne!(fake.machine().read("/etc/pve/.members"), before);
+    assert_eq!(io::read_to_string(reader).unwrap(), before);
+}
+
+#[test]
+fn a_program_that_changes_nothing_writes_nothing() {
+    let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
+    let files = ["/etc/pve/.members", "/etc/corosync/corosync.conf"].map(|path| fake.path(path));
+    files.iter().for_each(|path| File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap());
+    run(&fake, "corosync-quorumtool -s");
+    fake.node().sleep(Duration::from_secs(1));
+    assert_eq!(files.map(|path| fs::metadata(path).unwrap().mtime()), [0, 0]);
+}
+
+#[test]
+fn a_replaced_file_keeps_its_mode_and_the_links_to_it() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    fake.write("/root/key", "old");
+    fs::set_permissions(fake.path("/root/key"), fs::Permissions::from_mode(0o400)).unwrap();
+    symlink("key", fake.path("/root/link")).unwrap();
+    fake.write("/root/link", "new");
+    assert_eq!(fake.machine().read("/root/key"), "new");
+    assert_eq!(fs::metadata(fake.path("/root/key")).unwrap().mode() & 0o777, 0o400);
+}
+
+#[test]
+fn parallel_work_is_done_in_order_by_the_calling_thread() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    let threads = fake.node().together(&["a", "b", "c"], 3, |word| {
+        run(&fake, &format!("logger {word}"));
+        std::thread::current().id()
+    });
+    assert_eq!(threads, [std::thread::current().id(); 3]);
+    assert_eq!(fake.calls(), ["logger a", "logger b", "logger c"]);
 }

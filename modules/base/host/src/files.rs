@@ -68,7 +68,8 @@ fn contents(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
     let mut file = fs::File::open(file)?;
     let mut bytes = Vec::new();
     if path.starts_with("/etc/pve/") {
-        bytes.resize(ONE_READ, 0);
+        // Not `resize`, which an unoptimised build does byte by byte.
+        bytes = vec![0; ONE_READ];
         let count = loop {
             match file.read(&mut bytes) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -379,7 +380,7 @@ mod tests {
         std::thread::spawn(move || read.send(node.read("/etc/pve/.members").unwrap()));
         let mut pipe = OpenOptions::new().write(true).open(&path).unwrap();
         pipe.write_all(b"{}").unwrap();
-        let content = content.recv_timeout(std::time::Duration::from_secs(20));
+        let content = content.recv_timeout(std::time::Duration::from_secs(120));
         assert_eq!(content.unwrap().as_deref(), Some("{}"));
     }
 

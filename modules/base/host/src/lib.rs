@@ -59,6 +59,10 @@ pub trait Host: Send + Sync {
     fn hear_end(&self) {}
     /// Lets time pass. Only waits on a condition call this, see [`crate::Deadline::wait`].
     fn sleep(&self, duration: Duration);
+    /// Whether work that may overlap is done in order by the calling thread instead. A fake says so to make tests repeatable.
+    fn is_sequential(&self) -> bool {
+        false
+    }
     /// Speaks HTTPS to another node, or only sees which certificate it shows.
     fn https(&self, _exchange: &Exchange) -> Result<Reply, HttpsError> {
         Err(HttpsError::Unsupported)

@@ -4,8 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, UNIX_EPOCH};
 
 use formats::finding::Finding;
+use host::Node;
 use host::https::{Ask, Exchange};
-use host::{Node, threads};
 use tools::api::PORT;
 use tools::time_sync::seconds_of_http_date;
 
@@ -21,7 +21,7 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
     if asked.is_empty() {
         return Finding::skipped("there is no other node to ask");
     }
-    let offsets = threads::together(asked, ASKED, |(name, address)| Some((*name, offset(node, *address)?)));
+    let offsets = node.together(asked, ASKED, |(name, address)| Some((*name, offset(node, *address)?)));
     let known: Vec<(&str, f64)> = offsets.into_iter().flatten().collect();
     let Some((name, most)) = known.iter().copied().max_by(|one, other| one.1.abs().total_cmp(&other.1.abs()))
     else {

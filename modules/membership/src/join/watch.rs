@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
-use std::{panic, thread};
 
 use formats::corosync_conf::AUTHKEY;
 use host::deadline::Expired;
@@ -41,22 +39,14 @@ pub(super) fn beside<T>(
     program: impl FnOnce(&Arc<AtomicBool>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let (before, has_exited) = (ended_run(node), Arc::new(AtomicBool::new(false)));
-    let (running, ended) = mpsc::channel::<()>();
-    let outcome = thread::scope(|threads| {
-        let has_exited = &has_exited;
-        let watcher = threads.spawn(move || {
-            while ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
-                if node.exists(AUTHKEY) && ended_run(node).is_some_and(|run| run != 0 && Some(run) != before)
-                {
-                    return has_exited.store(true, Ordering::SeqCst);
-                }
+    let watch = |is_running: &dyn Fn() -> bool| {
+        while is_running() {
+            if node.exists(AUTHKEY) && ended_run(node).is_some_and(|run| run != 0 && Some(run) != before) {
+                return has_exited.store(true, Ordering::SeqCst);
             }
-        });
-        let outcome = program(has_exited);
-        drop(running);
-        watcher.join().unwrap_or_else(|panic| panic::resume_unwind(panic));
-        outcome
-    });
+        }
+    };
+    let (outcome, ()) = node.watched(LOOK, watch, || program(&has_exited));
     if has_exited.load(Ordering::SeqCst) { Err(exited(node)) } else { outcome }
 }
 

@@ -111,7 +111,11 @@ pub fn run(
 ) -> anyhow::Result<Vec<Finding>> {
     let selection = Selection { only: wanted.only.as_deref(), skip: &wanted.skip, ignore: &wanted.ignore };
     selection.ensure_known(CHECKS)?;
-    let mut findings = selection.run_in_parallel(CHECKS, &Context { node, facts, wanted, purpose, timeout });
+    let context = Context { node, facts, wanted, purpose, timeout };
+    let mut findings = match node.is_sequential() {
+        true => selection.run(CHECKS, &context),
+        false => selection.run_in_parallel(CHECKS, &context),
+    };
     for finding in findings.iter_mut().filter(|finding| wanted.advisory.contains(&finding.id.as_str())) {
         finding.severity = Severity::Warning;
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use formats::finding::Finding;
 use formats::network::is_same;
 use host::Cmd;
-use host::threads::{WAITING, together};
+use host::threads::WAITING;
 use preparation::prepare::firewall;
 use tools::names;
 use tools::network::{InterfaceState, interface};
@@ -68,7 +68,8 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     if nodes.is_empty() {
         return Finding::skipped("no nodes are named");
     }
-    let answers = together(nodes, WAITING, |node| misresolution(context, &node.name, &node.address));
+    let answers =
+        context.node.together(nodes, WAITING, |node| misresolution(context, &node.name, &node.address));
     let (mut wrong, mut is_unreachable) = (Vec::new(), false);
     for answer in answers {
         let Some(Misresolution { text, is_of_address }) = answer? else { continue };
@@ -208,7 +209,7 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         return Finding::skipped("no other node or no port to reach");
     }
     let limit = CONNECT.min(context.timeout);
-    let failures = together(&targets, WAITING, |(name, address)| {
+    let failures = context.node.together(&targets, WAITING, |(name, address)| {
         let error = context.node.connect(*address, limit).err()?;
         Some(format!("{name} {address}: {}", reason(&error, limit)))
     });

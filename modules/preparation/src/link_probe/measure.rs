@@ -8,7 +8,7 @@ use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
 use formats::facts::{Address, Link};
 use formats::network::is_same;
-use host::threads::{WAITING, together};
+use host::threads::WAITING;
 use host::{Cmd, Deadline, Node, Socket};
 use serde_json::Value;
 use tools::{cfgtool, network};
@@ -154,7 +154,7 @@ fn explain(node: &Node, ways: &mut [Way]) {
     let mut silent: Vec<&mut Way> =
         ways.iter_mut().filter(|way| way.is_silent() && is_open(way.silence)).collect();
     let addresses = Vec::from_iter(silent.iter().map(|way| SocketAddr::new(way.address, SSH)));
-    let answers = together(&addresses, WAITING, |address| node.connect(*address, HANDSHAKE));
+    let answers = node.together(&addresses, WAITING, |address| node.connect(*address, HANDSHAKE));
     for (way, answer) in silent.iter_mut().zip(answers) {
         // A rejection says "unreachable", too: of a host that is there.
         let is_rejected = way.silence == Some(Silence::Absent);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use ha::disarm;
 use host::paths::OUTAGE;
-use host::{Deadline, Node, threads};
+use host::{Deadline, Node};
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
@@ -180,7 +180,7 @@ impl<'n> Shutdown<'n> {
         work: impl Fn(&Self, &str) -> anyhow::Result<String> + Sync,
     ) -> BTreeMap<String, String> {
         let names = Vec::from_iter(self.members.keys());
-        let answers = threads::together(&names, names.len(), |name| ((*name).clone(), work(self, name)));
+        let answers = self.node.together(&names, names.len(), |name| ((*name).clone(), work(self, name)));
         let mut failed = BTreeMap::new();
         for (name, answer) in answers {
             match answer {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use formats::guest_config::GuestConfig;
-use host::threads::together;
 use host::{Deadline, Node, Progress};
 use tools::guests;
 
@@ -34,7 +33,7 @@ pub(super) fn stop_all(
     for (later, order) in orders.values().enumerate().rev() {
         let limit = deadline.within(node, share(deadline.left(node), later));
         let runs = |guest: &Stopped, now: &[(u32, guests::Kind)]| now.contains(&(guest.vmid, guest.kind));
-        let asked = together(order, TOGETHER, |(guest, config)| {
+        let asked = node.together(order, TOGETHER, |(guest, config)| {
             let patience = config.startup.down.map_or(SHUTDOWN, Duration::from_secs).min(limit.left(node));
             guests::shut_down(node, guest.kind, guest.vmid, patience).is_ok_and(|output| output.is_success())
         });
@@ -51,7 +50,7 @@ pub(super) fn stop_all(
         })?;
         let late = Vec::from_iter(order.iter().filter(|(guest, _)| runs(guest, &now)));
         // Whether that worked is seen in the end.
-        together(&late, TOGETHER, |(guest, config)| {
+        node.together(&late, TOGETHER, |(guest, config)| {
             guests::stop(node, guest.kind, guest.vmid, config.lock.is_some()).is_ok()
         });
         forced.extend(late.iter().map(|(guest, _)| guest.title()));

@@ -23,6 +23,7 @@ use formats::pmxcfs::{self, Members, certificate as member_certificate};
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
+use host::threads::Started;
 use tools::cfgtool::{self, LinkStatus};
 use tools::{cmapctl, names, network, packages, pvesm, quorumtool, services, ssh_keys};
 
@@ -125,11 +126,11 @@ pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
 /// Runs the programs side by side: together they take as long as the slowest, not as their sum.
 fn run_programs(node: &Node, name: &str, timeout: Duration) -> Answers {
     thread::scope(|scope| {
-        let addresses = scope.spawn(|| network::addresses(node, timeout));
-        let name_addresses = scope.spawn(|| names::resolve(node, name, timeout));
-        let quorum = scope.spawn(|| quorumtool::query(node, timeout));
-        let links = scope.spawn(|| cfgtool::query(node, timeout));
-        let config_versions = scope.spawn(|| cmapctl::config_versions(node, timeout));
+        let addresses = node.start(scope, || network::addresses(node, timeout));
+        let name_addresses = node.start(scope, || names::resolve(node, name, timeout));
+        let quorum = node.start(scope, || quorumtool::query(node, timeout));
+        let links = node.start(scope, || cfgtool::query(node, timeout));
+        let config_versions = node.start(scope, || cmapctl::config_versions(node, timeout));
         let services = services::query(node, &services::UNITS, timeout);
         Answers {
             addresses: joined(addresses),
@@ -142,7 +143,7 @@ fn run_programs(node: &Node, name: &str, timeout: Duration) -> Answers {
     })
 }
 
-fn joined<T>(thread: thread::ScopedJoinHandle<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
+fn joined<T>(thread: Started<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
     thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("a reading thread panicked: please report it")))
 }
 

@@ -78,8 +78,9 @@ fn look_and_apply(
         .collect();
     let ignore = commas::split(&args.ignore);
     let subject = Subject { node, name: &name, others: &others, there: &there, wanted };
-    let checks = steps.run(node, "check whether it would work", || {
-        Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject)
+    let checks = steps.run(node, "check whether it would work", || match node.is_sequential() {
+        true => Selection::ignoring(&ignore).run(CHECKS, &subject),
+        false => Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject),
     });
     let refusals = fatal_lines(&checks);
     if !refusals.is_empty() {

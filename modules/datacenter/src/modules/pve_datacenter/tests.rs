@@ -308,10 +308,7 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     call(&whole, json!({}));
     for number in 1.. {
         let fake = member();
-        // The checks run in threads, which outlive a panic.
-        if killed_at(&fake, number, |node| called(run, node, &all(json!({}))))
-            .is_some_and(|ended| ended.contains_key("changed"))
-        {
+        if killed_at(&fake, number, |node| called(run, node, &all(json!({})))).is_some() {
             assert!(number > 5);
             break;
         }

@@ -11,7 +11,7 @@ use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::Node;
 use host::https::Fingerprint;
-use host::threads::{WAITING, together};
+use host::threads::WAITING;
 use host::web::Identity;
 use shell::audit::Entry;
 use shell::steps::Steps;
@@ -178,7 +178,7 @@ fn machines_that_run(node: &Node, args: &Args) -> BTreeMap<String, String> {
     let ports = Vec::from_iter(
         unseen.flat_map(|(wanted, address)| PORTS.map(|port| (wanted, SocketAddr::new(address, port)))),
     );
-    let looks = together(&ports, WAITING, |(wanted, address)| {
+    let looks = node.together(&ports, WAITING, |(wanted, address)| {
         let answers = node.connect(*address, Duration::from_secs(2)).is_ok();
         answers.then(|| (wanted.name.clone(), format!("port {}", address.port())))
     });
