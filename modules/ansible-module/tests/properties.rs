@@ -91,8 +91,6 @@ fn texts(value: &Value) -> Vec<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-
     #[test]
     fn any_value_converts_or_is_refused_and_what_converted_stays(value in value()) {
         for kind in KINDS {

@@ -11,6 +11,7 @@ use formats::{base64, certificate, pasted, pmxcfs};
 use host::https;
 use membership::credential::{self, seal};
 use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestRunner};
 use tools::{cfgtool, cmapctl, names, network, packages, quorumtool, services, ssh_keys, sshd, time_sync};
 
 /// A parser, its result thrown away.
@@ -153,8 +154,6 @@ fn change(text: &str, (what, place, length, other): Change) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-
     #[test]
     fn no_changed_transcript_makes_a_parser_panic(
         seed in 0_usize..1000,
@@ -192,12 +191,12 @@ fn the_recorded_texts_are_understood() {
 }
 
 /// Texts that have no end, or no bottom.
-fn giants() -> Vec<(&'static str, String)> {
-    let size = std::env::var("PARSER_MIB").ok().and_then(|size| size.parse().ok()).unwrap_or(1) << 20;
+fn giants(size: usize) -> Vec<(&'static str, String)> {
     let of = |unit: &str| unit.repeat(size / unit.len());
     let mut unlike = String::with_capacity(size + 40);
     let mut number = 0_u64;
-    while unlike.len() < size {
+    // Its lines are the longest, and it takes many of them to show a search through all earlier ones.
+    while unlike.len() < size.max(512 << 10) {
         number += 1;
         unlike.push_str(&format!("10.{number} STREAM\n"));
     }
@@ -222,21 +221,36 @@ fn giants() -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Seconds of the processor that this thread has had, however busy the machine is: `utime` and `stime` of proc_pid_stat(5).
+/// Hundredths of a second of the processor that this thread has had, however busy the machine is: `utime` and `stime` of proc_pid_stat(5).
 fn worked() -> usize {
     let stat = std::fs::read_to_string("/proc/thread-self/stat").expect("Linux has it");
     let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
-    fields.skip(11).take(2).map(|ticks| ticks.parse::<usize>().expect("a number")).sum::<usize>() / 100
+    fields.skip(11).take(2).map(|ticks| ticks.parse::<usize>().expect("a number")).sum()
 }
 
 #[test]
 fn text_without_end_or_bottom_takes_neither_the_stack_nor_forever() {
-    for (what, text) in giants() {
+    // A parser whose work grows with the square of the length exceeds either limit.
+    let (size, seconds) = match std::env::var("PARSER_MIB").ok().and_then(|size| size.parse::<usize>().ok()) {
+        Some(mib) => (mib << 20, 30 + 5 * mib),
+        None => (128 << 10, 5),
+    };
+    for (what, text) in giants(size) {
         for (name, parse) in PARSERS {
             let before = worked();
             parse(&text);
             let spent = worked() - before;
-            assert!(spent < 30 + 5 * (text.len() >> 20), "{name} worked {spent} s on {what}");
+            assert!(spent < 100 * seconds, "{name} worked {} s on {what}", spent / 100);
         }
     }
+}
+
+/// Holds for every property test of the workspace: `.cargo/config.toml` sets the variables that proptest reads.
+#[test]
+fn generated_cases_depend_only_on_the_seed() {
+    let config = ProptestConfig::default();
+    assert!(matches!(config.rng_seed, RngSeed::Fixed(_)), "run this through cargo, or set PROPTEST_RNG_SEED");
+    assert!(config.failure_persistence.is_none());
+    let first = || TestRunner::default().rng().next_u64();
+    assert_eq!(first(), first());
 }

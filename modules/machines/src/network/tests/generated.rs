@@ -1,7 +1,7 @@
 //! Files put together from layouts that people have, in several spellings. Each layout comes with what describes it exactly.
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::{Config, TestRunner};
 
 use super::*;
 
@@ -121,8 +121,8 @@ fn cases() -> impl Strategy<Value = Case> {
 }
 
 fn check(test: impl Fn(&Case, &dyn Fn(&str, &[Value]) -> Change)) {
-    let config = Config { cases: 60, failure_persistence: None, max_shrink_iters: 40, ..Config::default() };
-    let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
+    let config = Config { cases: 60, max_shrink_iters: 40, ..Config::default() };
+    let mut runner = TestRunner::new(config);
     let ran = runner.run(&cases(), |case| {
         let fake =
             Fake::standalone("pve1", "10.88.0.11").with_network(&format!("{}{}", case.main, case.sourced));
