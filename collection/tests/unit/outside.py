@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Mail servers and chats as Alertmanager meets them, in a network namespace that has nothing but loopback.
 
-Reads ``program``, ``config``, ``alerts`` (a list of rounds) and ``quiet`` as JSON, runs Alertmanager, and
-writes what arrived: the first message, and any other within so many seconds after it.
+Reads ``program``, ``config`` and ``alerts`` (a list of rounds) as JSON, runs Alertmanager until the first
+message arrives, and writes ``arrived`` and ``receivers``: the receiver of each group of alerts.
 """
 
 import email
@@ -33,6 +33,9 @@ WANTED = {
     "discord.com": "embeds",
     "x.westeurope.logic.azure.com": "attachments",
 }
+# Seconds; only a failing test waits that long.
+PATIENCE = 120
+API = "http://127.0.0.1:9093/api/v2"
 arrived = []
 
 
@@ -112,13 +115,12 @@ def serve(server):
 
 def post(alerts):
     body = json.dumps(alerts).encode()
-    url = "http://127.0.0.1:9093/api/v2/alerts"
-    request = urllib.request.Request(url, body, {"Content-Type": "application/json"})
-    urllib.request.urlopen(request, timeout=5).close()
+    request = urllib.request.Request(f"{API}/alerts", body, {"Content-Type": "application/json"})
+    urllib.request.urlopen(request, timeout=PATIENCE).close()
 
 
 def tell(wanted):
-    """Run Alertmanager and give it the alerts."""
+    """Run Alertmanager and give it the alerts. Return the receiver of each group that it makes of them."""
     Path("am.yml").write_text(wanted["config"])
     command = [wanted["program"], "--config.file=am.yml", "--storage.path=data"]
     command += ["--web.listen-address=127.0.0.1:9093", "--cluster.listen-address="]
@@ -126,7 +128,7 @@ def tell(wanted):
         running = subprocess.Popen(
             command, stdout=log, stderr=log, env={**os.environ, "SSL_CERT_FILE": "cert.pem"}
         )
-    end = time.monotonic() + 30
+    end = time.monotonic() + PATIENCE
     try:
         for alerts in wanted["alerts"]:
             while time.monotonic() < end:
@@ -134,10 +136,11 @@ def tell(wanted):
                     post(alerts)
                     break
                 except urllib.error.URLError:
-                    time.sleep(0.1)
+                    time.sleep(0.02)
         while time.monotonic() < end and not arrived:
-            time.sleep(0.1)
-        time.sleep(wanted["quiet"])
+            time.sleep(0.02)
+        with urllib.request.urlopen(f"{API}/alerts/groups?inhibited=false", timeout=PATIENCE) as answer:
+            return [group["receiver"]["name"] for group in json.load(answer)]
     finally:
         running.terminate()
         running.wait()
@@ -184,5 +187,5 @@ if __name__ == "__main__":
     chats = http.server.ThreadingHTTPServer(("127.0.0.1", 443), Chat)
     chats.socket = CONTEXT.wrap_socket(chats.socket, server_side=True)
     serve(chats)
-    tell(wanted)
-    json.dump(arrived, sys.stdout)
+    receivers = tell(wanted)
+    json.dump({"arrived": arrived, "receivers": receivers}, sys.stdout)

@@ -196,17 +196,20 @@ def alert(alertname, severity="info", summary=None, **labels):
     }
 
 
-def told(folder, real, wanted, *rounds, quiet=0):
+def told(folder, real, wanted, *rounds):
     made = alertmanager({**wanted, "version": real["version"], "host": "mon.example.org"})
     assert made["faults"] == []
     config = yaml.safe_dump(made["config"], allow_unicode=True, width=1000)
-    given = {"program": real["program"], "config": config, "alerts": rounds, "quiet": quiet}
+    given = {"program": real["program"], "config": config, "alerts": rounds}
     command = ["unshare", "--net", "--mount", sys.executable, HERE.with_name("outside.py")]
     done = subprocess.run(
         command, check=False, cwd=folder, input=json.dumps(given), capture_output=True, text=True
     )
     assert done.returncode == 0, done.stderr
-    arrived = json.loads(done.stdout)
+    found = json.loads(done.stdout)
+    # Each group is a message, so there is no need to wait for one that might still come.
+    assert len([name for name in found["receivers"] if name != "nobody"]) == 1, found
+    arrived = found["arrived"]
     assert len(arrived) == 1, (arrived, (folder / "am.log").read_text())
     return arrived[0]
 
@@ -259,13 +262,12 @@ def test_what_fails_together_is_one_message_and_what_was_accepted_none(tmp_path,
         [alert("CephHealthWarning", "warning", name="POOL_NO_REDUNDANCY")],
     ]
     wanted = {**MAIL, "ignore": ["ha-memory", "certificates", "POOL_NO_REDUNDANCY"]}
-    # Warnings wait for half a minute, in case there are more of them.
-    mail = told(tmp_path, real, wanted, *alerts, quiet=35)
+    mail = told(tmp_path, real, wanted, *alerts)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong (1 of 3)"
 
 
 def test_one_cause_on_several_nodes_is_said_once(tmp_path: Path, real: dict[str, str]) -> None:
     alerts = [alert("PveNoQuorum", "critical", node=node) for node in ("pve1", "pve2", "pve3")]
-    mail = told(tmp_path, real, MAIL, alerts, quiet=2)
+    mail = told(tmp_path, real, MAIL, alerts)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong"
     assert mail["text"].strip().splitlines() == ["PveNoQuorum is wrong", "Do something."]

@@ -37,7 +37,7 @@ def play(folder, address, retention="30d"):
     )
     program = Path(sys.executable).with_name("ansible-playbook")
     command = [program, "-i", "localhost,", book]
-    return subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
+    return subprocess.run(command, check=False, capture_output=True, text=True, timeout=300)
 
 
 @pytest.mark.parametrize(

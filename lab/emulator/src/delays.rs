@@ -96,6 +96,8 @@ impl Step {
             Step::ConfigSpread => 300,
             Step::CorosyncRetry => 250,
             Step::LockAttempt | Step::MembershipLook => 20,
+            // Unit tests do not watch a migration from outside.
+            Step::Migration if cfg!(test) => 0,
             // Long enough to be seen between two states.
             Step::HaRound | Step::Migration => 1000,
             Step::HaSilence => 5000,

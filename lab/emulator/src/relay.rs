@@ -21,7 +21,8 @@ pub fn run(args: &[String]) -> Result<(), String> {
     let millis =
         |word: &String| word.parse().map(Duration::from_millis).map_err(|error| format!("{word}: {error}"));
     let lateness = Lateness { delay: millis(delay)?, jitter: millis(jitter)? };
-    relay(address(listen)?, address(target)?, lateness).map_err(|error| error.to_string())
+    let (listen, target) = (address(listen)?, address(target)?);
+    UdpSocket::bind(listen).and_then(|own| relay(own, target, lateness)).map_err(|error| error.to_string())
 }
 
 #[derive(Clone, Copy)]
@@ -30,8 +31,8 @@ struct Lateness {
     jitter: Duration,
 }
 
-fn relay(listen: SocketAddr, target: SocketAddr, lateness: Lateness) -> io::Result<()> {
-    let own = Arc::new(UdpSocket::bind(listen)?);
+fn relay(own: UdpSocket, target: SocketAddr, lateness: Lateness) -> io::Result<()> {
+    let own = Arc::new(own);
     let mut ways: BTreeMap<SocketAddr, UdpSocket> = BTreeMap::new();
     let mut buffer = vec![0; LONGEST];
     loop {
@@ -84,9 +85,10 @@ mod tests {
     fn answers_come_late_and_from_where_they_were_asked() {
         let target = UdpSocket::bind("127.0.0.1:0").unwrap();
         let to = target.local_addr().unwrap();
-        let listen = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let own = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let listen = own.local_addr().unwrap();
         let lateness = Lateness { delay: Duration::from_millis(30), jitter: Duration::from_millis(5) };
-        thread::spawn(move || relay(listen, to, lateness));
+        thread::spawn(move || relay(own, to, lateness));
         thread::spawn(move || {
             let mut buffer = [0; 16];
             while let Ok((length, from)) = target.recv_from(&mut buffer) {
@@ -95,17 +97,10 @@ mod tests {
         });
         let client = UdpSocket::bind("127.0.0.1:0").unwrap();
         client.connect(listen).unwrap();
-        client.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
-        let mut buffer = [0; 16];
-        // The relay may not listen yet, which the kernel answers at once.
-        let deadline = Instant::now() + Duration::from_secs(20);
-        let mut ask = || {
-            let asked = Instant::now();
-            client.send(b"ask").ok()?;
-            client.recv(&mut buffer).ok().map(|length| (length, asked.elapsed()))
-        };
-        let tries = std::iter::from_fn(|| (Instant::now() < deadline).then(&mut ask));
-        let (length, took) = tries.flatten().next().unwrap();
+        client.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
+        let asked = Instant::now();
+        client.send(b"ask").unwrap();
+        let (length, took) = (client.recv(&mut [0; 16]).unwrap(), asked.elapsed());
         assert!(length == 3 && took >= Duration::from_millis(30), "{took:?}");
     }
 

@@ -29,7 +29,7 @@ fn with_units(
     fake.machine().own_program = Some(program);
     let lines = Arc::new(Mutex::new(Vec::new()));
     let (observed, start) = (lines.clone(), Mutex::new(start));
-    fake.on(move |_, cmd| {
+    fake.on(move |machine, cmd| {
         let answer = |stdout: &str| {
             Some(Ok(Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() }))
         };
@@ -39,7 +39,11 @@ fn with_units(
                 start.lock().unwrap()(cmd.args.last().unwrap());
                 answer("")
             }
-            "systemctl" if cmd.args == ["is-active", UNIT] => answer(state),
+            "systemctl" if cmd.args == ["is-active", UNIT] => {
+                // A unit that never ends would otherwise be polled thousands of times.
+                machine.clock += Duration::from_secs(10);
+                answer(state)
+            }
             _ => None,
         }
     });

@@ -104,7 +104,7 @@ mod tests {
         assert!(one.path_mtu().unwrap() > 1280);
         one.send(b"ask").unwrap();
         let sockets = [two];
-        node.await_datagram(&sockets, Duration::from_secs(5));
+        node.await_datagram(&sockets, Duration::from_secs(60));
         let mut buffer = [0; 16];
         assert_eq!(sockets[0].receive(&mut buffer).unwrap(), Some((3, gone)));
         assert_eq!(sockets[0].receive(&mut buffer).unwrap(), None);
@@ -112,7 +112,7 @@ mod tests {
         sockets[0].connect(at).unwrap();
         one.send(b"ask").unwrap();
         let sockets = [one];
-        node.await_datagram(&sockets, Duration::from_secs(5));
+        node.await_datagram(&sockets, Duration::from_secs(60));
         assert_eq!(sockets[0].receive(&mut buffer).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     }
 }

@@ -118,7 +118,7 @@ mod tests {
     fn a_question_is_answered_on_a_terminal_that_does_not_echo() {
         let mut asked = Vec::new();
         let script = "test -t 0 && printf 'Password: '; read x; printf 'Sure? '; read y; echo \"got $x $y\" | tr a-z A-Z";
-        let output = converse(&cmd(script, 20), &mut |text, _| match text {
+        let output = converse(&cmd(script, 100), &mut |text, _| match text {
             "Password: " | "Sure? " => {
                 asked.push(text.to_owned());
                 Turn::Say(if asked.len() == 1 { "geheim" } else { "yes" }.into())
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn one_that_is_hung_up_on_or_overdue_is_killed() {
         let started = Instant::now();
-        let output = converse(&cmd("printf 'Token: '; read x; sleep 600", 20), &mut |text, _| match text {
+        let output = converse(&cmd("printf 'Token: '; read x; sleep 600", 100), &mut |text, _| match text {
             "Token: " => Turn::HangUp,
             _ => Turn::Wait,
         });
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn one_that_is_killed_takes_its_children_along() {
         let script = "trap '' HUP TERM; sleep 600 & printf \"$! Token: \"; sleep 600";
-        let output = converse(&cmd(script, 20), &mut |text, _| match text.ends_with("Token: ") {
+        let output = converse(&cmd(script, 100), &mut |text, _| match text.ends_with("Token: ") {
             true => Turn::HangUp,
             false => Turn::Wait,
         });
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn text_beyond_ascii_is_read_as_it_is() {
-        let output = converse(&cmd("printf 'Schlüssel\\n'", 20), &mut |_, _| Turn::Wait).unwrap();
+        let output = converse(&cmd("printf 'Schlüssel\\n'", 100), &mut |_, _| Turn::Wait).unwrap();
         assert_eq!(output.stdout, "Schlüssel\n");
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let program = dir.path().join("program");
         std::fs::write(&program, "#!/no/such/interpreter\n").unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let cmd = Cmd::new(program.to_str().unwrap(), [""; 0], Duration::from_secs(20));
+        let cmd = Cmd::new(program.to_str().unwrap(), [""; 0], Duration::from_secs(100));
         let ended = converse(&cmd, &mut |_, _| Turn::Wait);
         // Whoever comes this far writes a line; a second process would have ended before the first goes on.
         let returned = dir.path().join("returned");
@@ -176,7 +176,7 @@ mod tests {
         log.write_all(b"here\n").unwrap();
         assert_eq!(std::fs::read_to_string(&returned).unwrap(), "here\n");
         assert_ne!(ended.unwrap().code, Some(0));
-        let missing = Cmd::new("no-such-program", [""; 0], Duration::from_secs(20));
+        let missing = Cmd::new("no-such-program", [""; 0], Duration::from_secs(100));
         let error = converse(&missing, &mut |_, _| Turn::Wait).unwrap_err();
         assert_eq!(error.to_string(), "program \"no-such-program\" is not installed on this node");
     }

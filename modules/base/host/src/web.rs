@@ -338,9 +338,15 @@ mod tests {
     fn ask(address: SocketAddr, request: &[u8]) -> String {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        stream.write_all(request).unwrap();
         let mut text = String::new();
-        stream.read_to_string(&mut text).unwrap();
+        // A server that answers before it has read everything resets the connection, which the client may or may not notice.
+        let results = [stream.write_all(request), stream.read_to_string(&mut text).map(drop)];
+        for error in results.into_iter().filter_map(Result::err) {
+            assert!(
+                matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe),
+                "{error}"
+            );
+        }
         text
     }
 

@@ -1,13 +1,15 @@
 //! Nodes on this machine's loopback addresses: a responder and who asks it over real sockets.
 
 use std::net::{SocketAddr, UdpSocket};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixListener};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
 use formats::corosync_conf::LinkAddress;
-use host::{Cmd, Deadline, Host, Node, Output, RealHost, RunError, Socket};
+use host::{Cmd, Deadline, Host, Node, Output, Progress, RealHost, RunError, Socket};
 
 use super::datagram::{Datagram, Key, Kind};
 use super::measure::{Request, measure};
@@ -16,10 +18,17 @@ use super::*;
 const LIMITS: Limits = Limits { latency: 10.0, loss: 10.0 };
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The real machine's sockets, programs that a test makes up, and a clock so slow that a busy machine loses no answer. The flag
-/// ends what waits.
-#[derive(Default)]
-struct Loopback(RealHost, Arc<AtomicBool>);
+/// The real machine's sockets, and programs that a test makes up.
+struct Loopback {
+    real: RealHost,
+    /// How many times slower than the real one its clock is.
+    slowness: u32,
+    /// Ends what waits.
+    is_over: Arc<AtomicBool>,
+}
+
+/// Slow enough that a busy machine loses no answer.
+const SLOW: u32 = 10;
 
 impl Host for Loopback {
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
@@ -33,33 +42,49 @@ impl Host for Loopback {
         Ok(Output { code: Some(0), stdout, stderr: String::new() })
     }
     fn connect(&self, address: SocketAddr, timeout: Duration) -> std::io::Result<Duration> {
-        self.0.connect(address, timeout)
+        self.real.connect(address, timeout)
     }
     fn bind(&self, address: SocketAddr) -> std::io::Result<Socket> {
-        self.0.bind(address)
+        self.real.bind(address)
     }
     fn now(&self) -> std::time::SystemTime {
-        self.0.now()
+        self.real.now()
     }
     fn monotonic(&self) -> Duration {
-        self.0.monotonic() / 10
+        self.real.monotonic() / self.slowness
     }
     fn is_terminating(&self) -> bool {
-        self.1.load(Ordering::SeqCst)
+        self.is_over.load(Ordering::SeqCst)
     }
     fn sleep(&self, duration: Duration) {
-        self.0.sleep(duration);
+        self.real.sleep(duration);
     }
 }
 
+fn node_with(slowness: u32, is_over: Arc<AtomicBool>) -> Node {
+    Node::new(Box::new(Loopback { real: RealHost::default(), slowness, is_over }), "/nowhere".into())
+}
+
+/// For tests that expect no answer.
 fn node() -> Node {
-    Node::new(Box::<Loopback>::default(), "/nowhere".into())
+    node_with(1, Arc::default())
+}
+
+/// IPv6 has one loopback address, so test processes take turns on its port. An abstract socket has the scope of that port, and
+/// ends with its process.
+fn reserve_ipv6_port() -> UnixListener {
+    let (node, name) = (node(), unix::SocketAddr::from_abstract_name("sddc-pve-link-probe-test").unwrap());
+    let take = || {
+        Ok(UnixListener::bind_addr(&name)
+            .map_or_else(|error| Progress::Pending(error.to_string()), Progress::Done))
+    };
+    Deadline::after(&node, 10 * MINUTE).wait(&node, "the port", Duration::from_millis(50), take).unwrap()
 }
 
 /// An address of this process's own, so that tests beside each other do not meet.
 fn own_address(last: u8) -> String {
     let [high, low] = (std::process::id() as u16).to_be_bytes();
-    format!("127.{high}.{}.{last}", low.max(1))
+    format!("127.{high}.{low}.{last}")
 }
 
 fn key() -> Key {
@@ -74,10 +99,9 @@ fn link(address: &str) -> LinkAddress {
 fn beside_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<Listener>)) {
     let bound = responder::listen(&node(), &[link(address)]).unwrap();
     let (note, noted) = mpsc::channel();
-    let host = Loopback::default();
-    let is_over = host.1.clone();
+    let is_over = Arc::new(AtomicBool::new(false));
+    let node = node_with(SLOW, is_over.clone());
     let serving = thread::spawn(move || {
-        let node = Node::new(Box::new(host), "/nowhere".into());
         let deadline = Deadline::after(&node, MINUTE);
         responder::serve(&node, "pve2", key(), bound, deadline, |report| Ok(note.send(report.clone())?))
     });
@@ -93,11 +117,13 @@ fn beside_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<L
 fn request(own: &str, peer: Listener) -> Request {
     let ear = Ear { number: 0, address: own.to_owned(), port: 5405, is_beside: false };
     let own = Listener { node: "pve1".into(), links: vec![ear], ..Listener::default() };
-    Request { own: "pve1".into(), listeners: vec![own, peer], key: key(), count: 10, limits: LIMITS }
+    // Slow answers would cause a second train of questions.
+    let limits = Limits { latency: f64::INFINITY, ..LIMITS };
+    Request { own: "pve1".into(), listeners: vec![own, peer], key: key(), count: 10, limits }
 }
 
-fn row(own: &str, peer: Listener) -> Row {
-    let node = node();
+fn row(slowness: u32, own: &str, peer: Listener) -> Row {
+    let node = node_with(slowness, Arc::default());
     measure(&node, &request(own, peer), Deadline::after(&node, Duration::from_secs(20))).unwrap()
 }
 
@@ -112,12 +138,13 @@ fn the_responder_ends_by_itself() {
 
 #[test]
 fn a_path_is_measured_over_both_families() {
+    let _turn = reserve_ipv6_port();
     let families = [(own_address(1), own_address(2)), ("::1".to_owned(), "::1".to_owned())];
     let is_there = |address: &str| UdpSocket::bind((address, 0)).is_ok();
     for (own, peer) in families.into_iter().filter(|(own, _)| is_there(own)) {
         beside_responder(&peer, |listener, noted| {
             assert!(!listener.links[0].is_beside && listener.links[0].port == 5405);
-            let path = &row(&own, listener).paths[0];
+            let path = &row(SLOW, &own, listener).paths[0];
             assert_eq!((path.to.as_str(), path.sent, path.answered, path.loss), ("pve2", 10, 10, 0.0));
             assert_eq!((path.path_mtu, path.interface_mtu, path.silence), (Some(1500), Some(1500), None));
             let trip = path.round_trip.unwrap();
@@ -135,7 +162,7 @@ fn beside_a_program_that_has_the_port_another_one_is_used() {
     corosync.set_nonblocking(true).unwrap();
     beside_responder(&address, |listener, _| {
         assert_eq!((listener.links[0].port, listener.links[0].is_beside), (5412, true));
-        let path = &row(&own_address(1), listener).paths[0];
+        let path = &row(SLOW, &own_address(1), listener).paths[0];
         assert_eq!((path.answered, path.port, path.is_beside), (10, 5412, true));
     });
     assert_eq!(corosync.recv(&mut [0; 64]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
@@ -175,12 +202,12 @@ fn nobody_who_listens_is_a_refusal_and_no_address_of_its_own_is_reported() {
         let ear = Ear { number: 0, address: address.to_owned(), port: 5405, is_beside: false };
         Listener { node: "pve2".into(), links: vec![ear], ..Listener::default() }
     };
-    let refused = &row(&own_address(1), silent(&own_address(5))).paths[0];
+    let refused = &row(1, &own_address(1), silent(&own_address(5))).paths[0];
     assert_eq!(
         (refused.silence, refused.answered, refused.grade),
         (Some(Silence::Refused), 0, Grade::Silent)
     );
-    let elsewhere = &row("192.0.2.1", silent(&own_address(5))).paths[0];
+    let elsewhere = &row(1, "192.0.2.1", silent(&own_address(5))).paths[0];
     assert_eq!((elsewhere.silence, elsewhere.sent), (Some(Silence::NotLocal), 0));
     let error = responder::listen(&node(), &[link("192.0.2.1")]).map(|_| ()).unwrap_err().to_string();
     assert!(error.contains("192.0.2.1 is not an address of this node"), "{error}");

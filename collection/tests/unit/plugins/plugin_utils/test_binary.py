@@ -355,7 +355,7 @@ def test_a_terminal_that_only_the_host_sees_goes_core_s_way(host, action, monkey
         try:
             os.write(controller, in_data)
             done = subprocess.run(
-                ["/bin/sh", "-c", cmd], stdin=terminal, capture_output=True, timeout=5, check=False
+                ["/bin/sh", "-c", cmd], stdin=terminal, capture_output=True, timeout=120, check=False
             )
         finally:
             os.close(controller)

@@ -56,7 +56,7 @@ fn a_password_is_in_place_for_its_time_and_the_old_entry_comes_back_whole() {
     assert_eq!(restore(&node).unwrap(), Restored::Nothing);
 }
 
-/// A fake node on which waiting takes real time: the fake's own clock runs out before the holder of a lock has had a turn.
+/// A fake node on which waiting yields to other threads and no deadline passes, however long the holder of a lock is preempted.
 struct Patient(Node, RealHost);
 
 impl Host for Patient {
@@ -70,7 +70,7 @@ impl Host for Patient {
         self.0.now()
     }
     fn monotonic(&self) -> Duration {
-        self.1.monotonic()
+        Duration::ZERO
     }
     fn sleep(&self, duration: Duration) {
         self.1.sleep(duration);

@@ -135,17 +135,14 @@ fn without_quorum_each_method_leaves_the_node_byte_for_byte_as_it_was() {
 
 #[test]
 fn killed_at_any_program_and_then_refused_each_method_leaves_the_node_as_it_was() {
-    // It takes longer than all other tests, which leave processors idle in the end.
-    std::thread::scope(|threads| {
-        for method in METHODS {
-            threads.spawn(move || killed_at_any_program(method));
-        }
-    });
+    METHODS.into_iter().for_each(killed_at_any_program);
 }
 
 fn killed_at_any_program(method: &str) {
     for number in 1.. {
-        let (joiner, args) = prepared(method);
+        let (joiner, mut args) = prepared(method);
+        // Each run polls for quorum until its time is up.
+        args["timeout"] = json!(5);
         let before = listing(&joiner);
         joiner.machine().online = Some(std::collections::BTreeSet::new());
         let ended = killed_at(&joiner, number, |node| called(run, node, &invocation(&MODULE, args.clone())))
@@ -156,6 +153,7 @@ fn killed_at_any_program(method: &str) {
         assert_same(&joiner, &before, &when);
         if ended {
             assert!(number > 3, "{method}: only {number} programs were killed");
+            assert!(when.contains("to have quorum"), "{when}");
             return;
         }
     }

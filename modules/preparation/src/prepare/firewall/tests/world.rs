@@ -35,6 +35,13 @@ join() {
 }
 join member 10.88.0.11/24 fd00::11/64 10.88.0.12/24 fd00::12/64
 join stranger 203.0.113.1/24 2001:db8::1/64 203.0.113.9/24 2001:db8::9/64
+# Refusals must not depend on how quickly the knocks follow each other.
+ip netns exec node sh -c 'echo 0 >/proc/sys/net/ipv4/icmp_ratelimit; echo 0 >/proc/sys/net/ipv6/icmp/ratelimit'
+# The kernel activates a link some time after it is set up, and drops packets until then.
+for end in 'node member' 'node stranger' 'member eth0' 'stranger eth0'; do
+  set -- $end
+  timeout 120 sh -c \"until ip -n $1 link show $2 | grep -q 'state UP'; do sleep 0.01; done\" || exit
+done
 echo ready
 exec cat
 ";
@@ -42,17 +49,33 @@ exec cat
 /// What pve-firewall does with cluster.fw.
 const PVE_FIREWALL: &str = include_str!("pve-firewall.sh");
 
-/// Names each port from which something comes back, be it a refusal. $1 address, others: protocol/port.
-const KNOCK: &str = "\
-address=$1; shift
-for port; do
-  (
-    timeout 0.4 bash -c \"exec 2>/dev/null 3<>/dev/${port%/*}/$address/${port#*/} || exit 1
-      [ ${port%/*} = tcp ] || { echo >&3; read -t 0.3 -u 3; }\"
-    [ $? -gt 1 ] || echo $port
-  ) &
-done | sort -t / -k 2n
-";
+/// Names each port from which something comes back, be it a refusal. Arguments: the address, then protocol/port.
+///
+/// The kernel answers by itself, and the wait begins only after the packets are sent. So it does not matter how long this
+/// program waits for a processor.
+const KNOCK: &str = r#"
+use Socket qw(:all);
+use Fcntl;
+my $address = shift;
+my @knocks = map {
+    my ($protocol, $port) = split "/";
+    my $type = $protocol eq "tcp" ? SOCK_STREAM : SOCK_DGRAM;
+    my ($error, $peer) = getaddrinfo($address, $port, {flags => AI_NUMERICHOST, socktype => $type});
+    die $error if $error;
+    socket(my $socket, $peer->{family}, $type, 0) or die $!;
+    fcntl($socket, F_SETFL, O_NONBLOCK) or die $!;
+    connect($socket, $peer->{addr});
+    send($socket, "\n", 0) if $type == SOCK_DGRAM;
+    [$_, $socket, $type];
+} @ARGV;
+select(undef, undef, undef, 0.2);
+for (@knocks) {
+    my ($port, $socket, $type) = @$_;
+    vec(my $set, fileno($socket), 1) = 1;
+    my $is_answered = $type == SOCK_STREAM ? select(undef, $set, undef, 0) : select($set, undef, undef, 0);
+    print "$port\n" if $is_answered > 0;
+}
+"#;
 
 /// The namespaces, gone with it.
 pub struct World {
@@ -135,8 +158,8 @@ impl World {
 
     /// Which of these ports `who` gets through to.
     pub fn reached_by(&self, who: &str, address: &str, ports: &[&str]) -> Vec<String> {
-        let line = format!("set -- {address} {}\n{KNOCK}", ports.join(" "));
-        self.machine().shell(who, &line, "").lines().map(str::to_owned).collect()
+        let line = format!("perl - {address} {}", ports.join(" "));
+        self.machine().shell(who, &line, KNOCK).lines().map(str::to_owned).collect()
     }
 }
 
@@ -152,7 +175,7 @@ impl Machine {
         let start =
             ["--target", &self.world.to_string(), "--mount", "--net", "ip", "netns", "exec", who, program];
         let args = start.into_iter().chain(args.iter().map(String::as_str));
-        Cmd::new("nsenter", args, Duration::from_secs(20))
+        Cmd::new("nsenter", args, Duration::from_secs(120))
     }
 
     fn shell(&self, who: &str, script: &str, stdin: &str) -> String {
