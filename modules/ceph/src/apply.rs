@@ -123,7 +123,7 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
         Step::Storage(name) => {
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
             let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
-            let text = run.node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+            let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
             let own = OwnCeph { monitors: &ceph::monitors(run.node)? };
             ensure!(own.has_pool(&text, name), "pvesm added no storage: {}", last_lines(&output));
             Ok(String::new())
@@ -152,7 +152,7 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
             )?;
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
             let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
-            let text = run.node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+            let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
             let own = OwnCeph { monitors: &ceph::monitors(run.node)? };
             ensure!(own.has_filesystem(&text, name), "pvesm added no storage: {}", last_lines(&output));
             Ok(String::new())

@@ -66,7 +66,7 @@ pub fn faults(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     if let Some(conf) = conf(node)?.filter(|conf| conf.fsid != request.fsid) {
         faults.push(format!("[ceph-fsid] the Ceph of this cluster is {}, not {}", conf.fsid, request.fsid));
     }
-    let (own, nodes) = (storages(node)?, node.list("/etc/pve/nodes")?);
+    let (own, nodes) = (storages(node)?, node.pmxcfs().list("/etc/pve/nodes")?);
     // Pools of a Ceph that others have too are not this cluster's to destroy.
     let others = elsewhere(node, &nodes)?;
     if !others.is_empty() {
@@ -80,8 +80,8 @@ pub fn faults(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     for host in nodes {
         for kind in [Kind::Qemu, Kind::Lxc] {
             let folder = format!("/etc/pve/nodes/{host}/{}", kind.directory());
-            for file in node.list(&folder)? {
-                let config = node.read(&format!("{folder}/{file}"))?.unwrap_or_default();
+            for file in node.pmxcfs().list(&folder)? {
+                let config = node.pmxcfs().read(&format!("{folder}/{file}"))?.unwrap_or_default();
                 if own.iter().any(|id| guest_config::has_on(&config, id)) {
                     users.push(file.trim_end_matches(".conf").to_owned());
                 }
@@ -113,7 +113,7 @@ fn elsewhere(node: &Node, nodes: &[String]) -> anyhow::Result<Vec<String>> {
 /// Ids of the storages on this Ceph.
 fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
     let own = OwnCeph { monitors: &ceph::monitors(node)? };
-    Ok(own.storages(&node.read(STORAGES)?.unwrap_or_default()))
+    Ok(own.storages(&node.pmxcfs().read(STORAGES)?.unwrap_or_default()))
 }
 
 /// Disks of this node with OSDs.

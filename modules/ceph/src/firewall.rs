@@ -19,7 +19,7 @@ pub(super) fn look(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     if !pve_firewall::is_on(node)? {
         return Ok(None);
     }
-    Ok(Some(let_in(&node.read(pve_firewall::PATH)?.unwrap_or_default())))
+    Ok(Some(let_in(&node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default())))
 }
 
 /// Sources of all rules that let Ceph in, the administrator's own too. One of ours that was switched off, with a "|" before it, counts: nobody
@@ -92,7 +92,7 @@ fn rule(network: &Network) -> String {
 
 /// The first network for which there is a rule of ours that is not in force yet.
 fn waits_for(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network>> {
-    let text = node.read(pve_firewall::PATH)?.unwrap_or_default();
+    let text = node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
     for network in networks.iter().filter(|network| text.lines().any(|line| line == rule(network))) {
         if !is_loaded(node, network)? {
             return Ok(Some(*network));
@@ -116,7 +116,7 @@ fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
 
 /// Takes the rules away, as there is no Ceph any more.
 pub(super) fn close(run: &Run<'_>) -> anyhow::Result<()> {
-    let text = run.node.read(pve_firewall::PATH)?.unwrap_or_default();
+    let text = run.node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
     if pve_firewall::marked(&text, MARK).is_empty() {
         return Ok(());
     }

@@ -31,7 +31,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
     let on_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
         own_copies: own_pools.into_iter().map(on_nodes).collect(),
-        default_copies: node.read(CONF)?.and_then(|text| default_copies(&text)),
+        default_copies: node.pmxcfs().read(CONF)?.and_then(|text| default_copies(&text)),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
         copies: pools
@@ -74,7 +74,7 @@ pub(super) fn installed(node: &Node) -> anyhow::Result<(Option<String>, Vec<Stri
 
 /// `[global]` of the cluster's ceph.conf.
 pub(super) fn conf(node: &Node) -> anyhow::Result<Option<Conf>> {
-    Ok(node.read(CONF)?.as_deref().and_then(parse_conf))
+    Ok(node.pmxcfs().read(CONF)?.as_deref().and_then(parse_conf))
 }
 
 fn memory(node: &Node) -> anyhow::Result<u64> {

@@ -169,7 +169,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let is_there = conf(node)?.is_some_and(|conf| !conf.monitors.is_empty());
     let ceph_json = |args: &[&str]| if is_there { ceph_json(node, args) } else { Ok(json!([])) };
     let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
-    let storages = node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
     let own = OwnCeph { monitors: &monitors };
     for wanted in &request.pools {

@@ -50,7 +50,7 @@ pub fn retention(written: &str) -> anyhow::Result<String> {
 
 /// All backup jobs.
 pub(super) fn jobs(node: &Node) -> anyhow::Result<Vec<Section>> {
-    let sections = ha_config::parse(&node.read_bytes(JOBS)?.unwrap_or_default());
+    let sections = ha_config::parse(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default());
     Ok(sections.into_iter().filter(|section| section.kind == "vzdump").collect())
 }
 

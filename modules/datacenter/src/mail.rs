@@ -85,7 +85,7 @@ pub(super) struct Config {
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
         let find = |path: &str, kind: &str, id: &str| {
-            let sections = ha_config::parse_with_lists(&node.read_bytes(path)?.unwrap_or_default());
+            let sections = ha_config::parse_with_lists(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
             anyhow::Ok(sections.into_iter().find(|section| section.kind == kind && section.id == id))
         };
         let private = find(PASSWORDS, "smtp", TARGET)?;

@@ -22,7 +22,8 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
-        let text = String::from_utf8_lossy(&node.read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
+        let text =
+            String::from_utf8_lossy(&node.pmxcfs().read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
         let line =
             |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default().trim();
         let kind = if line("migration_unsecure:") == "1" { "insecure" } else { "secure" };

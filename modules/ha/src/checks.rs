@@ -157,8 +157,13 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
                 .to_owned(),
         );
     }
-    let conf =
-        subject.node.read("/etc/pve/ceph.conf")?.as_deref().and_then(ceph::parse_conf).unwrap_or_default();
+    let conf = subject
+        .node
+        .pmxcfs()
+        .read("/etc/pve/ceph.conf")?
+        .as_deref()
+        .and_then(ceph::parse_conf)
+        .unwrap_or_default();
     let of_ceph: Vec<Network> = [&conf.public_network, &conf.cluster_network]
         .into_iter()
         .flat_map(|list| list.split(','))

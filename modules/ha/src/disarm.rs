@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::pmxcfs::Members;
 use host::paths::HA_DISARMED;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use operation::Deferred;
@@ -67,7 +66,7 @@ fn is_in_use(node: &Node, manager: &Manager) -> anyhow::Result<bool> {
 /// Nodes that hold their watchdog.
 fn holding(node: &Node, manager: &Manager) -> anyhow::Result<Vec<String>> {
     let mut holding = Vec::new();
-    for name in node.list("/etc/pve/nodes")? {
+    for name in node.pmxcfs().list("/etc/pve/nodes")? {
         if lrm::is_armed(node, &name, manager)? {
             holding.push(name);
         }
@@ -78,7 +77,7 @@ fn holding(node: &Node, manager: &Manager) -> anyhow::Result<Vec<String>> {
 /// Disarms it for so many seconds at most. Where that fails, it is armed as before.
 pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<Disarmed> {
     let manager = Manager::read(node)?;
-    let is_ours = node.exists(HA_DISARMED);
+    let is_ours = node.pmxcfs().exists(HA_DISARMED)?;
     if manager.is_disarmed() && !is_ours {
         return await_settled(node, deadline).map(|()| Disarmed::ByOthers);
     }
@@ -136,12 +135,12 @@ fn rest(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
 
 /// Members that were online when it was disarmed: the second line of the mark.
 fn disarmed_members(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let mark = node.read(HA_DISARMED)?.unwrap_or_default();
+    let mark = node.pmxcfs().read(HA_DISARMED)?.unwrap_or_default();
     Ok(mark.lines().skip(1).flat_map(str::split_whitespace).map(str::to_owned).collect())
 }
 
 fn online(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(Members::parse(&node.read("/etc/pve/.members")?.unwrap_or_default())?.online())
+    Ok(tools::pmxcfs::members(node)?.online())
 }
 
 /// Members with resources that went offline while it was disarmed. No watchdog has reset them, so their guests may still run: an
@@ -181,7 +180,7 @@ fn command(node: &Node, words: &[&str]) -> anyhow::Result<()> {
 
 /// Whether /etc/pve is there and takes changes. Without a cluster it always does.
 fn has_quorum(node: &Node) -> anyhow::Result<bool> {
-    let is_alone = node.exists("/etc/pve/.members") && observe::shared_conf(node)?.is_none();
+    let is_alone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
     Ok(is_alone || observe::is_pmxcfs_quorate(node)?)
 }
 
@@ -212,7 +211,7 @@ fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.within(node, QUORUM).wait(node, what, LOOK, || {
         Ok(if has_quorum(node)? { Progress::Done(()) } else { Progress::Pending("there is none".to_owned()) })
     })?;
-    if node.exists(HA_DISARMED) {
+    if node.pmxcfs().exists(HA_DISARMED)? {
         rearm(node, &disarmed_members(node)?, deadline)?;
         node.remove(HA_DISARMED)?;
     }
@@ -230,7 +229,7 @@ pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> a
     // Also where it seems armed: the manager may be about to take up the command that disarms it.
     command(node, &["arm-ha"])?;
     deadline.wait(node, "high availability to be armed", LOOK, || {
-        let is_asked = node.read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
+        let is_asked = node.pmxcfs().read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
         Ok(match (is_asked, Manager::read(node)?.is_disarmed()) {
             (false, false) => Progress::Done(()),
             (true, _) => Progress::Pending("no manager has picked up the command".to_owned()),

@@ -45,8 +45,9 @@ pub struct Config {
 impl Config {
     /// Reads it.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
-        let sections = |path| anyhow::Ok(ha_config::parse(&node.read_bytes(path)?.unwrap_or_default()));
-        let options = node.read(formats::pmxcfs::DATACENTER)?.unwrap_or_default();
+        let sections =
+            |path| anyhow::Ok(ha_config::parse(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()));
+        let options = node.pmxcfs().read(formats::pmxcfs::DATACENTER)?.unwrap_or_default();
         let policy = options.lines().find_map(|line| line.strip_prefix("ha:")).and_then(|line| {
             line.split(',').find_map(|part| part.trim().strip_prefix("shutdown_policy=").map(str::to_owned))
         });

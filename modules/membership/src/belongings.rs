@@ -109,7 +109,8 @@ pub fn storage_advice(name: &str, own: &Settings, cluster: &Settings) -> Vec<Str
 }
 
 fn listed(node: &Node) -> anyhow::Result<Settings> {
-    let read = |file: &str| anyhow::Ok(node.read_bytes(&format!("/etc/pve/{file}"))?.unwrap_or_default());
+    let read =
+        |file: &str| anyhow::Ok(node.pmxcfs().read_bytes(&format!("/etc/pve/{file}"))?.unwrap_or_default());
     let mut found = Settings::new();
     let mut add = |kind: &str, name: &str, text: &str| {
         found.insert(format!("{kind} {name}"), Some(certificate::digest(text.as_bytes())));
@@ -152,7 +153,7 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
 }
 
 fn files(node: &Node, folder: &str, found: &mut Settings) -> anyhow::Result<()> {
-    for name in node.list(&format!("/etc/pve/{folder}"))? {
+    for name in node.pmxcfs().list(&format!("/etc/pve/{folder}"))? {
         let below = format!("{folder}{name}");
         if LISTS.contains(&below.as_str()) || MADE.iter().any(|start| below.starts_with(start)) {
             continue;

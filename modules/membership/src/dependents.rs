@@ -48,7 +48,7 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
     }
     if cluster.nodes.iter().any(|listed| listed.name != facts.node) {
         found.ceph = ceph::here(node)?;
-        let mut storages = node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+        let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
         // Guests that stay on it may have their disks there.
         if others_stay && found.ceph.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {
             let own = OwnCeph { monitors: &ceph::monitors(node)? };
@@ -70,9 +70,9 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
 
 /// Of a guest, below whatever name of its node.
 fn configuration(node: &Node, vmid: u32) -> anyhow::Result<String> {
-    for name in node.list("/etc/pve/nodes")? {
+    for name in node.pmxcfs().list("/etc/pve/nodes")? {
         for kind in ["qemu-server", "lxc"] {
-            if let Some(text) = node.read(&format!("/etc/pve/nodes/{name}/{kind}/{vmid}.conf"))? {
+            if let Some(text) = node.pmxcfs().read(&format!("/etc/pve/nodes/{name}/{kind}/{vmid}.conf"))? {
                 return Ok(text);
             }
         }

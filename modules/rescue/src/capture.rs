@@ -91,7 +91,7 @@ fn at_one_moment(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
 pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
     let (mut entries, mut directories) = (Entries::new(), vec![format!("/{CLUSTER}")]);
     while let Some(directory) = directories.pop() {
-        for name in node.list(&directory)?.iter().filter(|name| !is_fleeting(name)) {
+        for name in node.pmxcfs().list(&directory)?.iter().filter(|name| !is_fleeting(name)) {
             let path = format!("{directory}/{name}");
             let place = node.path(&path);
             if place.is_symlink() || [LOCKS, NONCES].contains(&path.as_str()) {
@@ -100,7 +100,7 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
             if place.is_dir() {
                 entries.insert(path[1..].to_owned(), None);
                 directories.push(path);
-            } else if let Some(content) = node.read_bytes(&path)? {
+            } else if let Some(content) = node.pmxcfs().read_bytes(&path)? {
                 entries.insert(path[1..].to_owned(), Some(content));
             }
         }

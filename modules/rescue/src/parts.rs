@@ -91,7 +91,7 @@ impl<'a> Plan<'a> {
 
     /// Returns whether it differs.
     fn put(&mut self, path: String, after: &[u8]) -> anyhow::Result<bool> {
-        let before = self.node.read_bytes(&format!("/{CLUSTER}/{path}"))?;
+        let before = self.node.pmxcfs().read_bytes(&format!("/{CLUSTER}/{path}"))?;
         let differs = before.as_deref() != Some(after);
         self.writes.retain(|write| write.path != path);
         self.writes.extend(differs.then(|| Write { path, before, after: after.to_vec() }));
@@ -156,7 +156,7 @@ impl<'a> Plan<'a> {
         }
         let present = match self.writes.iter().find(|write| write.path == STORAGES) {
             Some(write) => String::from_utf8_lossy(&write.after).into_owned(),
-            None => self.node.read(&format!("/{CLUSTER}/{STORAGES}"))?.unwrap_or_default(),
+            None => self.node.pmxcfs().read(&format!("/{CLUSTER}/{STORAGES}"))?.unwrap_or_default(),
         };
         if section_config::find(&present, id).is_none_or(|now| now.text.trim() != section.text.trim()) {
             self.put(STORAGES.to_owned(), section_config::put(&present, section.text).as_bytes())?;

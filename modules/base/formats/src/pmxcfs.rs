@@ -10,6 +10,8 @@ use crate::facts::Guest;
 /// The settings of the whole cluster.
 pub const DATACENTER: &str = "/etc/pve/datacenter.cfg";
 
+const REMEDY: &str = "run this again, and if the error remains, \"systemctl restart pve-cluster\"";
+
 /// `/etc/pve/.members`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 pub struct Members {
@@ -50,7 +52,7 @@ impl Members {
     /// Reads `.members`.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         serde_json::from_str(text)
-            .map_err(|error| anyhow::anyhow!("/etc/pve/.members is not as expected: {error}"))
+            .map_err(|error| anyhow::anyhow!("/etc/pve/.members is not as expected: {error}: {REMEDY}"))
     }
 
     /// Names of the nodes that are online, sorted.
@@ -62,11 +64,6 @@ impl Members {
     pub fn is_quorate(&self) -> Option<bool> {
         self.cluster.as_ref().map(|cluster| cluster.quorate == 1)
     }
-}
-
-/// Guests of one node from `/etc/pve/.vmlist`, which lists those of the whole cluster.
-pub fn parse_guests(text: &str, node: &str) -> anyhow::Result<Vec<Guest>> {
-    Ok(guests_by_node(text)?.remove(node).unwrap_or_default())
 }
 
 /// All guests of `/etc/pve/.vmlist`, by the directory in /etc/pve/nodes that holds their configuration.
@@ -83,7 +80,7 @@ pub fn guests_by_node(text: &str) -> anyhow::Result<BTreeMap<String, Vec<Guest>>
         kind: String,
     }
     let list: List = serde_json::from_str(text)
-        .map_err(|error| anyhow::anyhow!("/etc/pve/.vmlist is not as expected: {error}"))?;
+        .map_err(|error| anyhow::anyhow!("/etc/pve/.vmlist is not as expected: {error}: {REMEDY}"))?;
     let mut nodes: BTreeMap<String, Vec<Guest>> = BTreeMap::new();
     for (vmid, entry) in list.ids {
         nodes.entry(entry.node).or_default().push(Guest { vmid, kind: entry.kind });
@@ -126,11 +123,11 @@ mod tests {
     #[test]
     fn guests_are_those_of_the_node() {
         let none = golden::stdout("01-standalone/files/vmlist");
-        assert!(parse_guests(&none, "pve1").unwrap().is_empty());
+        assert!(guests_by_node(&none).unwrap().is_empty());
         let text = r#"{"version": 3, "ids": {
             "100": { "node": "pve1", "type": "qemu", "version": 2 },
             "101": { "node": "pve2", "type": "lxc", "version": 2 }}}"#;
-        assert_eq!(parse_guests(text, "pve1").unwrap(), [Guest { vmid: 100, kind: "qemu".into() }]);
+        assert_eq!(guests_by_node(text).unwrap()["pve1"], [Guest { vmid: 100, kind: "qemu".into() }]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::Node;
+use crate::pmxcfs::Unavailable;
 
 /// A point on the node's monotonic clock after which an operation gives up.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +57,8 @@ impl Deadline {
 
     /// Looks at a condition every `interval` until it holds, fails, or the deadline passes.
     ///
-    /// The condition is looked at once more when the deadline is reached, so that a slow look is not a failure.
+    /// The condition is looked at once more when the deadline is reached, so that a slow look is not a failure. While pmxcfs is
+    /// [`Unavailable`] the condition does not hold.
     pub fn wait<T>(
         self,
         node: &Node,
@@ -67,7 +69,11 @@ impl Deadline {
         let started = node.monotonic();
         loop {
             let over = self.is_over(node);
-            match look()? {
+            let progress = look().or_else(|error| match error.is::<Unavailable>() {
+                true => Ok(Progress::Pending(format!("{error:#}"))),
+                false => Err(error),
+            });
+            match progress? {
                 Progress::Done(value) => return Ok(value),
                 Progress::Pending(last) if over => return Err(expired(node, what, last, started)),
                 Progress::Pending(_) => node.sleep(interval.min(self.left(node))),

@@ -40,6 +40,12 @@ const TEXT_LIMIT: u64 = 32 << 20;
 /// More than a file of pmxcfs usually has, and what one request to it brings.
 const ONE_READ: usize = 128 << 10;
 
+/// What one request brings at least: 32 pages, of which the first is partial where the buffer is not aligned.
+const ONE_REQUEST: usize = ONE_READ - 4096;
+
+/// How often a longer file of pmxcfs is read again, at most, until it is the same twice.
+const REREADS: usize = 10;
+
 /// Whether a write changed the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replaced {
@@ -61,10 +67,26 @@ pub fn unwritten(error: io::Error, path: &str) -> anyhow::Error {
     if is_broken { error.context(BROKEN_PMXCFS) } else { error }
 }
 
-/// What a file holds, up to a limit. pmxcfs answers each read from what there is at that moment: a second one, from
+/// What a file holds, up to a limit. A long file of pmxcfs takes several requests, between which it may change: a `.vmlist` that
+/// has moved by one line is valid JSON that lacks a guest (pve-cluster `src/pmxcfs/cfs-plug-func.c`, `cfs_plug_func_read`).
+fn contents(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = read_once(file, path, limit)?;
+    if !path.starts_with("/etc/pve/") || bytes.len() < ONE_REQUEST {
+        return Ok(bytes);
+    }
+    for _ in 0..REREADS {
+        let before = std::mem::replace(&mut bytes, read_once(file, path, limit)?);
+        if before == bytes {
+            return Ok(bytes);
+        }
+    }
+    Err(io::Error::other("it keeps changing while it is read: run this again"))
+}
+
+/// pmxcfs answers each read from what there is at that moment: a second one, from
 /// where a shorter file ended, brings the tail of a newer, longer one. So its files are taken by one read (pve-cluster
 /// `src/pmxcfs/pmxcfs.c`, `cfs_fuse_read`).
-fn contents(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
+fn read_once(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
     let mut file = fs::File::open(file)?;
     let mut bytes = Vec::new();
     if path.starts_with("/etc/pve/") {
@@ -195,7 +217,7 @@ impl Node {
     fn ensure_mounted(&self, path: &str) -> anyhow::Result<()> {
         let is_below = Path::new(path).starts_with(CLUSTER) && path != CLUSTER;
         anyhow::ensure!(
-            !is_below || self.exists(&format!("{CLUSTER}/.members")),
+            !is_below || self.is_pmxcfs_mounted(),
             "{CLUSTER} is not mounted, as pve-cluster does not run: {path:?} is not written"
         );
         Ok(())
@@ -382,6 +404,13 @@ mod tests {
         pipe.write_all(b"{}").unwrap();
         let content = content.recv_timeout(std::time::Duration::from_secs(120));
         assert_eq!(content.unwrap().as_deref(), Some("{}"));
+    }
+
+    #[test]
+    fn a_long_file_of_pmxcfs_counts_only_if_it_reads_the_same_twice() {
+        let read = |file: &str| contents(Path::new(file), "/etc/pve/.vmlist", 2 * ONE_READ as u64);
+        assert_eq!(read("/dev/zero").unwrap().len(), 2 * ONE_READ);
+        assert!(read("/dev/urandom").is_err());
     }
 
     #[test]

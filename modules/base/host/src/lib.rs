@@ -7,6 +7,7 @@ mod files;
 pub mod https;
 mod lock;
 pub mod paths;
+pub mod pmxcfs;
 mod process;
 mod real;
 mod terminal;
@@ -228,6 +229,8 @@ pub enum RunError {
 pub struct Node {
     host: Box<dyn Host>,
     root: PathBuf,
+    /// The last read through [`Node::pmxcfs`] waited for it in vain.
+    is_pmxcfs_down: AtomicBool,
 }
 
 impl Node {
@@ -243,7 +246,7 @@ impl Node {
 
     /// A machine behind another host and root, for tests.
     pub fn new(host: Box<dyn Host>, root: PathBuf) -> Self {
-        Self { host, root }
+        Self { host, root, is_pmxcfs_down: AtomicBool::new(false) }
     }
 
     /// Where an absolute path of the node lies.

@@ -12,16 +12,15 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use formats::certificate;
-use formats::corosync_conf::{CorosyncConf, SHARED_CONF};
+use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::{Guest, Quorum};
 use formats::mappings::Mappings;
-use formats::pmxcfs::Members;
 use host::https::Fingerprint;
 use host::{Deadline, Node, Progress, unwritten};
 use serde::{Deserialize, Serialize};
-use tools::{api, names, pveproxy, quorumtool};
+use tools::{api, names, pmxcfs, pveproxy, quorumtool};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// For files of pmxcfs.
@@ -42,16 +41,29 @@ pub struct View {
     pub members: Vec<String>,
 }
 
-/// The cluster's configuration as pmxcfs has it.
+/// The cluster's configuration as pmxcfs has it; `None` on a standalone node.
 pub fn shared_conf(node: &Node) -> anyhow::Result<Option<CorosyncConf>> {
-    let text = node.read(SHARED_CONF)?;
+    let conf = parse_conf(node.pmxcfs().read(SHARED_CONF)?)?;
+    ensure!(
+        conf.as_ref().is_none_or(|conf| conf.cluster_name().is_some() && !conf.nodes().is_empty()),
+        "{SHARED_CONF} is empty or incomplete, without a cluster name or nodes: compare it with {LOCAL_CONF} on the members"
+    );
+    Ok(conf)
+}
+
+/// The same for a diagnosis or repair: also `None` while /etc/pve is not mounted.
+pub fn shared_conf_if_mounted(node: &Node) -> anyhow::Result<Option<CorosyncConf>> {
+    parse_conf(node.read(SHARED_CONF)?)
+}
+
+fn parse_conf(text: Option<String>) -> anyhow::Result<Option<CorosyncConf>> {
     text.map(|text| CorosyncConf::parse(&text).with_context(|| format!("cannot read {SHARED_CONF:?}")))
         .transpose()
 }
 
 /// `storage.cfg`. Proxmox VE has the storage `local` also where the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
 pub fn storage_list(node: &Node) -> anyhow::Result<String> {
-    let list = node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let list = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let has_local = formats::storages::has(&list, "local");
     Ok(if has_local { list } else { format!("dir: local\n\tpath /var/lib/vz\n\n{list}") })
 }
@@ -78,10 +90,9 @@ pub fn wait_until_quorate(
 }
 
 fn shown_by_pmxcfs(node: &Node, cluster: &str, others: &[String]) -> anyhow::Result<Progress<View>> {
-    let Some(text) = node.read("/etc/pve/.members")? else {
+    let Some(members) = pmxcfs::members_if_mounted(node)? else {
         return Ok(Progress::Pending("pmxcfs is not mounted".to_owned()));
     };
-    let members = Members::parse(&text)?;
     let Some(shown) = members.cluster.as_ref().filter(|shown| shown.name == cluster) else {
         return Ok(Progress::Pending("pmxcfs does not show the cluster yet".to_owned()));
     };
@@ -105,8 +116,7 @@ pub fn wait_until_votes_suffice(node: &Node, deadline: Deadline) -> anyhow::Resu
 
 /// Whether pmxcfs of this node knows that there is quorum.
 pub fn is_pmxcfs_quorate(node: &Node) -> anyhow::Result<bool> {
-    let Some(text) = node.read("/etc/pve/.members")? else { return Ok(false) };
-    Ok(Members::parse(&text)?.cluster.is_some_and(|cluster| cluster.quorate == 1))
+    Ok(pmxcfs::members_if_mounted(node)?.is_some_and(|members| members.is_quorate() == Some(true)))
 }
 
 fn votes(node: &Node) -> anyhow::Result<Progress<Quorum>> {
@@ -211,23 +221,23 @@ pub fn guests(node: &Node, name: &str) -> anyhow::Result<Vec<u32>> {
 
 /// Names of machines that are or were nodes of the cluster: their directories are there still, or the others know their host keys.
 pub fn nodes_ever(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let known = node.read("/etc/pve/priv/known_hosts")?.unwrap_or_default();
+    let known = node.pmxcfs().read("/etc/pve/priv/known_hosts")?.unwrap_or_default();
     let hosts = known.lines().filter_map(|line| line.split_whitespace().next());
     let mut names: BTreeSet<String> = hosts.flat_map(|hosts| hosts.split(',')).map(str::to_owned).collect();
-    names.extend(node.list("/etc/pve/nodes")?);
+    names.extend(node.pmxcfs().list("/etc/pve/nodes")?);
     Ok(names)
 }
 
 /// All guests that pmxcfs knows, by the directory in /etc/pve/nodes that holds their configuration.
 pub fn all_guests(node: &Node) -> anyhow::Result<BTreeMap<String, Vec<Guest>>> {
-    let text = node.read("/etc/pve/.vmlist")?;
-    Ok(text.map(|text| formats::pmxcfs::guests_by_node(&text)).transpose()?.unwrap_or_default())
+    pmxcfs::guests(node)
 }
 
 /// Devices and folders that guests know by one name on all nodes.
 pub fn mappings(node: &Node) -> anyhow::Result<Mappings> {
-    let read =
-        |file: &str| node.read(&format!("/etc/pve/mapping/{file}")).map(|text| text.unwrap_or_default());
+    let read = |file: &str| {
+        node.pmxcfs().read(&format!("/etc/pve/mapping/{file}")).map(|text| text.unwrap_or_default())
+    };
     Ok(Mappings { pci: read("pci.cfg")?, usb: read("usb.cfg")?, directory: read("directory.cfg")? })
 }
 

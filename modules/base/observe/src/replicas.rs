@@ -37,7 +37,7 @@ impl Replica {
 
 /// All jobs of the cluster.
 pub fn jobs(node: &Node) -> anyhow::Result<Vec<Job>> {
-    Ok(replication::jobs(&node.read_bytes(JOBS)?.unwrap_or_default()))
+    Ok(replication::jobs(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default()))
 }
 
 /// Those of this node.

@@ -48,7 +48,8 @@ pub fn id_of<'h>(here: &'h [String], kind: &str, own: &str) -> Option<&'h str> {
 
 /// Daemons on another node, which may be off: `ceph.conf` lists monitors and metadata servers, Ceph the rest.
 pub fn on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-    let Some(conf) = node.read(CONF)?.filter(|conf| conf.contains("[mon.") || conf.contains("mon_host"))
+    let Some(conf) =
+        node.pmxcfs().read(CONF)?.filter(|conf| conf.contains("[mon.") || conf.contains("mon_host"))
     else {
         return Ok(Vec::new());
     };
@@ -70,7 +71,7 @@ pub fn on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
 pub fn ever_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     let found = on(node, name)?;
     anyhow::ensure!(!found.iter().any(|one| one == UNKNOWN), "Ceph does not answer: see \"ceph -s\"");
-    let mut others = listed(&node.read(CONF)?.unwrap_or_default(), name);
+    let mut others = listed(&node.pmxcfs().read(CONF)?.unwrap_or_default(), name);
     others.retain(|daemon| daemon.starts_with("mds."));
     let manager = format!("mgr.{name}");
     let has_key =
@@ -121,7 +122,7 @@ pub fn is_used(node: &Node) -> anyhow::Result<bool> {
 
 /// Addresses of the monitors, as the cluster's ceph.conf lists them.
 pub fn monitors(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(node.read(CONF)?.map(|conf| parse_global(&conf).monitors).unwrap_or_default())
+    Ok(node.pmxcfs().read(CONF)?.map(|conf| parse_global(&conf).monitors).unwrap_or_default())
 }
 
 /// `ceph status`; `None` where Ceph is not in use, or not on this member.

@@ -217,7 +217,7 @@ fn in_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
             groups.extend(group.split_once('-').map(|(group, _)| group.replace('/', "-")));
         }
     }
-    let storages = node.read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let mut named = storages.lines().filter_map(|line| line.trim().strip_prefix("vgname "));
     if let Some(group) = named.find(|group| groups.iter().any(|one| one == group.trim())) {
         return Ok(Some(format!("a storage of Proxmox VE is on it, in the volume group {}", group.trim())));
@@ -252,11 +252,11 @@ fn names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
 /// this disk's.
 fn named_by_guests(node: &Node, own: &str) -> anyhow::Result<Vec<(String, String)>> {
     let mut found = Vec::new();
-    for host in node.list("/etc/pve/nodes")? {
+    for host in node.pmxcfs().list("/etc/pve/nodes")? {
         for kind in [Kind::Qemu, Kind::Lxc] {
             let folder = format!("/etc/pve/nodes/{host}/{}", kind.directory());
-            for file in node.list(&folder)? {
-                let text = node.read(&format!("{folder}/{file}"))?.unwrap_or_default();
+            for file in node.pmxcfs().list(&folder)? {
+                let text = node.pmxcfs().read(&format!("{folder}/{file}"))?.unwrap_or_default();
                 let words = text.split(|letter: char| letter.is_whitespace() || [',', '='].contains(&letter));
                 let devices = words.filter(|word| word.starts_with("/dev/"));
                 for device in devices.filter(|device| host == own || device.starts_with(FOLDERS[0])) {

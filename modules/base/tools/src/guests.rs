@@ -59,7 +59,7 @@ impl Kind {
 
 /// The configuration of a guest of a node.
 pub fn config(node: &Node, of: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
-    let bytes = node.read_bytes(&format!("/etc/pve/nodes/{of}/{}/{vmid}.conf", kind.directory()))?;
+    let bytes = node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{of}/{}/{vmid}.conf", kind.directory()))?;
     Ok(guest_config::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())))
 }
 

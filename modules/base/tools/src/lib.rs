@@ -27,6 +27,7 @@ pub mod names;
 pub mod network;
 pub mod packages;
 pub mod packet_filter;
+pub mod pmxcfs;
 pub mod pve_firewall;
 pub mod pveproxy;
 pub mod pvesh;

@@ -145,9 +145,18 @@ fn is_recent(node: &Node, status: &Value) -> bool {
     now < Duration::from_secs(sign).saturating_add(SILENCE)
 }
 
-/// What can't be read as JSON says nothing, as to PVE.
+/// A file that is absent or empty says nothing, as where high availability was never used.
 fn read_json(node: &Node, path: &str) -> anyhow::Result<Value> {
-    Ok(serde_json::from_str(&node.read(path)?.unwrap_or_default()).unwrap_or_default())
+    let text = node.pmxcfs().read(path)?.unwrap_or_default();
+    if text.trim().is_empty() {
+        return Ok(Value::Null);
+    }
+    serde_json::from_str(&text).map_err(|error| {
+        anyhow::anyhow!(
+            "{path} is not valid JSON ({error}), so the state of high availability is unknown: see \"ha-manager status\", and \
+             remove the file if it stays damaged"
+        )
+    })
 }
 
 #[cfg(test)]
@@ -178,7 +187,7 @@ mod tests {
         {
             assert_eq!(is_armed_as(&lrm(state, NOW - 10), ""), is_held, "{state}");
         }
-        assert!(!is_armed_as("garbage", "garbage"));
+        assert!(!is_armed_as("", ""));
     }
 
     #[test]

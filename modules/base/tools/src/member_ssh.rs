@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::pmxcfs::Members;
+use host::pmxcfs::MEMBERS;
 use host::{Cmd, Node, Output};
-
-const MEMBERS: &str = "/etc/pve/.members";
 
 /// The address that a member announces.
 pub fn address(node: &Node, name: &str) -> anyhow::Result<String> {
-    let mut members = Members::parse(&node.read(MEMBERS)?.unwrap_or_default())?;
+    let mut members = super::pmxcfs::members(node)?;
     let address = members.nodelist.remove(name).and_then(|member| member.ip);
     address.with_context(|| format!("{MEMBERS} has no address of {name}"))
 }

@@ -65,7 +65,7 @@ pub fn option<'t>(text: &'t str, key: &str) -> Option<&'t str> {
 
 /// Changes the rules for all nodes. Who holds [`LOCK`] takes no edit in the web UI away.
 pub fn edit(node: &Node, change: impl Fn(&str) -> String) -> anyhow::Result<()> {
-    let before = node.read(PATH)?.unwrap_or_default();
+    let before = node.pmxcfs().read(PATH)?.unwrap_or_default();
     let after = change(&before);
     if before != after {
         node.write(PATH, after.as_bytes(), FileMode::Public)?;

@@ -43,7 +43,7 @@ impl Keys {
         let map = ceph_json(node, &["mon", "dump"])?;
         let Some(tickets) = map["auth_service_cipher"]["name"].as_str() else { return Ok(None) };
         let (journal, users) =
-            (journal(node)?, users(&node.read("/etc/pve/storage.cfg")?.unwrap_or_default()));
+            (journal(node)?, users(&node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default()));
         let is_open = |name: &&String| journal["client_refresh"][name]["cleared"].is_null();
         let mut keys = Self {
             has_old_daemons: tickets == OLD,
@@ -90,7 +90,7 @@ pub(crate) fn staged(node: &Node) -> anyhow::Result<Vec<String>> {
 }
 
 fn journal(node: &Node) -> anyhow::Result<Value> {
-    let Some(text) = node.read(JOURNAL)? else { return Ok(Value::Null) };
+    let Some(text) = node.pmxcfs().read(JOURNAL)? else { return Ok(Value::Null) };
     serde_json::from_str(&text).map_err(|error| anyhow!("{JOURNAL} is damaged in line {}", error.line()))
 }
 

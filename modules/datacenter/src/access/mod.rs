@@ -37,8 +37,9 @@ pub struct Config {
 impl Config {
     /// Reads it.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
-        let users = String::from_utf8_lossy(&node.read_bytes(USERS)?.unwrap_or_default()).into_owned();
-        let secrets = zeroize::Zeroizing::new(node.read(SECRETS)?.unwrap_or_default());
+        let users =
+            String::from_utf8_lossy(&node.pmxcfs().read_bytes(USERS)?.unwrap_or_default()).into_owned();
+        let secrets = zeroize::Zeroizing::new(node.pmxcfs().read(SECRETS)?.unwrap_or_default());
         let secrets = secrets.lines().filter_map(|line| line.split_once(' '));
         let secrets = secrets.map(|(id, secret)| (id.to_owned(), secret.into())).collect();
         Ok(Self { users: UserConfig::parse(&users), secrets })

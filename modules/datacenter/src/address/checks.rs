@@ -127,7 +127,8 @@ fn free(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding>
 }
 
 fn outside_of_migration(&Subject { node, address, migration }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let options = String::from_utf8_lossy(&node.read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
+    let options =
+        String::from_utf8_lossy(&node.pmxcfs().read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
     let lines = options
         .lines()
         .filter_map(|line| line.strip_prefix("migration:").or(line.strip_prefix("replication:")));
@@ -138,7 +139,8 @@ fn outside_of_migration(&Subject { node, address, migration }: &Subject<'_>) -> 
 }
 
 fn outside_of_ceph(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let conf = node.read("/etc/pve/ceph.conf")?.as_deref().and_then(ceph::parse_conf).unwrap_or_default();
+    let conf =
+        node.pmxcfs().read("/etc/pve/ceph.conf")?.as_deref().and_then(ceph::parse_conf).unwrap_or_default();
     outside(
         address,
         Network::list(&format!("{} {}", conf.public_network, conf.cluster_network))?.into_iter(),

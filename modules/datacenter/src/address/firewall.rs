@@ -57,7 +57,7 @@ pub fn close(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
 }
 
 fn read(node: &Node) -> anyhow::Result<String> {
-    Ok(node.read(PATH)?.unwrap_or_default())
+    Ok(node.pmxcfs().read(PATH)?.unwrap_or_default())
 }
 
 fn edit(node: &Node, deadline: Deadline, change: impl Fn(&str) -> String) -> anyhow::Result<()> {

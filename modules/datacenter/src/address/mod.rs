@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use formats::certificate::fingerprint_of_pem;
-use formats::pmxcfs::Members;
 use host::{Deadline, FileMode, Node, Progress};
 use tools::keepalived::{self, CONF, Instance};
 use tools::services::{self, systemctl};
@@ -136,10 +135,10 @@ fn runs(node: &Node, unit: &str) -> anyhow::Result<bool> {
 
 /// Whether this node has quorum; `None` where it is not in this cluster.
 fn quorum_in(node: &Node, cluster: &str) -> anyhow::Result<Option<bool>> {
-    let Some(text) = node.read("/etc/pve/.members")? else { return Ok(Some(false)) };
+    let Some(members) = tools::pmxcfs::members_if_mounted(node)? else { return Ok(Some(false)) };
     let conf = observe::shared_conf(node)?;
     let is_member = conf.as_ref().and_then(|conf| conf.cluster_name()) == Some(cluster);
-    Ok(is_member.then_some(Members::parse(&text)?.is_quorate() == Some(true)))
+    Ok(is_member.then_some(members.is_quorate() == Some(true)))
 }
 
 /// The member whose API answers this node at the address. A node that has the address always gets its own answer.

@@ -31,7 +31,7 @@ const OF_OTHERS: [&str; 4] = ["clocks-agree", "replicated", "views-complete", "v
 /// Looks at the node, and writes what it found.
 pub fn write(node: &Node) -> anyhow::Result<()> {
     let began = node.monotonic();
-    let conf = observe::shared_conf(node)?;
+    let conf = observe::shared_conf_if_mounted(node)?;
     let expected = Expected {
         cluster_name: conf.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned(),
         // Ceph's own exporter reports more about Ceph.
@@ -49,7 +49,9 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
     add_latencies(node, &mut look.facts, LIMIT);
     let offset = time_sync::query(node, LIMIT).ok().flatten().and_then(|sync| sync.offset);
     // Without it all nodes count as in service: an alert too many, and none too few.
-    let serviced = maintenance::out_of_service(node).unwrap_or_else(|error| {
+    let serviced =
+        if look.facts.pmxcfs.mounted { maintenance::out_of_service(node) } else { Ok(BTreeSet::new()) };
+    let serviced = serviced.unwrap_or_else(|error| {
         eprintln!("{error:#}");
         BTreeSet::new()
     });

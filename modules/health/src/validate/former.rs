@@ -8,6 +8,9 @@ use formats::root_keys::keys_of_former_nodes;
 use super::Subject;
 
 pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if !subject.facts.pmxcfs.mounted {
+        return Finding::skipped("/etc/pve is not mounted");
+    }
     let listed: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     let (mut found, mut with_guests) = (Vec::new(), Vec::new());
     let guests = observe::all_guests(subject.node)?;

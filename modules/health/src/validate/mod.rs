@@ -137,7 +137,8 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
         Some(cluster) => {
             let subject = Subject { node, facts: &facts, cluster, view: &view, expected, timeout };
             let mut checks = selection.run(CHECKS, &subject);
-            if let Ok(Some(_)) = view {
+            // That /etc/pve is not mounted is a finding already.
+            if facts.pmxcfs.mounted && matches!(view, Ok(Some(_))) {
                 checks.extend(ceph::run(node, selection, timeout));
                 checks.extend(ha::run(node, &facts, cluster, expected, timeout));
             }
@@ -166,7 +167,7 @@ pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, look: &m
 /// would not help.
 pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
     let selection = expected.selection();
-    if look.view.is_some() && !selection.skips_all(&[overdue::CHECK]) {
+    if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
         look.checks
             .extend(overdue::look(node, &look.facts).map(|found| selection.judge(&overdue::CHECK, found)));
     }
@@ -175,7 +176,7 @@ pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
 /// Adds how the replication of this node's guests fares. Not part of each look: a job that has failed is repeated minutes later.
 pub fn add_replication(node: &Node, expected: &Expected, look: &mut Look) {
     let (selection, check) = (expected.selection(), replication::CHECK);
-    if look.view.is_some() && !selection.skips_all(&[check]) {
+    if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
         look.checks
             .extend(replication::look(node, &look.facts.node).map(|found| selection.judge(&check, found)));
     }

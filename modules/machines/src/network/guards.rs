@@ -111,7 +111,7 @@ fn keeps_default_routes(node: &Node, change: &Change) -> anyhow::Result<()> {
 /// A guest of this node that has the bridge, running or not.
 fn guest_on(node: &Node, own: &str, bridge: &str) -> anyhow::Result<Option<String>> {
     for kind in [guests::Kind::Qemu, guests::Kind::Lxc] {
-        let files = node.list(&format!("/etc/pve/nodes/{own}/{}", kind.directory()))?;
+        let files = node.pmxcfs().list(&format!("/etc/pve/nodes/{own}/{}", kind.directory()))?;
         for vmid in files.iter().filter_map(|file| file.strip_suffix(".conf")?.parse().ok()) {
             if guests::config(node, own, kind, vmid)?.bridges.iter().any(|used| used == bridge) {
                 return Ok(Some(format!("{} {vmid}", kind.word())));
@@ -124,7 +124,7 @@ fn guest_on(node: &Node, own: &str, bridge: &str) -> anyhow::Result<Option<Strin
 /// Networks in which the node needs some address.
 fn keeps_networks(node: &Node, change: &Change) -> anyhow::Result<()> {
     let networks = |path: &str, keys: &[&str]| {
-        let text = node.read(path)?.unwrap_or_default();
+        let text = node.pmxcfs().read(path)?.unwrap_or_default();
         let lines =
             text.lines().filter(|line| keys.iter().any(|key| line.trim().replace(' ', "_").starts_with(key)));
         let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
@@ -173,7 +173,7 @@ fn keeps_addresses(node: &Node, own: &str, change: &Change) -> anyhow::Result<()
     let of_corosync =
         cfgtool::query(node, TIMEOUT)?.unwrap_or_default().links.into_iter().map(|link| link.address);
     let of_corosync: Vec<String> = of_corosync.collect();
-    let ceph = node.read("/etc/pve/ceph.conf")?.unwrap_or_default();
+    let ceph = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
     let of_ceph = ceph.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
     let needed = [
         ("this connection uses", ends(node).map(|(_, near)| near.to_string()).into_iter().collect()),

@@ -68,7 +68,7 @@ pub(crate) fn end(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result
 }
 
 fn turns(node: &Node) -> anyhow::Result<Vec<JoinTurn>> {
-    Ok(JoinTurn::all_in(&node.read("/etc/pve/user.cfg")?.unwrap_or_default()))
+    Ok(JoinTurn::all_in(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
 }
 
 /// The time is that of the member that wrote the file, whose clock may be ahead.

@@ -70,7 +70,7 @@ pub struct Shadow {
 /// What keeps keys of this member from letting root in.
 pub fn shadows(node: &Node) -> anyhow::Result<Vec<Shadow>> {
     let own = node.read(sshd::OWN_KEYS)?.unwrap_or_default();
-    let shared = node.read(SHARED)?.unwrap_or_default();
+    let shared = node.pmxcfs().read(SHARED)?.unwrap_or_default();
     let shadow = |line: &KeyLine<'_>| Shadow {
         key: line.key.to_owned(),
         line: line.number,
@@ -115,7 +115,7 @@ fn lock(node: &Node) -> anyhow::Result<ClusterLock<'_>> {
 
 /// Ids of the tokens that have a line.
 pub fn listed(node: &Node) -> anyhow::Result<Vec<String>> {
-    let text = node.read(SHARED)?.unwrap_or_default();
+    let text = node.pmxcfs().read(SHARED)?.unwrap_or_default();
     Ok(text.lines().filter_map(token_id).map(str::to_owned).collect())
 }
 
@@ -149,7 +149,7 @@ fn change(node: &Node, lock: ClusterLock<'_>, edit: impl Fn(&mut Vec<Vec<u8>>)) 
 }
 
 fn lines(node: &Node) -> anyhow::Result<Vec<Vec<u8>>> {
-    let content = node.read_bytes(SHARED)?.unwrap_or_default();
+    let content = node.pmxcfs().read_bytes(SHARED)?.unwrap_or_default();
     let mut lines: Vec<Vec<u8>> = content.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
     // What follows the last end of a line is no line.
     if lines.last().is_some_and(Vec::is_empty) {

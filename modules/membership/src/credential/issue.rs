@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use formats::facts::HostKey;
-use formats::pmxcfs::Members;
 use host::{Cmd, Node};
 use operation::Run;
 use secrecy::{ExposeSecret, SecretString};
@@ -262,8 +261,7 @@ fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
     ensure!(!pins.is_empty(), "this node has no public host key in /etc/ssh, so nothing can be pinned");
     // Members are set up alike: what is not known of the others is taken for what it is here.
     let port = settings.ports.first().copied().filter(|_| !settings.ports.contains(&22));
-    let text = node.read("/etc/pve/.members")?.context("/etc/pve is not mounted")?;
-    let listed = Members::parse(&text)?;
+    let listed = tools::pmxcfs::members(node)?;
     let address_of =
         |name: &str| listed.nodelist.get(name).and_then(|member| member.ip.as_ref()?.parse().ok());
     let own_address = match address_of(own) {

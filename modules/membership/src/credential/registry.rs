@@ -78,13 +78,13 @@ pub fn register(node: &Node, token: &Registered) -> anyhow::Result<()> {
 
 /// The token of an id; `None` when it is not registered, or no more.
 pub fn find(node: &Node, id: &str) -> anyhow::Result<Option<Registered>> {
-    let text = node.read(&format!("{}/token.json", dir(id)?))?;
+    let text = node.pmxcfs().read(&format!("{}/token.json", dir(id)?))?;
     Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
 }
 
 /// Ids of all that is registered, also of what can't be read.
 pub fn ids(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut ids = node.list(TOKENS)?;
+    let mut ids = node.pmxcfs().list(TOKENS)?;
     ids.retain(|id| root_keys::is_token_id(id));
     Ok(ids)
 }

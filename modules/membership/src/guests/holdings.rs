@@ -55,7 +55,7 @@ pub struct Holdings {
 impl Holdings {
     /// As `/etc/pve` of this node has them.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
-        let read = |path: &str| node.read(path).map(Option::unwrap_or_default);
+        let read = |path: &str| node.pmxcfs().read(path).map(Option::unwrap_or_default);
         let mut guests = BTreeMap::new();
         for (name, own) in observe::all_guests(node)? {
             guests.extend(own.into_iter().map(|guest| (guest.vmid, name.clone())));

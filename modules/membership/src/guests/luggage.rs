@@ -64,7 +64,7 @@ impl Luggage {
             );
             uses.extend(uses_of(kind, &config));
             let firewall = format!("/etc/pve/firewall/{vmid}.fw");
-            let rules = node.read(&firewall)?;
+            let rules = node.pmxcfs().read(&firewall)?;
             let needed = names::needed(&defined, &config, rules.as_deref().unwrap_or_default());
             luggage.names.extend(needed.into_iter().map(|name| (name, vmid)));
             let own = format!("/etc/pve/nodes/{name}/{}/{vmid}.conf", kind.directory());
@@ -136,7 +136,7 @@ impl Luggage {
 
     /// A job for all guests stays with this node. Pools do not come along, so a job for a pool names its guests.
     fn add_jobs(&mut self, node: &Node, uses: &mut Uses) -> anyhow::Result<()> {
-        let read = |path: &str| node.read(path).map(Option::unwrap_or_default);
+        let read = |path: &str| node.pmxcfs().read(path).map(Option::unwrap_or_default);
         let pools = UserConfig::parse(&read("/etc/pve/user.cfg")?).pools;
         let members = |pool: &str| {
             let guests = pools.get(pool).filter(|guests| !guests.is_empty())?;
@@ -188,8 +188,9 @@ fn uses_of(kind: Kind, config: &GuestConfig) -> Uses {
 }
 
 fn faults(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-    let resources =
-        formats::ha_config::parse(&node.read_bytes("/etc/pve/ha/resources.cfg")?.unwrap_or_default());
+    let resources = formats::ha_config::parse(
+        &node.pmxcfs().read_bytes("/etc/pve/ha/resources.cfg")?.unwrap_or_default(),
+    );
     let has_ha = !resources.is_empty() || observe::gather::is_ha_active(node, name)?;
     let faults = [
         (

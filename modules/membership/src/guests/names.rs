@@ -12,7 +12,7 @@ const OF_FIREWALL: [&str; 3] = ["the security group", "the IP set", "the alias"]
 
 /// All that a node or its cluster defines, in a sentence's words.
 pub(super) fn defined(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let read = |path: &str| node.read(path).map(Option::unwrap_or_default);
+    let read = |path: &str| node.pmxcfs().read(path).map(Option::unwrap_or_default);
     let firewall = read(pve_firewall::PATH)?;
     let mut names = BTreeSet::from([firewall_switched(is_enabled(&firewall))]);
     let mut is_alias = false;

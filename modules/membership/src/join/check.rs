@@ -27,6 +27,7 @@ pub fn node_faults(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: boo
     if !facts.pmxcfs.mounted {
         faults.push("/etc/pve is not mounted: see \"systemctl status pve-cluster\"".to_owned());
     }
+    faults.extend(facts.ensure_known(&["guests"]).err().map(|error| error.to_string()));
     if !facts.guests.is_empty() && !ignores_guests {
         let ids: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         faults.push(format!(

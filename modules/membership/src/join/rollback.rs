@@ -33,7 +33,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     };
     // With other guests than it has packed, it was cut off long ago and has lived on. The cluster's own files may list guests of a former
     // node of this name, which are no reason to stay half a member.
-    let guests = observe::guests(run.node, &names::own_name(run.node)?)?;
+    let guests = guests_if_mounted(run.node)?;
     let is_alone = !run.node.exists(SHARED_CONF);
     let has_own_database = is_alone && packed::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
     // Before they are packed, nothing of pmxcfs has changed.
@@ -83,6 +83,13 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
             .context("everything is restored, but the API does not come back: restart pveproxy")?;
     }
     Ok(true)
+}
+
+/// The join itself stops pmxcfs, so that must not prevent the rollback. A database that it replaces is kept as a backup.
+fn guests_if_mounted(node: &host::Node) -> anyhow::Result<Vec<u32>> {
+    let Some(list) = node.read("/etc/pve/.vmlist")? else { return Ok(Vec::new()) };
+    let own = formats::pmxcfs::guests_by_node(&list)?.remove(&names::own_name(node)?);
+    Ok(own.unwrap_or_default().iter().map(|guest| guest.vmid).collect())
 }
 
 fn restore_pmxcfs(run: &mut Run<'_>, snapshot: &Snapshot<'_>) -> anyhow::Result<()> {

@@ -129,6 +129,7 @@ pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
     if context.purpose != Purpose::Join {
         return Finding::skipped("the node does not join");
     }
+    context.facts.ensure_known(&["guests"])?;
     let guests = &context.facts.guests;
     if guests.is_empty() && context.facts.is_in_transition() {
         return Finding::skipped(IN_TRANSITION);

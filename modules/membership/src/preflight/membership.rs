@@ -55,6 +55,7 @@ pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn ha_quiet(context: &Context<'_>) -> anyhow::Result<Finding> {
+    context.facts.ensure_known(&["ha"])?;
     let ha = &context.facts.ha;
     let resources = ha.resources.join(", ");
     match (context.purpose, ha.active, ha.resources.is_empty()) {

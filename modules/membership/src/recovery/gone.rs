@@ -132,7 +132,7 @@ impl Plan {
 
     /// Whether this node has anything to do.
     pub fn is_due(&self, node: &Node) -> anyhow::Result<bool> {
-        let shared = observe::shared_conf(node)?.and_then(|conf| conf.config_version());
+        let shared = observe::shared_conf_if_mounted(node)?.and_then(|conf| conf.config_version());
         Ok(shared < self.after.config_version() || !self.is_running(node)?)
     }
 

@@ -118,7 +118,7 @@ impl Leftovers {
         path: &str,
         edit: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
     ) -> anyhow::Result<()> {
-        let Some(before) = node.read_bytes(path)? else { return Ok(()) };
+        let Some(before) = node.pmxcfs().read_bytes(path)? else { return Ok(()) };
         if let Some(after) = edit(&before) {
             self.edits.push(Edit { path: path.to_owned(), before, after });
         }

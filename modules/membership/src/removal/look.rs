@@ -79,7 +79,10 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let mut facts = Facts {
         is_half: listed.is_some() && !is_online && !has_been_up(name),
         guests: observe::guests(node, name)?,
-        replication: replication_to(&node.read("/etc/pve/replication.cfg")?.unwrap_or_default(), name),
+        replication: replication_to(
+            &node.pmxcfs().read("/etc/pve/replication.cfg")?.unwrap_or_default(),
+            name,
+        ),
         leftovers: leftovers::find(node, name, &addresses)?,
         addresses,
         ..Facts::default()

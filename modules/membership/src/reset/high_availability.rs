@@ -18,7 +18,8 @@ const OF_THE_CLUSTER: [&str; 4] = [
 /// Has another node become master at once: one that only vanishes keeps the master's lock for two minutes. A master also has the
 /// old cluster in memory, and would write it back.
 pub(super) fn hand_over(run: &Run<'_>, own: &str) -> anyhow::Result<()> {
-    match lrm::Manager::read(run.node)?.is_master(own) {
+    // A reset that was interrupted may have stopped pmxcfs, after the handover.
+    match run.node.is_pmxcfs_mounted() && lrm::Manager::read(run.node)?.is_master(own) {
         true => services::systemctl(run.node, &["stop", UNIT], run.deadline.left(run.node)),
         false => Ok(()),
     }

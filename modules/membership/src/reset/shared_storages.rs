@@ -15,14 +15,14 @@ const SECRETS: [(&str, &[&str]); 3] = [
 
 /// This node's list of storages before and after it has left without these; `None` where that is the same.
 pub fn change(node: &Node, ids: &[String]) -> anyhow::Result<Option<(String, String)>> {
-    let text = node.read(LIST)?.unwrap_or_default();
+    let text = node.pmxcfs().read(LIST)?.unwrap_or_default();
     let kept = storages::without(&text, ids);
     Ok((!ids.is_empty() && kept != text).then_some((text, kept)))
 }
 
 /// Where they are mounted.
 pub(super) fn mounts(node: &Node, ids: &[String]) -> anyhow::Result<Vec<String>> {
-    let text = node.read(LIST)?.unwrap_or_default();
+    let text = node.pmxcfs().read(LIST)?.unwrap_or_default();
     mounted(node, storages::mounts(&text, ids))
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::base64;
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
-use formats::pmxcfs::{self, Members};
+use formats::pmxcfs;
 use host::paths::{HA_DISARMED, HELD_HA, OUTAGE, QDEVICE_PAUSED};
 use host::{Cmd, FileMode, Node, Progress};
 use operation::audit::Entry;
@@ -55,7 +55,7 @@ pub fn has_begun(node: &Node, digest: &str) -> anyhow::Result<bool> {
 
 /// Whether corosync runs, and pmxcfs as a member.
 pub fn is_member(node: &Node) -> anyhow::Result<bool> {
-    let members = node.read("/etc/pve/.members")?.map(|text| Members::parse(&text)).transpose()?;
+    let members = tools::pmxcfs::members_if_mounted(node)?;
     let corosync = services::query(node, &["corosync"], SERVICE_TIME)?;
     Ok(members.is_some_and(|members| members.cluster.is_some())
         && corosync.values().any(|unit| unit.is_active()))

@@ -81,7 +81,7 @@ pub(super) fn return_to_service(
         })?;
     }
     // Also where none of its OSDs came up again.
-    if record.is_ceph_waiting && run.node.exists(ceph::CONF) {
+    if record.is_ceph_waiting && run.node.pmxcfs().exists(ceph::CONF)? {
         run.step("stop Ceph from waiting for the node", |run| {
             ceph::set_waits_for(run.node, own, false)?;
             record.is_ceph_waiting = false;

@@ -104,7 +104,7 @@ pub(super) fn is_here(node: &Node, name: &str, vmid: u32) -> anyhow::Result<bool
 
 /// The mode of a node outlives the last resource, and the next one would find it so.
 pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
-    let has_resources = node.read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
+    let has_resources = node.pmxcfs().read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
     Ok(has_resources || lrm::Manager::read(node)?.has_maintenance())
 }
 

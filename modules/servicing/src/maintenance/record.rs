@@ -66,7 +66,7 @@ impl Record {
     /// That of a node; `None` where it is in service.
     pub fn load(node: &Node, name: &str) -> anyhow::Result<Option<Self>> {
         // What can't be read is a record all the same: the node is in maintenance.
-        Ok(node.read(&path(name))?.map(|text| serde_json::from_str(&text).unwrap_or_default()))
+        Ok(node.pmxcfs().read(&path(name))?.map(|text| serde_json::from_str(&text).unwrap_or_default()))
     }
 
     /// Writes it down.
@@ -113,6 +113,6 @@ fn names(node: &Node, is_it: fn(&Record) -> bool) -> anyhow::Result<Vec<String>>
 
 /// Names of all nodes in maintenance.
 pub fn all(node: &Node) -> anyhow::Result<Vec<String>> {
-    let files = node.list(MAINTENANCE)?;
+    let files = node.pmxcfs().list(MAINTENANCE)?;
     Ok(files.iter().filter_map(|file| file.strip_suffix(".json")).map(str::to_owned).collect())
 }

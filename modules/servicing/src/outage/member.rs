@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use formats::ceph::parse_global;
-use formats::pmxcfs::Members;
+use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::{Cmd, Deadline, Node, Progress};
-use tools::{ceph, mounts, names, services, tasks};
+use tools::{ceph, mounts, names, pmxcfs, services, tasks};
 
 use super::hold::Hold;
 use super::start::{self, AT_BOOT};
@@ -87,7 +87,8 @@ fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
     let mut hold = Hold::in_force(node)?;
     hold.guests.retain(|guest| !now.contains(guest));
     hold.guests.extend_from_slice(now);
-    hold.members.extend(online(node)?);
+    // The record of the guests must not depend on this. Without the list, the start waits for all configured nodes.
+    hold.members.extend(online(node).unwrap_or_else(|_| configured(node)));
     hold.osds = hold.osds.max(osds);
     // In this order no boot finds guests held and nobody to start them.
     AT_BOOT.set_for_boot(node)?;
@@ -96,7 +97,7 @@ fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
 
 /// A node hangs on its way down where a file system is mounted whose monitors are gone. pvestatd would mount it again.
 fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
-    let Some(conf) = node.read(ceph::CONF)?.map(|text| parse_global(&text)) else { return Ok(()) };
+    let Some(conf) = node.pmxcfs().read(ceph::CONF)?.map(|text| parse_global(&text)) else { return Ok(()) };
     let mounted = mounts::of_ceph(node, &conf.fsid, &conf.monitors)?;
     if !mounted.is_empty() {
         services::systemctl(node, &["stop", "pvestatd"], TOOL_TIMEOUT)?;
@@ -106,8 +107,13 @@ fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
 }
 
 pub(super) fn online(node: &Node) -> anyhow::Result<Vec<String>> {
-    let members = node.read("/etc/pve/.members")?.map(|text| Members::parse(&text)).transpose()?;
-    Ok(members.unwrap_or_default().online())
+    Ok(pmxcfs::members(node)?.online())
+}
+
+/// The nodes in corosync's own copy of its configuration, which does not need pmxcfs.
+fn configured(node: &Node) -> Vec<String> {
+    let conf = node.read(LOCAL_CONF).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
+    conf.unwrap_or_default().nodes().into_iter().map(|listed| listed.name).collect()
 }
 
 /// In a unit, so that the leader has its answer first.
@@ -122,12 +128,13 @@ fn begin_power_off(node: &Node, words: &[String]) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("systemd-run", args, TOOL_TIMEOUT)).map(drop)
 }
 
-/// `first` names the members that go before this one, with commas. Whatever comes of the waits, the node goes.
+/// `first` names the members that go before this one, with commas, or is "-". Whatever comes of the waits, the node goes.
 fn power_off(node: &Node, first: &str, deadline: Deadline) -> anyhow::Result<()> {
     let _ = operation::until_gone(node, operation::UNIT, Deadline::after(node, LAST_WORDS));
     let _ = node.lock(REPORTING, Deadline::after(node, LAST_WORDS));
     let _ = deadline.wait(node, "the nodes without a monitor to go", LOOK, || {
-        let is_on = online(node)?.iter().any(|name| first.split(',').any(|other| other == name));
+        let is_on =
+            first != "-" && online(node)?.iter().any(|name| first.split(',').any(|other| other == name));
         Ok(if is_on { Progress::Pending(first.to_owned()) } else { Progress::Done(()) })
     });
     services::systemctl(node, &["poweroff"], TOOL_TIMEOUT)

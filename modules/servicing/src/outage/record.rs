@@ -34,7 +34,7 @@ impl Outage {
         let parse = |bytes: Vec<u8>| {
             serde_json::from_slice(&bytes).with_context(|| format!("cannot read {OUTAGE:?}"))
         };
-        node.read_bytes(OUTAGE)?.map(parse).transpose()
+        node.pmxcfs().read_bytes(OUTAGE)?.map(parse).transpose()
     }
 
     /// Changes the record, or a new one. Only the leader of a shutdown writes then, so it needs no lock.
@@ -47,11 +47,11 @@ impl Outage {
 
     /// Notes that this member is about to start guests, unless the outage is over.
     pub(super) fn note_start(node: &Node, own: &str, deadline: Deadline) -> anyhow::Result<()> {
-        if !node.exists(OUTAGE) {
+        if !node.pmxcfs().exists(OUTAGE)? {
             return Ok(());
         }
         let _lock = ClusterLock::take(node, LOCK, deadline)?;
-        match node.exists(OUTAGE) {
+        match node.pmxcfs().exists(OUTAGE)? {
             true => Self::change(node, |outage| _ = outage.unwatched.insert(own.to_owned())),
             false => Ok(()),
         }
@@ -78,8 +78,8 @@ pub(super) fn release_ha(node: &Node, deadline: Deadline) -> anyhow::Result<()> 
     let _lock = ClusterLock::take(node, "domain-ha", deadline)?;
     // Rules first, so that no guest starts where it must not.
     for (name, path) in [("rules.cfg", ha::RULES), ("resources.cfg", ha::RESOURCES)] {
-        let Some(held) = node.read(&format!("{HELD_HA}/{name}"))? else { continue };
-        let present = node.read(path)?.unwrap_or_default();
+        let Some(held) = node.pmxcfs().read(&format!("{HELD_HA}/{name}"))? else { continue };
+        let present = node.pmxcfs().read(path)?.unwrap_or_default();
         let text =
             section_config::sections(&present).fold(held, |text, new| section_config::put(&text, new.text));
         node.create_private_dir("/etc/pve/ha")?;

@@ -116,8 +116,9 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut say: impl FnMut(String
         seconds.with_context(|| format!("usage: pve {COMMAND} [SECONDS], with {SHORTEST} or more"))?;
     names::is_root(node)?;
     let mut all = Shutdown::new(node, Deadline::after(node, Duration::from_secs(seconds)))?;
-    let cluster =
-        observe::shared_conf(node)?.unwrap_or_default().cluster_name().unwrap_or_default().to_owned();
+    // The name is only for the audit trail.
+    let conf = observe::shared_conf(node).ok().flatten().unwrap_or_default();
+    let cluster = conf.cluster_name().unwrap_or_default().to_owned();
     let entry = Entry {
         operation: Request::KIND.to_owned(),
         result: "begun".to_owned(),
@@ -139,6 +140,8 @@ struct Shutdown<'n> {
     own: String,
     /// Those that are online, with their addresses, which pmxcfs may forget when they go.
     members: BTreeMap<String, String>,
+    /// Why no other member is among them, if they could not be read.
+    members_error: Option<anyhow::Error>,
     /// Members whose program does not know a shutdown.
     unprepared: Vec<String>,
     deadline: Deadline,
@@ -151,12 +154,25 @@ impl<'n> Shutdown<'n> {
     fn new(node: &'n Node, deadline: Deadline) -> anyhow::Result<Self> {
         let own = names::own_name(node)?;
         let mut members = BTreeMap::from([(own.clone(), String::new())]);
-        for name in online(node)? {
+        let (names, members_error) = match online(node) {
+            Ok(names) => (names, None),
+            Err(error) => (Vec::new(), Some(error)),
+        };
+        for name in names {
             members.insert(name.clone(), member_ssh::address(node, &name).unwrap_or(name));
         }
         let left = deadline.left(node);
         let for_guests = Deadline::after(node, left - POWER_OFF.min(left / 4));
-        Ok(Self { node, own, members, unprepared: Vec::new(), deadline, for_guests, notes: Vec::new() })
+        Ok(Self {
+            node,
+            own,
+            members,
+            members_error,
+            unprepared: Vec::new(),
+            deadline,
+            for_guests,
+            notes: Vec::new(),
+        })
     }
 
     fn ask(&self, name: &str, words: &[String], limit: Duration) -> anyhow::Result<String> {
@@ -203,6 +219,9 @@ impl<'n> Shutdown<'n> {
         let limit = TOOL_TIMEOUT.min(self.for_guests.left(self.node) / 4);
         let failed = self.on_each(|all, name| all.ask(name, &["ready".to_owned()], limit));
         self.unprepared = failed.keys().filter(|name| **name != self.own).cloned().collect();
+        if let Some(error) = self.members_error.take() {
+            return Err(error.context("the other members are unknown, and are not shut down"));
+        }
         self.names(&failed)
     }
 
@@ -258,7 +277,7 @@ impl<'n> Shutdown<'n> {
     }
 
     fn with_monitor(&self) -> anyhow::Result<Vec<String>> {
-        let conf = self.node.read(ceph::CONF)?.unwrap_or_default();
+        let conf = self.node.pmxcfs().read(ceph::CONF)?.unwrap_or_default();
         let has_one =
             |name: &&String| ceph::listed(&conf, name).iter().any(|daemon| daemon.starts_with("mon."));
         Ok(self.members.keys().filter(has_one).cloned().collect())

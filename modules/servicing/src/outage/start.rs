@@ -96,7 +96,7 @@ impl Operation for Request {
             }
             .map(|()| ((), String::new()))
         })?;
-        if node.exists(OUTAGE) {
+        if node.pmxcfs().exists(OUTAGE)? {
             run.step("arm high availability, and clear Ceph's flag", |run| {
                 // High availability would give up the guests that can't start.
                 if let Some(why) = unavailable(node) {
@@ -105,7 +105,7 @@ impl Operation for Request {
                 Outage::end(node, run.deadline).map(|()| ((), String::new()))
             })?;
         }
-        if self.is_asked && node.exists(HELD_HA) {
+        if self.is_asked && node.pmxcfs().exists(HELD_HA)? {
             run.step("give high availability its guests", |run| {
                 release_ha(node, run.deadline).map(|()| ((), String::new()))
             })?;
@@ -142,7 +142,7 @@ impl Request {
             notes.extend(
                 lost.iter().map(|(guest, why)| format!("{} on {} stays off: {why}", guest.title(), self.own)),
             );
-            let held = node.read(&format!("{HELD_HA}/resources.cfg"))?.unwrap_or_default();
+            let held = node.pmxcfs().read(&format!("{HELD_HA}/resources.cfg"))?.unwrap_or_default();
             // High availability decides of its own guests, whatever `onboot` says.
             for guest in split_by_ha(node, here)?.1 {
                 let is_of_ha = formats::section_config::find(&held, &guest.vmid.to_string()).is_some();
@@ -206,7 +206,7 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
 
 /// Until pve-guests.service has had its turn in this boot, releasing the node would let it start all guests with `onboot`.
 fn not_ready(node: &Node) -> anyhow::Result<Option<&'static str>> {
-    let is_alone = node.exists("/etc/pve/.members") && observe::shared_conf(node)?.is_none();
+    let is_alone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
     if !is_alone && !observe::is_pmxcfs_quorate(node)? {
         return Ok(Some("there is no quorum"));
     }

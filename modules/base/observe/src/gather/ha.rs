@@ -5,7 +5,7 @@ use host::Node;
 use tools::lrm::{self, Manager};
 
 pub(super) fn read(node: &Node, name: &str) -> anyhow::Result<Ha> {
-    let resources = node.read("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
+    let resources = node.pmxcfs().read("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
     Ok(Ha { active: lrm::is_armed(node, name, &Manager::read(node)?)?, resources: sections(&resources) })
 }
 

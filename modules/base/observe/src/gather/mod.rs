@@ -19,13 +19,13 @@ use formats::facts::{
     Certificate, ClusterConfig, ClusterNode, ClusterState, Link, LinkPeer, NodeFacts, Pmxcfs, Quorum,
     Service, UnendedOperation,
 };
-use formats::pmxcfs::{self, Members, certificate as member_certificate};
+use formats::pmxcfs::certificate as member_certificate;
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
 use host::threads::Started;
 use tools::cfgtool::{self, LinkStatus};
-use tools::{cmapctl, names, network, packages, pvesm, quorumtool, services, ssh_keys};
+use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, services, ssh_keys};
 
 use crate::replicas;
 
@@ -84,12 +84,14 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.cpus = keep(room::cpus(node), problems);
     facts.id_ranges = keep(room::id_ranges(node), problems);
     facts.authkey_bytes = keep(size(node, AUTHKEY), problems);
-    if facts.cluster.is_none() && !node.exists(SHARED_CONF) {
+    if facts.pmxcfs.mounted && facts.cluster.is_none() && !node.exists(SHARED_CONF) {
         // A node in no cluster has nobody else's guests, whatever name they lie below.
         let former = keep(remnants::former_names(node, &facts.node), problems);
         facts.guests.extend(former.into_values().flatten());
     }
-    facts.ha = keep(ha::read(node, &facts.node), problems);
+    if facts.pmxcfs.mounted {
+        facts.ha = or_default("ha", ha::read(node, &facts.node), &mut facts.unknown, problems);
+    }
     facts.operation = keep(operation(node), problems);
     facts.remnants = keep(remnants::find(node, &facts), problems);
     facts.state = state(&facts);
@@ -155,7 +157,7 @@ fn keep<T: Default>(result: anyhow::Result<T>, problems: &mut Vec<String>) -> T 
     })
 }
 
-/// The same of a fact that a program reports, which is noted as not known.
+/// The same of a fact that a program or pmxcfs reports, which is noted as not known.
 fn or_default<T: Default>(
     fact: &str,
     result: anyhow::Result<T>,
@@ -184,18 +186,19 @@ fn hostname(node: &Node) -> anyhow::Result<String> {
 }
 
 fn read_pmxcfs(node: &Node, facts: &mut NodeFacts, problems: &mut Vec<String>) {
-    let members = keep(node.read("/etc/pve/.members"), problems);
-    let mounted = members.is_some();
-    let members = members.map(|text| keep(Members::parse(&text), problems)).unwrap_or_default();
+    let members = pmxcfs::members_if_mounted(node);
+    let mounted = members.as_ref().map_or_else(|_| node.is_pmxcfs_mounted(), Option::is_some);
+    let members = keep(members, problems).unwrap_or_default();
     let address =
         members.nodelist.get(&facts.node).and_then(|own| own.ip.clone()).filter(|ip| !ip.is_empty());
     // A mount whose daemon has died can't be listed.
     let in_the_way = if mounted { Vec::new() } else { node.list("/etc/pve").unwrap_or_default() };
     facts.pmxcfs =
         Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, in_the_way };
-    let guests = keep(node.read("/etc/pve/.vmlist"), problems);
-    facts.guests =
-        guests.map(|text| keep(pmxcfs::parse_guests(&text, &facts.node), problems)).unwrap_or_default();
+    if mounted {
+        let mut guests = or_default("guests", pmxcfs::guests(node), &mut facts.unknown, problems);
+        facts.guests = guests.remove(&facts.node).unwrap_or_default();
+    }
 
     let own = format!("/etc/pve/nodes/{}", facts.node);
     // pveproxy serves its own certificate where the administrator gave one (PVE/Service/pveproxy.pm).
@@ -238,7 +241,7 @@ fn configuration(node: &Node, is_mounted: bool) -> anyhow::Result<Option<Corosyn
     if !is_mounted && !node.exists(AUTHKEY) {
         return Ok(None);
     }
-    let text = node.read(path)?;
+    let text = if is_mounted { node.pmxcfs().read(path)? } else { node.read(path)? };
     text.map(|text| CorosyncConf::parse(&text).with_context(|| format!("cannot read {path:?}"))).transpose()
 }
 
@@ -250,9 +253,8 @@ fn cluster(
 ) -> ClusterConfig {
     let text = conf.as_read();
     // What keeps these from being read is among the problems already, or a finding of its own.
-    let read = |path: &str| node.read(path).ok().flatten().unwrap_or_default();
-    let (members, hosts) =
-        (Members::parse(&read("/etc/pve/.members")).unwrap_or_default(), read("/etc/hosts"));
+    let members = pmxcfs::members_if_mounted(node).ok().flatten().unwrap_or_default();
+    let hosts = node.read("/etc/hosts").ok().flatten().unwrap_or_default();
     let address = |name: &str| {
         let announced = members.nodelist.get(name).and_then(|member| member.ip.clone());
         let mut known = announced.into_iter().chain(hosts_file::addresses(&hosts, name));

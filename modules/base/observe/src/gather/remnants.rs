@@ -26,7 +26,9 @@ pub(super) fn find(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Remnant
             if has_key {
                 found.push(remnant("authkey", AUTHKEY, "the key of a cluster this node is not in"));
             }
-            found.extend(other_names(node, &facts.node)?);
+            if facts.pmxcfs.mounted {
+                found.extend(other_names(node, &facts.node)?);
+            }
         }
         Some(_) if !has_conf && !has_key => {
             found.push(remnant(

@@ -38,7 +38,11 @@ fn entry(args: &Args, operation: &str, duration: f64) -> Entry {
 
 fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
-    let Some(conf) = observe::shared_conf(node)? else {
+    // A reset that was interrupted leaves pmxcfs stopped, and the task after this one finishes it.
+    let is_leaving =
+        !node.is_pmxcfs_mounted() && operation::unended(node)?.is_some_and(|journal| journal.kind == "reset");
+    let conf = if is_leaving { None } else { observe::shared_conf(node)? };
+    let Some(conf) = conf else {
         return Ok(Outcome::unchanged("this node is not in a cluster, and has no quorum to lose")
             .with("disarmed", false));
     };

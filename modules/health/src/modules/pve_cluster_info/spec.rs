@@ -204,7 +204,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
                                                   RV(info.problems)."]),
         Ret::new("problems", Kind::List, &["What could not be read, with the reason; empty on a healthy node."])
             .elements(Kind::Str),
-        Ret::new("unknown", Kind::Dict, &["Facts that a program did not return, as on a busy node, each with the \
+        Ret::new("unknown", Kind::Dict, &["Facts that a program or pmxcfs did not return, as on a busy node, each with the \
                                            reason: nothing follows from what is missing."])
             .sample(r#"{"quorum": "\"corosync-quorumtool -s\" did not finish within 10 s"}"#),
     ]);

@@ -9,7 +9,6 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::finding::{Status, fatal_lines, warning_lines};
-use formats::pmxcfs::Members;
 use host::{Deadline, Node};
 use observe::gather::add_latencies;
 use serde::Deserialize;
@@ -45,9 +44,9 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         )));
     }
     // What can't be read is a finding of the checks.
-    let conf = observe::shared_conf(node).ok().flatten();
+    let conf = observe::shared_conf_if_mounted(node).ok().flatten();
     let listed = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
-    let members = node.read("/etc/pve/.members").ok().flatten().and_then(|text| Members::parse(&text).ok());
+    let members = tools::pmxcfs::members_if_mounted(node).ok().flatten();
     for name in args.nodes.iter_mut().flatten().chain(&mut args.absent) {
         *name = names::listed_as(name, &listed, members.as_ref());
     }

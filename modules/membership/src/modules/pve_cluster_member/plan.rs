@@ -36,6 +36,7 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         ));
     }
     if !decision.admit.is_empty() {
+        faults.extend(facts.ensure_known(&["ha"]).err().map(|error| error.to_string()));
         faults.extend(ha_fault(facts.ha.active, &standing));
     }
     if !faults.is_empty() {

@@ -54,7 +54,8 @@ fn go_on(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow:
         ..Entry::about(cluster, gone.clone())
     };
     let is_quorate = args.audit.close(node, entry, applied, &mut steps.warnings)?;
-    steps.warnings.extend(left_to_do(node, &plan, &gone)?);
+    // The members are given up, whether or not their guests can be listed.
+    steps.warnings.extend(left_to_do(node, &plan, &gone).unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(outcome(if is_quorate {
         format!("{members}, and quorum")
     } else {

@@ -27,6 +27,7 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
         ClusterState::Remnants | ClusterState::Member | ClusterState::NoQuorum => {}
     }
     let faults = [
+        unknown(facts),
         other_cluster(facts, args),
         armed(facts, args),
         guests(facts, args),
@@ -57,6 +58,14 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
 /// The operation that is reported is settled before the facts are gathered, so this is another one's record.
 fn is_only_unfinished(facts: &NodeFacts) -> bool {
     facts.remnants.iter().all(|trace| trace.id == "unfinished-operation")
+}
+
+/// The guards below would find no guests and no high availability.
+fn unknown(facts: &NodeFacts) -> Option<String> {
+    match facts.pmxcfs.mounted {
+        true => facts.ensure_known(&["guests", "ha"]).err().map(|error| error.to_string()),
+        false => Some(host::pmxcfs::Unavailable::NotMounted.to_string()),
+    }
 }
 
 fn other_cluster(facts: &NodeFacts, args: &Args) -> Option<String> {

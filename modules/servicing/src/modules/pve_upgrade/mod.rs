@@ -31,7 +31,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     checks::ensure_known(release, &accepted)?;
     names::is_root(node)?;
     // While pmxcfs is down in the middle of an upgrade, the node's own record says that it is the right one.
-    if let Some(conf) = observe::shared_conf(node).ok().flatten()
+    if let Some(conf) = observe::shared_conf_if_mounted(node).ok().flatten()
         && conf.cluster_name() != Some(&args.cluster_name)
     {
         settings::ensure_member(node, &args.cluster_name)?;

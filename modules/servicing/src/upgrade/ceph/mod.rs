@@ -139,7 +139,7 @@ impl Request {
         }
         Ok(match self.part {
             Part::Packages => installed(node)? < Some(self.to) || !packages::unfinished(node)?.is_empty(),
-            Part::Require => required(node)? < self.to || node.exists(CEPH_UPGRADE),
+            Part::Require => required(node)? < self.to || node.pmxcfs().exists(CEPH_UPGRADE)?,
             Part::Osd if Changed::load(node)?.waits_for.contains(&self.own) => true,
             _ => !self.outdated(node)?.is_empty(),
         })
@@ -402,7 +402,7 @@ fn require(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
 
 impl Changed {
     fn load(node: &Node) -> anyhow::Result<Self> {
-        let Some(text) = node.read(CEPH_UPGRADE)? else { return Ok(Self::default()) };
+        let Some(text) = node.pmxcfs().read(CEPH_UPGRADE)? else { return Ok(Self::default()) };
         serde_json::from_str(&text).with_context(|| format!("{CEPH_UPGRADE:?} is damaged"))
     }
 

@@ -1,0 +1,46 @@
+//! Reads the status files of pmxcfs, `.members` and `.vmlist`. What is unknown is an error, never "no members" or "no guests".
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use formats::corosync_conf::SHARED_CONF;
+use formats::facts::Guest;
+use formats::pmxcfs::{Members, guests_by_node};
+use host::deadline::Expired;
+use host::pmxcfs::{MEMBERS, Unavailable};
+use host::{Deadline, Node, Progress};
+
+const VMLIST: &str = "/etc/pve/.vmlist";
+/// pmxcfs connects to a running corosync right after it has mounted /etc/pve.
+const CONNECTING: Duration = Duration::from_secs(2);
+
+/// `.members` at this moment; `None` while /etc/pve is not mounted. For diagnoses, and for waits for quorum.
+pub fn members_if_mounted(node: &Node) -> anyhow::Result<Option<Members>> {
+    node.read(MEMBERS)?.map(|text| Members::parse(&text)).transpose()
+}
+
+/// `.members`. Until pmxcfs has connected to corosync, that of a member reads like that of a standalone node (pve-cluster
+/// `src/pmxcfs/status.c`, `cfs_create_memberlist_msg`), which is an error here.
+pub fn members(node: &Node) -> anyhow::Result<Members> {
+    let read = || {
+        let members = Members::parse(&node.pmxcfs().read(MEMBERS)?.context(Unavailable::NotMounted)?)?;
+        anyhow::Ok((members.cluster.is_some() || !node.pmxcfs().exists(SHARED_CONF)?).then_some(members))
+    };
+    if let Some(members) = read()? {
+        return Ok(members);
+    }
+    let waited = Deadline::after(node, CONNECTING).wait(node, "the members", CONNECTING / 10, || {
+        Ok(read()?.map_or(Progress::Pending(String::new()), Progress::Done))
+    });
+    waited.map_err(|error| if error.is::<Expired>() { Unavailable::NotConnected.into() } else { error })
+}
+
+/// All guests, by the directory in /etc/pve/nodes that holds their configuration; none on a host without Proxmox VE.
+pub fn guests(node: &Node) -> anyhow::Result<BTreeMap<String, Vec<Guest>>> {
+    let Some(text) = node.pmxcfs().read(VMLIST)? else {
+        ensure!(!node.is_pmxcfs_mounted(), "{VMLIST} is missing: run \"systemctl restart pve-cluster\"");
+        return Ok(BTreeMap::new());
+    };
+    guests_by_node(&text)
+}

@@ -1,0 +1,201 @@
+//! What can't be read from /etc/pve is never taken for "no guests", "no members" or "no high availability".
+
+use std::time::Duration;
+
+use fake::calling::{called, fields, invocation};
+use fake::forming::{assert_unchanged, conf_with_second, state};
+use fake::{Fake, golden};
+use host::{Deadline, Node, Output, Progress};
+use serde_json::{Map, Value, json};
+use servicing::outage::{Hold, member, shutdown};
+use servicing::{maintenance, modules::pve_start};
+
+const NOT_MOUNTED: &str = "/etc/pve is not mounted";
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// pve1 of two, on which VM 100 runs.
+fn with_guest() -> Fake {
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    fake.machine().put_guest(100, "qemu", "pve1", "");
+    fake
+}
+
+fn unmounted() -> Fake {
+    let fake = with_guest();
+    fake.machine().stop("pve-cluster.service");
+    fake
+}
+
+fn show_members(fake: &Fake, text: &str) {
+    fake.machine().members = Some(text.to_owned());
+    fake.write("/etc/pve/.members", text);
+}
+
+fn stop_guests(fake: &Fake) -> anyhow::Result<String> {
+    member::act(&fake.node(), &["guests", "60", "0"].map(str::to_owned))
+}
+
+fn failure<T>(result: anyhow::Result<T>) -> String {
+    result.err().map(|error| format!("{error:#}")).unwrap_or_default()
+}
+
+fn reset(fake: &Fake) -> Map<String, Value> {
+    use membership::modules::pve_cluster_reset::{MODULE, run};
+    fields(called(run, &fake.node(), &invocation(&MODULE, json!({"confirm": "oracle", "scope": "cluster"}))))
+}
+
+#[test]
+fn a_shutdown_records_the_guests_although_the_members_are_unknown() {
+    // The last is what pmxcfs shows until it has connected to corosync.
+    for members in ["", "{\n\"nodename\": \"pv", &golden::stdout("01-standalone/files/members")] {
+        let fake = with_guest();
+        show_members(&fake, members);
+        stop_guests(&fake).unwrap();
+        let hold = Hold::in_force(&fake.node()).unwrap();
+        assert_eq!(Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), [100], "{members:?}");
+        assert_eq!(Vec::from_iter(hold.members), ["pve1", "pve2"], "{members:?}");
+    }
+}
+
+#[test]
+fn a_shutdown_without_pmxcfs_does_not_record_that_no_guest_ran() {
+    let fake = unmounted();
+    assert!(failure(stop_guests(&fake)).contains(NOT_MOUNTED));
+    assert_eq!(Hold::load(&fake.node()).unwrap(), None);
+}
+
+#[test]
+fn a_shutdown_on_battery_reports_unknown_members_and_powers_this_node_off_in_time() {
+    let [empty, unconnected] = ["", &golden::stdout("01-standalone/files/members")].map(|members| {
+        let fake = with_guest();
+        show_members(&fake, members);
+        fake
+    });
+    for fake in [empty, unconnected, unmounted()] {
+        fake.on(|_, cmd| {
+            (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
+        });
+        let mut lines = Vec::new();
+        shutdown::on_battery(&fake.node(), Some("60"), |line| lines.push(line)).unwrap();
+        assert!(lines[..2].concat().contains("the other members are unknown"), "{lines:?}");
+        assert_eq!(lines.last().unwrap(), "power the nodes off: pve1");
+        assert!(fake.machine().clock < Duration::from_secs(15));
+    }
+}
+
+#[test]
+fn a_node_without_pmxcfs_is_not_empty_idle_or_started() {
+    let fake = unmounted();
+    let node = fake.node();
+    assert!(failure(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED));
+    assert!(
+        failure(maintenance::idle::wait_until_idle(&node, Deadline::after(&node, LIMIT)))
+            .contains(NOT_MOUNTED)
+    );
+    let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle"}));
+    assert!(fields(called(pve_start::run, &node, &call))["msg"].to_string().contains(NOT_MOUNTED));
+}
+
+#[test]
+fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
+    type Reader = fn(&Node) -> String;
+    let readers: &[(&str, Reader)] = &[
+        ("corosync.conf", |node| failure(observe::shared_conf(node))),
+        ("guests", |node| failure(observe::all_guests(node))),
+        ("a guest", |node| failure(tools::guests::config(node, "pve1", tools::guests::Kind::Qemu, 100))),
+        ("nodes", |node| failure(observe::nodes_ever(node))),
+        ("an address", |node| failure(tools::member_ssh::address(node, "pve2"))),
+        ("storages", |node| failure(observe::storage_list(node))),
+        ("mappings", |node| failure(observe::mappings(node))),
+        ("replication", |node| failure(observe::replicas::jobs(node))),
+        ("HA resources", |node| failure(ha::Config::read(node))),
+        ("HA manager", |node| failure(tools::lrm::Manager::read(node))),
+        ("watchdog", |node| failure(observe::gather::is_ha_active(node, "pve1"))),
+        ("Ceph", |node| failure(tools::ceph::risks(node))),
+        ("Ceph's daemons", |node| failure(tools::ceph::on(node, "pve2"))),
+        ("Ceph's facts", |node| failure(ceph::look::look(node, LIMIT))),
+        ("firewall", |node| failure(tools::pve_firewall::edit(node, str::to_owned))),
+        ("maintenance", |node| failure(maintenance::in_maintenance(node))),
+        ("its record", |node| failure(maintenance::Record::load(node, "pve1"))),
+        ("keys", |node| failure(membership::credential::authorized_keys::listed(node))),
+        ("settings", |node| failure(membership::belongings::settings(node))),
+        ("datacenter", |node| failure(datacenter::Config::read(node))),
+        ("users", |node| failure(datacenter::access::Config::read(node))),
+    ];
+    let fake = unmounted();
+    let wrong = readers.iter().filter(|(_, read)| !read(&fake.node()).contains(NOT_MOUNTED));
+    assert_eq!(Vec::from_iter(wrong.map(|(name, _)| *name)), [""; 0]);
+}
+
+#[test]
+fn a_wait_outlasts_a_long_restart_of_pmxcfs() {
+    let fake = unmounted();
+    let node = fake.node();
+    let guests = Deadline::after(&node, LIMIT).wait(&node, "guests", Duration::from_secs(1), || {
+        if node.monotonic() > LIMIT / 2 {
+            fake.machine().start("pve-cluster.service");
+        }
+        observe::guests(&node, "pve1").map(Progress::Done)
+    });
+    assert_eq!(guests.unwrap(), [100]);
+}
+
+#[test]
+fn a_reset_is_refused_while_guests_or_high_availability_are_unknown() {
+    let with = |path: &str| {
+        let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+        fake.write(path, "{\"state\": \"act");
+        fake
+    };
+    let remnant = Fake::standalone("pve1", "10.88.0.11");
+    remnant.write("/etc/corosync/authkey", "key");
+    remnant.machine().stop("pve-cluster.service");
+    let lrm = "/etc/pve/nodes/pve1/lrm_status";
+    for (fake, cause) in [(unmounted(), NOT_MOUNTED), (remnant, NOT_MOUNTED), (with(lrm), lrm)] {
+        let before = state(&fake);
+        let result = reset(&fake);
+        assert!(result["msg"].to_string().contains(cause), "{result:?}");
+        assert_unchanged(&fake, &before);
+    }
+}
+
+#[test]
+fn a_node_whose_guests_are_unknown_may_not_join() {
+    let fake = Fake::standalone("pve2", "10.88.0.12");
+    fake.write("/etc/pve/.vmlist", "");
+    let facts = observe::gather::gather(&fake.node(), LIMIT);
+    assert!(membership::join::check::node_faults(&facts, &[], false).concat().contains("/etc/pve/.vmlist"));
+}
+
+#[test]
+fn an_empty_corosync_conf_is_not_a_cluster_without_nodes() {
+    let fake = with_guest();
+    fake.write("/etc/pve/corosync.conf", "");
+    assert!(failure(observe::shared_conf(&fake.node())).contains("/etc/corosync/corosync.conf"));
+}
+
+#[test]
+fn high_availability_is_not_left_armed_because_pmxcfs_is_down() {
+    use ha::modules::pve_ha_disarm::{MODULE, run};
+    let call = invocation(&MODULE, json!({"cluster_name": "oracle"}));
+    assert!(fields(called(run, &unmounted().node(), &call))["msg"].to_string().contains(NOT_MOUNTED));
+}
+
+#[test]
+fn a_node_without_pmxcfs_is_diagnosed_without_a_wait_or_further_findings() {
+    let fake = unmounted();
+    let expected = health::validate::Expected { cluster_name: "oracle".to_owned(), ..Default::default() };
+    let mut look = health::validate::look(&fake.node(), &expected, LIMIT);
+    health::validate::add_backups(&fake.node(), &expected, &mut look);
+    health::validate::add_replication(&fake.node(), &expected, &mut look);
+    assert!(!look.is_good() && look.facts.unknown.is_empty() && look.facts.problems.is_empty());
+    assert!(fake.machine().clock < Duration::from_secs(5), "{:#?}", look.checks);
+}
+
+#[test]
+fn a_host_without_proxmox_ve_has_no_cluster_and_no_guests() {
+    let fake = unmounted();
+    std::fs::remove_dir_all(fake.path("/etc/pve")).unwrap();
+    assert!(observe::shared_conf(&fake.node()).unwrap().is_none());
+    assert!(observe::all_guests(&fake.node()).unwrap().is_empty());
+}
