@@ -23,9 +23,7 @@ pub enum Unavailable {
     )]
     NotMounted,
     /// It runs on a member, and has not got the node list from corosync.
-    #[error(
-        "pmxcfs is not connected to corosync: see \"systemctl status corosync\", or run sddc.pve.recover"
-    )]
+    #[error("pmxcfs is not connected to corosync: see \"journalctl -u corosync\", or run sddc.pve.recover")]
     NotConnected,
 }
 
