@@ -414,8 +414,13 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     stage::for_tests(project)?;
     venv::ensure(project)?;
     let logs = project.target().join("acceptance");
-    let play =
-        |scenario: &Scenario| Scene::open(project, scenario.name).and_then(|scene| (scenario.run)(&scene));
+    let play = |scenario: &Scenario| {
+        let scene = Scene::open(project, scenario.name)?;
+        let outcome = (scenario.run)(&scene);
+        // Whatever uses the lab next expects delays. Nodes that are off can't be told, which is no failure of the scenario.
+        let _ = scene.lab.delays(true);
+        outcome
+    };
     if let [scenario] = chosen[..] {
         return match play(scenario) {
             Err(error) if !error.is::<Unable>() => {

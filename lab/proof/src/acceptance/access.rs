@@ -23,6 +23,7 @@ const CLUSTER: &str = "sddc-cluster";
 /// Keys that only the joiner authorises let in before, during and after a join that succeeds and one that fails,
 /// and let in nowhere else.
 pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let (member, joiner) = (nodes[0], nodes[1]);
     let key = scene.dir().join("joiner-only");
@@ -74,6 +75,7 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
 
 /// The controller dies in the middle of a join: the join goes on, and the next run attaches to it.
 pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
     scene.lab.slow(joiner, Some("3"))?;
@@ -107,6 +109,7 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
 /// The join's own process is asked to end, and undoes; and it is killed: the next run finishes or undoes. It ends with a
 /// healthy cluster.
 pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
     let strike = |label: &str, line: &str| -> Result<Run> {
@@ -136,6 +139,7 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
 /// The module itself is asked to end while its operation runs: it says so in one JSON object, the operation goes on,
 /// and the next run attaches to it.
 pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let node = scene.fresh(2)?[0];
     let look = serde_json::json!({});
     scene.task("keep-the-binary", node, "pve_cluster_info", &look, &[])?;

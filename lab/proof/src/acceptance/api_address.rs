@@ -26,7 +26,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 
 fn follows(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    scene.lab.delays(false)?;
     scene.lab.offer(&nodes, &["keepalived"])?;
     let address = LINKS[0].subnet().replace(".0/24", ".200");
     let play = |label: &str, address: &str| {

@@ -107,7 +107,7 @@ pub(super) fn begin_with<'a>(scene: &Scene<'a>, count: u8, disks: u8) -> Result<
     scene.lab.down(false)?;
     let scene = scene.with_disks(disks)?;
     let nodes = scene.fresh(count)?;
-    scene.site("form", &[])?;
+    scene.form(&nodes)?;
     Ok((scene, nodes))
 }
 

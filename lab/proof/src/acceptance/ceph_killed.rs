@@ -30,6 +30,7 @@ fn fails_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
 }
 
 fn at_each_step(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let (scene, nodes) = begin(scene, 3)?;
     let (first, mut variables) = (nodes[0], wanted(&nodes));
     for step in BEFORE {

@@ -52,6 +52,7 @@ fn with(mut variables: Value, more: &Value) -> String {
 }
 
 fn leaves(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let (scene, nodes) = begin(scene, 4)?;
     scene.play("ceph.yml", "ceph").args(["-e", &wanted(&nodes)]).succeed()?;
     let written = objects(&scene, nodes[0], "write")?;

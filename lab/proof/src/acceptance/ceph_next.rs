@@ -13,7 +13,7 @@ use super::major::{killed_in_ceph, says};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
 use super::play::Run;
 use super::qdevice::inventory;
-use super::scene::{Scene, same};
+use super::scene::{AT_ONCE, Scene, same};
 use super::update::publish;
 use crate::lab::Node;
 
@@ -112,7 +112,6 @@ fn upgrade(scene: &Scene<'_>, label: &str, more: &[&str]) -> Result<Run> {
 fn upgraded(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = begin_with(scene, 3, 1)?;
     let (first, client) = (nodes[0], nodes[2]);
-    scene.lab.delays(false)?;
     scene
         .play("ceph.yml", "ceph")
         .args(["-e", "pve_ceph_filesystem=files", "-e", &wanted(&nodes)])
@@ -202,7 +201,6 @@ fn every_day(scene: &Scene<'_>) -> Result<()> {
     let scene = scene.with_disks(2)?;
     let all = scene.fresh(4)?;
     let (nodes, host) = (&all[..3], all[3]);
-    scene.lab.delays(false)?;
     scene.lab.offer(nodes, &NODE_PACKAGES)?;
     scene.lab.offer(&[host], &HOST_PACKAGES)?;
     stock(&scene, nodes[0])?;
@@ -212,7 +210,7 @@ fn every_day(scene: &Scene<'_>) -> Result<()> {
         let play = scene.play(&format!("{name}.yml"), label).inventory(site.clone());
         play.args(["-e", &variables.to_string()]).succeed()
     };
-    play("site", "form", json!({}))?;
+    scene.play("site.yml", "form").inventory(site.clone()).args(AT_ONCE).succeed()?;
     let ceph = |label: &str, count: usize| {
         let disks = |node: &Node| (node.name(), json!([disk(*node, 1), disk(*node, 2)]));
         let osds: Value = nodes[..count].iter().map(disks).collect();

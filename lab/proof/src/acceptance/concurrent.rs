@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::rivals::{Rival, at_once, inventory, one_cluster, settles};
-use super::scene::{Scene, same};
+use super::scene::{AT_ONCE, Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{OFTEN, proven, start};
 
@@ -35,6 +35,7 @@ const OFFSETS: [f64; 2] = [0.0, 5.0];
 
 /// site.yml twice over fresh nodes.
 fn sites(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     for offset in OFFSETS {
         let nodes = scene.fresh(3)?;
         start(&scene.lab, &nodes, OFTEN)?;
@@ -54,6 +55,7 @@ fn sites(scene: &Scene<'_>) -> Result<()> {
 
 /// Two inventories, each with the other half of the nodes first: two who would create the cluster.
 fn creators(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     for offset in OFFSETS {
         let nodes = scene.fresh(4)?;
         let turned: Vec<Node> = nodes[2..].iter().chain(&nodes[..2]).copied().collect();
@@ -74,6 +76,7 @@ fn creators(scene: &Scene<'_>) -> Result<()> {
 
 /// The same creation and the same join twice; a node joins while another one is removed; all are reset while one joins.
 fn changes(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     created_twice(scene)?;
     joined_twice(scene)?;
     joined_and_removed(scene)?;
@@ -120,7 +123,7 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
     for (join, removal) in [(0.0, 3.0), (4.0, 0.0)] {
         let nodes = scene.fresh(4)?;
         let three = inventory(scene, "three", &nodes[..3])?;
-        let formed = scene.play("site.yml", "form").inventory(three);
+        let formed = scene.play("site.yml", "form").inventory(three).args(AT_ONCE);
         formed.succeed()?;
         start(&scene.lab, &nodes, OFTEN)?;
         let label = format!("{join}-{removal}");
@@ -144,7 +147,7 @@ fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
     for (join, reset) in [(0.0, 4.0), (2.0, 0.0)] {
         let nodes = scene.fresh(4)?;
         let three = inventory(scene, "three", &nodes[..3])?;
-        scene.play("site.yml", "form").inventory(three).succeed()?;
+        scene.play("site.yml", "form").inventory(three).args(AT_ONCE).succeed()?;
         let label = format!("{join}-{reset}");
         let (first, second) = (format!("join-{label}"), format!("reset-{label}"));
         at_once(

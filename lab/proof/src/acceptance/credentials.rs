@@ -98,6 +98,7 @@ pub fn token(scene: &Scene<'_>) -> Result<()> {
 
 /// What must be refused of a token is, and its key serves for nothing but its one question.
 pub fn token_attacks(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let (member, other, joiner) = (nodes[0], nodes[1], nodes[2]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(member) });

@@ -28,7 +28,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     what: "the example with community.proxmox works by a token that is rotated and revoked; mail arrives; missing backups are named",
     run: |scene| {
         let nodes = scene.fresh(2)?;
-        scene.lab.delays(false)?;
         scene.sh(nodes[0], CT)?;
         let home = scene.dir().join("home");
         example(scene, &home)?;

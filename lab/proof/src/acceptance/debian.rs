@@ -46,7 +46,6 @@ fn rented(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_debian()?;
     let all = scene.fresh(4)?;
     let (nodes, hoster) = (&all[..3], all[3]);
-    scene.lab.delays(false)?;
     as_hosters_leave_them(scene, nodes, hoster)?;
     let variables = json!({
         "pve_mirror": MIRROR,

@@ -20,7 +20,6 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     let scene = scene.with_disks(1)?;
     let all = scene.fresh(4)?;
     let (nodes, host) = (&all[..3], all[3]);
-    scene.lab.delays(false)?;
     scene.sh(nodes[0], ha::STORAGE)?;
     scene.sh(nodes[0], ha::CT)?;
     nodes.iter().try_for_each(|node| scene.sh(*node, ha::MAIL).map(drop))?;

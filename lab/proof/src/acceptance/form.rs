@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::scene::{Scene, same};
+use super::scene::{AT_ONCE, Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, second_opinion};
 
@@ -12,6 +12,7 @@ const MOST_TASKS: usize = 23;
 
 /// Fresh nodes become one cluster; the second run changes nothing, and check mode finds nothing to do.
 pub fn fresh(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     // As with Ansible's defaults, which print the tasks that are skipped too.
     let first = scene.play("site.yml", "first").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "true").succeed()?;
@@ -65,6 +66,7 @@ pub fn check_mode(scene: &Scene<'_>) -> Result<()> {
 
 /// A node that is added to the inventory joins; nobody else changes, and quorum is never lost.
 pub fn fourth(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let members = scene.formed(3)?;
     let version = scene.config_version(members[0])?;
     scene.lab.up(4)?;
@@ -125,7 +127,7 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
     ensure!(scene.sh(nodes[2], second_opinion::OF_A_CLUSTER)?.is_empty(), "pve3 has something of a cluster");
     let again = play("limit-again", &limited)?;
     same("changes of the second limited reset", &Vec::<String>::new(), &again.changed)?;
-    scene.site("joins-again", &[])?;
+    scene.site("joins-again", &AT_ONCE)?;
     scene.healthy(&nodes)?;
     let before = scene.untouched(&nodes)?;
 
@@ -186,8 +188,7 @@ pub fn never_two(scene: &Scene<'_>) -> Result<()> {
     scene.lab.start(nodes[2])?;
 
     // The cluster is there, one member is down, a fourth wants in: no second cluster, no admission.
-    scene.site("form", &[])?;
-    scene.healthy(&nodes)?;
+    scene.form(&nodes)?;
     scene.lab.up(4)?;
     scene.lab.kill(nodes[2])?;
     await_members(scene, nodes[0], 2)?;

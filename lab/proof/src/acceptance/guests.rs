@@ -21,9 +21,7 @@ const FAILING: &str =
 
 /// One cluster through all of it.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    scene.site("form", &[])?;
-    scene.lab.delays(false)?;
+    let nodes = scene.formed(3)?;
     scene.sh(nodes[0], &format!("printf %s '{STORAGES}' >/etc/pve/storage.cfg"))?;
     snippets(scene, &nodes)?;
     replication(scene, nodes[0])?;

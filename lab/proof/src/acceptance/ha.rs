@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::commands::typed;
-use super::scene::{Scene, refused, same};
+use super::scene::{AT_ONCE, Scene, refused, same};
 use crate::lab::Node;
 
 /// A storage of each node's own, and one that all of them have.
@@ -89,7 +89,6 @@ fn awaited(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
 
 fn sample(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    scene.lab.delays(false)?;
     for line in [STORAGE, VM, CT, LOCAL] {
         scene.sh(nodes[0], line)?;
     }
@@ -104,9 +103,7 @@ fn sample(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn set_up(scene: &Scene<'_>) -> Result<()> {
-    let two = scene.fresh(2)?;
-    scene.site("form", &[])?;
-    scene.lab.delays(false)?;
+    let two = scene.formed(2)?;
     for line in [STORAGE, VM, CT, LOCAL] {
         scene.sh(two[0], line)?;
     }
@@ -121,8 +118,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
 
     let nodes = Node::first(3);
     scene.lab.add(&nodes[2..])?;
-    scene.site("third", &[])?;
-    scene.lab.delays(false)?;
+    scene.site("third", &AT_ONCE)?;
     scene.sh(nodes[2], MAIL)?;
     scene.healthy(&nodes)?;
     for fault in &FAULTS {

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::Scenario;
 use super::killed::{KEEP, Victim, cut_off, renew};
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{AT_ONCE, Scene, same};
 use crate::lab::Node;
 use crate::stop_at_step;
 
@@ -51,8 +51,7 @@ type Begin<'p> = &'p (dyn Fn(&str) -> Result<Run> + Sync);
 /// A cluster of one node, whose guest is under high availability.
 fn single(scene: &Scene<'_>) -> Result<Node> {
     let node = scene.fresh(1)?[0];
-    scene.site("form", &[])?;
-    scene.lab.delays(false)?;
+    scene.site("form", &AT_ONCE)?;
     scene.sh(node, GUEST)?;
     armed(scene, node)?;
     Ok(node)

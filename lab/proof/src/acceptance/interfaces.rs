@@ -22,7 +22,6 @@ pub(super) const STATE: &str = "ip -brief address show scope global | awk 'NF > 
 fn on_members(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let nodes = scene.formed(2)?;
-    scene.lab.delays(false)?;
     // As at a boot: ifupdown2 removes only what it has set up.
     nodes.iter().try_for_each(|node| {
         scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a").map(drop)

@@ -124,8 +124,6 @@ fn auto_without_member(scene: &Scene<'_>) -> Result<()> {
 /// One member, and a node that never was one.
 fn create(scene: &Scene<'_>) -> Result<Vec<Node>> {
     let nodes = scene.fresh(2)?;
-    // What is to be seen are the steps, not how long each takes.
-    scene.lab.delays(false)?;
     // Once, rather than at each step.
     let prepare =
         json!([{ "hosts": "proxmox_nodes", "gather_facts": false, "roles": ["sddc.pve.node_prepare"] }]);

@@ -16,6 +16,7 @@ const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve
 
 /// Four become three.
 pub fn remove(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(4)?;
     let (first, gone, staying) = (nodes[0], nodes[3], &nodes[..3]);
     scene.sh(first, &format!("mkdir -p /etc/pve/ha; printf '{RULES}' >/etc/pve/ha/rules.cfg"))?;
@@ -53,6 +54,7 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
 
 /// A node leaves and joins again, same name and addresses, while the others stay quorate.
 pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     let (first, leaver) = (nodes[0], nodes[2]);
     let before = scene.untouched(&nodes)?;

@@ -21,8 +21,8 @@ struct Written<'s, 'a> {
 
 /// Under high availability.
 pub fn change(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    scene.site("form", &["-e", "pve_validate_stable_for=0"])?;
+    let scene = &scene.with_delays()?;
+    let nodes = scene.formed(3)?;
     scene.sh(nodes[0], &format!("{STORAGE}; {CT}"))?;
     nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
     scene.sh(nodes[0], "ha-manager add ct:101 && ha-manager rules add node-affinity near --resources ct:101 --nodes pve1:2,pve2")?;
@@ -72,11 +72,13 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
     let trail = scene
         .sh(cluster.nodes[0], "grep -c '\"disarm_high_availability\"' /var/log/pve-cluster-audit.jsonl")?;
     same("times that high availability was disarmed", &"3", &trail.trim())?;
-    scene.until(cluster.nodes[0], "ha-manager status | grep -q 'fencing armed'")
+    scene.until(cluster.nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
+    scene.lab.down(false)
 }
 
 /// A node drops what comes for a new link.
 pub fn undone(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let cluster = Written::of(scene, scene.formed(3)?)?;
     let (nodes, ring) = (&cluster.nodes, cluster.rings()?);
     let renumbered = [("pve_link1=", "pve_link2=")];

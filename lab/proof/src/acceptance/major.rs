@@ -31,7 +31,6 @@ const SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
 /// A cluster of 8.4 with guests and objects, and the hash of the objects.
 fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> {
     let (scene, nodes) = begin_with(scene, 3, 1)?;
-    scene.lab.delays(false)?;
     guests(&scene, &nodes)?;
     scene
         .play("ceph.yml", "ceph")

@@ -11,7 +11,7 @@ use super::Scenario;
 use super::commands::NODE_PACKAGES;
 use super::commands::typed;
 use super::qdevice::inventory;
-use super::scene::{Scene, Untouched, refused, same};
+use super::scene::{AT_ONCE, Scene, Untouched, refused, same};
 use crate::lab::Node;
 use crate::wait;
 
@@ -144,7 +144,7 @@ impl<'s, 'a> Watched<'s, 'a> {
             own[0]
         );
         std::fs::write(&inventory, other + &variables)?;
-        scene.play("site.yml", "form").inventory(inventory.clone()).succeed()?;
+        scene.play("site.yml", "form").inventory(inventory.clone()).args(AT_ONCE).succeed()?;
         scene.lab.offer(&nodes, &NODE_PACKAGES)?;
         scene.lab.offer(&[host], &[HOST_PACKAGES, TYPED_PACKAGES].concat())?;
         scene.lab.write(host, "/root/receiver.py", RECEIVER)?;

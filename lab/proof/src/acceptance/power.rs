@@ -12,6 +12,7 @@ const STEP: (usize, &str) = (6, "start corosync");
 
 /// Strikes the second joiner of a site.
 pub fn lost(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[2];
     let ahead = stop_at_step::ahead(joiner, "join", STEP.0)?;

@@ -26,6 +26,7 @@ type Plays<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
 
 /// One cluster through all of it.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(4)?;
     let (pair, host) = (&nodes[..2], nodes[2]);
     let two = inventory(scene, "two", "qnetd", pair, host)?;
@@ -92,6 +93,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
 
 /// The first two never lose quorum.
 pub fn grows(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(5)?;
     let (pair, host) = (&nodes[..2], nodes[4]);
     let play = |playbook: &str, label: &str, count: usize, args: &[&str]| -> Result<Run> {

@@ -18,6 +18,7 @@ const RAISE: &str = "sed 's/config_version: \\([0-9]*\\)/config_version: 9\\1/' 
 
 /// One stuck state after the other.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     let healthy = diagnose(scene, "healthy", &nodes)?;
     ensure!(

@@ -14,8 +14,9 @@ const ESCAPED: &str = "&lt;script&gt;document.title=1&lt;/script&gt;";
 
 /// Before there is a cluster, healthy, with hostile texts, with one node off, without quorum.
 pub fn of_every_state(scene: &Scene<'_>) -> Result<()> {
-    fresh(scene)?;
-    let nodes = scene.formed(3)?;
+    let nodes = scene.fresh(3)?;
+    standalone(scene, &nodes)?;
+    scene.form(&nodes)?;
     let before = scene.untouched(&nodes)?;
     let healthy = write(scene, "healthy", &[])?;
     scene.still_but(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
@@ -46,16 +47,15 @@ pub fn of_every_state(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Nodes that are no members yet report no link; measured, they do, and no responder stays.
-fn fresh(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    let before = scene.untouched(&nodes)?;
+fn standalone(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let before = scene.untouched(nodes)?;
     let plain = write(scene, "fresh", &[])?;
     says(&plain, &["No node reports a link to another one"])?;
     let probed = write(scene, "fresh-probed", &["-e", "pve_report_probe=true"])?;
     says(&probed, &["measured by <code>pve_link_probe</code>", "% lost, MTU 1500"])?;
     same("measured paths", &12, &probed.matches("lost, MTU 1500</small>").count())?;
     scene.still_but(&before, &["/root/.ansible"])?;
-    for node in &nodes {
+    for node in nodes {
         let sockets = scene.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
         ensure!(sockets.is_empty(), "{node} still listens: {sockets}");
     }

@@ -16,6 +16,8 @@ use xtask::project::Project;
 
 /// root's password on every node of the lab.
 pub const PASSWORD: &str = "Secret123!";
+/// Arguments that skip the link probe and the wait for a stable cluster, for plays whose subject is neither.
+pub const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
 /// Links of the lab.
 const LINKS: u8 = 2;
 /// Seconds above the product's own short waits, as for a lock, and below a task's `timeout` of a minute or more.
@@ -29,6 +31,7 @@ pub struct Scene<'a> {
     pub lab: Lab<'a>,
     name: &'static str,
     container: Option<Container>,
+    has_delays: bool,
 }
 
 /// The state of nodes that a refused operation must leave as it was.
@@ -42,7 +45,8 @@ pub struct Untouched {
 impl<'a> Scene<'a> {
     /// A scenario and where it keeps its logs.
     pub fn open(project: &'a Project, name: &'static str) -> Result<Scene<'a>> {
-        let scene = Scene { project, lab: crate::lab::open(project)?, name, container: None };
+        let scene =
+            Scene { project, lab: crate::lab::open(project)?, name, container: None, has_delays: false };
         let dir = scene.dir();
         if dir.exists() {
             fs::remove_dir_all(&dir).with_context(|| format!("can't empty {}", dir.display()))?;
@@ -51,24 +55,35 @@ impl<'a> Scene<'a> {
         Ok(scene)
     }
 
+    fn copy(&self) -> Result<Scene<'a>> {
+        let mut lab = crate::lab::open(self.project)?;
+        (lab.disks, lab.is_debian) = (self.lab.disks, self.lab.is_debian);
+        Ok(Scene { lab, container: self.container.clone(), ..*self })
+    }
+
     /// The same scenario, run by a container.
     pub fn by(&self, container: Container) -> Result<Scene<'a>> {
-        let lab = crate::lab::open(self.project)?;
-        Ok(Scene { project: self.project, lab, name: self.name, container: Some(container) })
+        Ok(Scene { container: Some(container), ..self.copy()? })
     }
 
     /// The same scenario, whose nodes have disks and Ceph's packages from now on.
     pub fn with_disks(&self, count: u8) -> Result<Scene<'a>> {
-        let mut lab = crate::lab::open(self.project)?;
-        lab.disks = Some(count);
-        Ok(Scene { project: self.project, lab, name: self.name, container: None })
+        let mut scene = self.copy()?;
+        scene.lab.disks = Some(count);
+        Ok(scene)
     }
 
     /// The same scenario, whose nodes have plain Debian from now on.
     pub fn with_debian(&self) -> Result<Scene<'a>> {
-        let mut lab = crate::lab::open(self.project)?;
-        lab.is_debian = true;
-        Ok(Scene { project: self.project, lab, name: self.name, container: None })
+        let mut scene = self.copy()?;
+        scene.lab.is_debian = true;
+        Ok(scene)
+    }
+
+    /// The same scenario, in which `fresh` and `formed` leave the emulator's delays on; by default they switch them off.
+    /// For scenarios that need a realistic time window: races, kills in the middle of a step, and sampling of quorum.
+    pub fn with_delays(&self) -> Result<Scene<'a>> {
+        Ok(Scene { has_delays: true, ..self.copy()? })
     }
 
     /// Where logs and generated files of this scenario go.
@@ -89,6 +104,7 @@ impl<'a> Scene<'a> {
             self.lab.reset(&old)?;
         }
         self.lab.up(count)?;
+        self.lab.delays(self.has_delays)?;
         Ok(nodes)
     }
 
@@ -99,12 +115,20 @@ impl<'a> Scene<'a> {
             && second_opinion::look(&self.lab, &nodes)
                 .is_ok_and(|views| second_opinion::faults(&views, LINKS).is_empty())
         {
+            self.lab.delays(self.has_delays)?;
             return Ok(nodes);
         }
         self.fresh(count)?;
-        self.site("form", &[])?;
-        self.healthy(&nodes)?;
+        self.form(&nodes)?;
         Ok(nodes)
+    }
+
+    /// Makes all nodes of the lab one cluster as quickly as site.yml can, for scenarios whose subject comes afterwards.
+    pub fn form(&self, nodes: &[Node]) -> Result<()> {
+        self.lab.delays(false)?;
+        self.site("form", &AT_ONCE)?;
+        self.lab.delays(self.has_delays)?;
+        self.healthy(nodes)
     }
 
     /// A play of a playbook of the project.

@@ -39,6 +39,7 @@ const READ_ONLY: &str =
 
 /// Clusters of one that went wrong when they were made, or when their second node came.
 pub fn creations(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     nowhere(scene, &nodes)?;
     waits(scene, &nodes)?;
@@ -47,6 +48,7 @@ pub fn creations(scene: &Scene<'_>) -> Result<()> {
 
 /// Clusters of several.
 pub fn members(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     scene.lab.up(4)?;
     let all = Node::first(4);

@@ -70,6 +70,7 @@ fn unchanged(run: &Run) -> Result<()> {
 }
 
 fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(9)?;
     let role = scene.dir().join("roles/mine");
     let library =
@@ -93,6 +94,7 @@ fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn every_method(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let mixed = json!({ "method": "api", "methods": { "pve2": "token", "pve4": "ssh", "pve5": "ticket" } });
     let alone =
         ["brokered", "ticket", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
@@ -105,6 +107,7 @@ fn every_method(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn tokens(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let members = scene.fresh(3)?;
     let before = scene.untouched(&members)?;
     play(scene, WITH_TOKENS, "check").args(["--check"]).succeed()?;
@@ -140,6 +143,7 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
 
 /// pve3 gets a corosync.conf that is older than the cluster's, as beside somebody's `pvecm add`.
 fn exited(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     for method in ["api", "expect", "token", "ssh"] {
         let nodes = Node::first(3);
         let run = |label: &str, limit: &str| {

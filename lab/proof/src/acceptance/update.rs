@@ -40,11 +40,10 @@ struct View {
 
 /// One cluster through all of it.
 pub fn rolling(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    scene.site("form", &[])?;
-    scene.lab.delays(false)?;
+    let nodes = scene.formed(3)?;
     without_guests(scene, &nodes)?;
-    with_guests(scene, &nodes)
+    with_guests(scene, &nodes)?;
+    scene.lab.down(false)
 }
 
 pub(super) fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
@@ -162,9 +161,7 @@ pub(super) fn undisturbed<T: Send>(
 
 /// A guest that can't move stops it, and everything is as it was.
 pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    scene.site("form", &[])?;
-    scene.lab.delays(false)?;
+    let nodes = scene.formed(3)?;
     guests(scene, &nodes)?;
     let device = "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/102.conf; qm start 102";
     scene.sh(nodes[2], device)?;
@@ -183,7 +180,12 @@ pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
     let run = play("back", &["-e", "pve_maintenance_state=absent"])?;
     ensure!(run.is_success, "{}", run.messages());
     scene.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;
-    same("what is kept of it", &String::new(), &scene.sh(nodes[0], "ls /etc/pve/priv/sddc-pve/maintenance")?)
+    same(
+        "what is kept of it",
+        &String::new(),
+        &scene.sh(nodes[0], "ls /etc/pve/priv/sddc-pve/maintenance")?,
+    )?;
+    scene.lab.down(false)
 }
 
 /// Looks every second from outside who is quorate and whether the guests run, while something is done.

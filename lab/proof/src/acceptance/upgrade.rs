@@ -62,7 +62,6 @@ struct User {
 fn play(scene: &Scene<'_>, release: &str, users: &[User], is_upgraded: bool) -> Result<()> {
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(4)?;
-    scene.lab.delays(false)?;
     home.succeed("form", "hosts.ini", "sddc.pve.site", &[])?;
     scene.healthy(&nodes[..2])?;
     if is_upgraded {

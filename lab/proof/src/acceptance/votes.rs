@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 use super::form::await_members;
 use super::qdevice::inventory;
-use super::scene::{Scene, refused, same};
+use super::scene::{AT_ONCE, Scene, refused, same};
 use crate::lab::Node;
 use crate::quorum_watch::{OFTEN, proven, start};
 use crate::wait;
@@ -18,6 +18,7 @@ const ALONE: &str = "s/^  provider: .*/&\\n  two_node: 1\\n  wait_for_all: 0/";
 
 /// A cluster of two with `two_node: 1` gets a device and loses it again, then a third node.
 pub fn two_node(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let pair = &nodes[..2];
     let two = inventory(scene, "two", "qnetd", pair, nodes[2])?;
@@ -25,7 +26,7 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
     let play = |playbook: &str, label: &str, inventory: &PathBuf, args: &[&str]| {
         scene.play(playbook, label).inventory(inventory.clone()).args(args.iter().copied())
     };
-    play("site.yml", "form", &two, &[]).succeed()?;
+    play("site.yml", "form", &two, &AT_ONCE).succeed()?;
     scene.healthy(pair)?;
     by_hand(scene, pair, ALONE)?;
     same("quorum of two_node", &"1".to_owned(), &quorum(scene, nodes[0])?)?;
@@ -92,6 +93,7 @@ fn each_cut(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// A fifth node joins while the fourth is off; site.yml brings that one back, and recover.yml does the next time.
 pub fn absent(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(4)?;
     let off = nodes[3];
     scene.lab.kill(off)?;

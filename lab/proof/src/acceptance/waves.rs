@@ -9,6 +9,7 @@ use crate::quorum_watch::{OFTEN, proven, start};
 
 /// Nine nodes join in three runs: two, then a wave of two that fails as a whole; the two again; four more in one wave.
 pub fn nine(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(5)?;
     let (members, joiners) = (&nodes[..3], &nodes[3..]);
     for node in joiners {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::form::await_members;
 use super::play::{Play, Run};
-use super::scene::{Scene, refused, same};
+use super::scene::{AT_ONCE, Scene, refused, same};
 use super::{Scenario, ceph, ha, qdevice};
 use crate::lab::{LINKS, Lab, Node};
 use crate::{stop_at_step, wait};
@@ -45,7 +45,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 ];
 
 pub(super) const PASSWORD: &str = "pve_archive_password=correct-horse-battery";
-const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
 const RUNNING: &str = "{ qm list; pct list; } | awk '/running/ { print $1 }' | sort | xargs";
 /// As a UPS's daemon types it.
 const ON_BATTERY: &str = "/usr/local/lib/sddc-pve/0.1.0/pve shutdown 300";
@@ -101,7 +100,7 @@ fn opened_by_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
 }
 
 fn restore(scene: &Scene<'_>) -> Result<()> {
-    scene.fresh(3)?;
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     scene.sh(nodes[0], ha::STORAGE)?;
     for (node, vmid, storage) in [(0, 100, "shared"), (1, 101, "local"), (2, 102, "shared")] {
@@ -170,6 +169,7 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn reinstate(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let (pair, lost) = (&nodes[..2], nodes[1]);
     let inventory = qdevice::inventory(scene, "two", "qnetd", pair, nodes[2])?;
@@ -214,6 +214,7 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let (scene, nodes) = ceph::begin_with(scene, 3, 1)?;
     let (lost, wanted) = (nodes[2], ceph::wanted(&nodes));
     scene.play("ceph.yml", "ceph").args(["-e", &wanted]).succeed()?;
@@ -267,7 +268,7 @@ pub(super) fn await_off(nodes: &[Node]) -> Result<()> {
 }
 
 fn cold_start(scene: &Scene<'_>) -> Result<()> {
-    scene.fresh(3)?;
+    let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     scene.sh(nodes[0], ha::STORAGE)?;
     for (node, vmid) in [(0, 100), (1, 101), (1, 102), (2, 103)] {

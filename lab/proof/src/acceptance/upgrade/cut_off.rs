@@ -59,6 +59,7 @@ const STRIKES: &[Strike] = &[
 
 /// Two members, and a third node that comes and goes.
 pub fn all(scene: &Scene<'_>, release: &str) -> Result<()> {
+    let scene = &scene.with_delays()?;
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(3)?;
     home.succeed("form", "hosts.ini", SITE, &[])?;

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::home::Home;
 use crate::acceptance::qdevice;
-use crate::acceptance::scene::{PASSWORD, Scene, same};
+use crate::acceptance::scene::{AT_ONCE, PASSWORD, Scene, same};
 
 const SITE: &str = "sddc.pve.site";
 const DEVICE: &str = "sddc.pve.qdevice";
@@ -54,6 +54,7 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
         let mut args: Vec<&str> = method.iter().flat_map(|arg| ["-e", arg]).collect();
         let password = format!("pve_join_password={PASSWORD}");
         args.extend(["-e", &password]);
+        args.extend(AT_ONCE);
         let joined = home.succeed(&format!("{number}-join"), "hosts-three.ini", SITE, &args);
         match joined.and_then(|_| scene.healthy(&nodes)).with_context(|| method.join(" ")) {
             Ok(()) => println!("  {release}, {}: joined", method.join(" ")),
