@@ -1,7 +1,7 @@
 ---
 # site.yml with one join method, on three fresh nodes: check mode that touches nothing, converge, idempotence, a whole
-# cluster, and nothing left of any credential. PVE_JOIN_METHOD names the method (`cargo xtask test --full molecule`
-# plays them all); what makes and unmakes nodes is the default scenario's.
+# cluster, and nothing left of any credential. PVE_JOIN_METHOD names the method (`token` unless it is set;
+# `cargo xtask test molecule-api` plays `api`); what makes and unmakes nodes is the default scenario's.
 prerun: false
 dependency:
   enabled: false

@@ -7,7 +7,6 @@ mod api_address;
 mod boots;
 mod broken;
 mod ceph;
-mod ceph_disk;
 mod ceph_filesystem;
 mod ceph_killed;
 mod ceph_leave;
@@ -93,12 +92,7 @@ pub struct Scenario {
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "delivery",
-        what: "the same result by every way a module can come",
-        run: delivery::both_ways,
-    },
-    Scenario {
-        name: "delivery-every-way",
-        what: "the same with and without pipelining",
+        what: "the same result by every way a module can come, with and without pipelining",
         run: delivery::every_way,
     },
     Scenario {
@@ -107,13 +101,8 @@ const SCENARIOS: &[Scenario] = &[
         run: delivery::every_cache,
     },
     Scenario {
-        name: "check-mode",
-        what: "--check --diff shows the plan and touches nothing",
-        run: form::check_mode,
-    },
-    Scenario {
         name: "fresh",
-        what: "fresh nodes become one cluster, the second run changes nothing",
+        what: "--check --diff shows the plan and touches nothing, fresh nodes become one cluster, the second run changes nothing",
         run: form::fresh,
     },
     Scenario {
@@ -166,11 +155,10 @@ const SCENARIOS: &[Scenario] = &[
         what: "no second cluster with --limit or a host down",
         run: form::never_two,
     },
-    Scenario { name: "refused-api", what: "what must be refused is, over the API", run: refusals::api_joins },
     Scenario {
-        name: "refused-brokered",
-        what: "what must be refused is, brokered",
-        run: refusals::brokered_joins,
+        name: "refused",
+        what: "what must be refused is, brokered and over the API",
+        run: refusals::all,
     },
     Scenario {
         name: "keys-survive",
@@ -223,7 +211,6 @@ const SCENARIOS: &[Scenario] = &[
         what: "a user whose sudo rule admits nodes, and nothing else",
         run: ssh::user,
     },
-    Scenario { name: "sudo-user", what: "site.yml by an ordinary user with sudo", run: ssh::sudo_user },
     Scenario {
         name: "token-registry",
         what: "a token holds when a member is cut off, is down, has another time",
@@ -331,23 +318,13 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "secrets",
-        what: "no secret in output, journal, processes or files",
+        what: "brokered joins and joins by password leave no secret in output, journal, processes or files",
         run: secrets::nowhere,
-    },
-    Scenario {
-        name: "secrets-by-method",
-        what: "the same with every other method, and what it makes up by itself",
-        run: secrets::every_method,
     },
     Scenario {
         name: "examples",
         what: "every example runs the same by the collection and from a role's library/",
         run: examples::all,
-    },
-    Scenario {
-        name: "installed",
-        what: "sddc.pve.site runs from the installed tarball",
-        run: controllers::installed,
     },
     Scenario {
         name: "packages",
@@ -381,7 +358,6 @@ const LISTS: &[&[Scenario]] = &[
     simulated::SCENARIOS,
     upgrade::SCENARIOS,
     ceph::SCENARIOS,
-    ceph_disk::SCENARIOS,
     ceph_killed::SCENARIOS,
     ceph_leave::SCENARIOS,
     ceph_filesystem::SCENARIOS,

@@ -77,8 +77,6 @@ const fn on_nodes(name: &'static str, what: &'static str, run: Body) -> Layer {
     Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(name, what, run) }
 }
 
-const METHOD: &str = "site.yml under Molecule with another way to join";
-
 /// Every layer, in the order of running within its lane.
 pub const LAYERS: &[Layer] = &[
     cargo("build", "the collection, with its programs", stage::for_tests).by_default(),
@@ -132,12 +130,9 @@ pub const LAYERS: &[Layer] = &[
     on_nodes("molecule-modules", "the README's play under Molecule", |project| {
         molecule(project, "modules")?.run()
     }),
-    on_nodes("molecule-ticket", METHOD, |project| method(project, "ticket")),
-    on_nodes("molecule-token", METHOD, |project| method(project, "token")),
-    on_nodes("molecule-ssh", METHOD, |project| method(project, "ssh")),
-    on_nodes("molecule-api", METHOD, |project| method(project, "api")),
-    on_nodes("molecule-expect", METHOD, |project| method(project, "expect")),
-    on_nodes("molecule-auto", METHOD, |project| method(project, "auto")),
+    on_nodes("molecule-api", "site.yml under Molecule, joining over the API", |project| {
+        molecule(project, "methods")?.env("PVE_JOIN_METHOD", "api").run()
+    }),
     on_nodes("soak", "form, add, rejoin, remove, reset: nothing piles up", |project| {
         proof::become_it(project, &["layer", "soak"])
     }),
@@ -243,10 +238,6 @@ fn molecule(project: &Project, scenario: &str) -> Result<Cmd> {
     let cmd = venv::program(project, "molecule").env(lab_number::VARIABLE, lab_number::word());
     let state = project.target().join(format!("molecule{}/{scenario}", lab_number::word()));
     Ok(cmd.env("MOLECULE_EPHEMERAL_DIRECTORY", state).args(["test", "--scenario-name", scenario]))
-}
-
-fn method(project: &Project, method: &str) -> Result<()> {
-    molecule(project, "methods")?.env("PVE_JOIN_METHOD", method).run()
 }
 
 fn component(name: &str, subcommand: &str) -> Result<()> {

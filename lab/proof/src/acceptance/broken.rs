@@ -2,7 +2,6 @@
 
 use super::{Scenario, ipv6, stuck, undone};
 
-/// All long: the covering selection has a failed join and a killed one of its own.
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "stuck-creations",
@@ -16,8 +15,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "undone",
-        what: "by each method, a join that fails leaves the joiner byte for byte as it was",
-        run: undone::every_method,
+        what: "a creation or a join that fails leaves the node byte for byte as it was",
+        run: undone::joins,
     },
     Scenario {
         name: "ipv6",

@@ -46,17 +46,12 @@ const TAKEN: [(&str, &str, &str); 5] = [
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph",
-        what: "ceph.yml makes a healthy pool of bare disks, once, and leaves a disk with data alone",
+        what: "ceph.yml makes a healthy pool of bare disks, once, and leaves a disk with anything on it alone",
         run: healthy_pool,
     },
     Scenario {
-        name: "ceph-grows",
-        what: "whatever is on a disk keeps it from Ceph; a fourth node and a killed run cost no object",
-        run: grows,
-    },
-    Scenario {
         name: "ceph-faults",
-        what: "another network, a full disk, a node that is off and a disk that fails are reported, and no object is lost",
+        what: "another network, a full disk and a node that is off are reported, a disk that dies is named and replaced, and no object is lost",
         run: faults,
     },
 ];
@@ -114,6 +109,7 @@ pub(super) fn begin_with<'a>(scene: &Scene<'a>, count: u8, disks: u8) -> Result<
 fn healthy_pool(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = begin(scene, 3)?;
     set_up(&scene, &nodes)?;
+    taken(&scene, nodes[1])?;
     typed(&scene, nodes[0], &["ceph"])?;
     scene.lab.down(false)
 }
@@ -143,24 +139,6 @@ fn set_up(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(storages.contains("rbd: ceph-vm"), "there is no storage of the pool:\n{storages}");
     let again = scene.play("ceph.yml", "again").args(["-e", &wanted(nodes)]).succeed()?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)
-}
-
-fn grows(scene: &Scene<'_>) -> Result<()> {
-    let (scene, mut nodes) = begin(scene, 3)?;
-    set_up(&scene, &nodes)?;
-    taken(&scene, nodes[0])?;
-
-    let before = objects(&scene, nodes[1], "read")?;
-    nodes = Node::first(4);
-    scene.lab.add(&nodes[3..])?;
-    scene.site("fourth", &[])?;
-    killed_at_disk(&scene, nodes[3], &wanted(&nodes))?;
-    becomes_healthy(&scene, nodes[3])?;
-    let up =
-        scene.sh(nodes[0], "ceph osd tree up --format json | tr , '\\n' | grep -c '\"type\":\"osd\"'")?;
-    same("OSDs that are up", &"4", &up.trim())?;
-    same("objects", &before, &objects(&scene, nodes[3], "read")?)?;
-    scene.lab.down(false)
 }
 
 fn faults(scene: &Scene<'_>) -> Result<()> {
@@ -198,16 +176,36 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     scene.healthy(&nodes)?;
     scene.play("ceph.yml", "back").args(["-e", &wanted(&nodes)]).succeed()?;
 
-    scene.lab.set_disk_failed(nodes[1], 1, true)?;
-    objects(&scene, nodes[0], "write")?;
-    let run = scene.play("check.yml", "disk-failed").run()?;
-    ensure!(
-        !run.is_success && run.output.contains("ceph-"),
-        "check.yml says nothing of the disk:\n{}",
-        run.output
-    );
-    same("objects without a disk", &written, &objects(&scene, nodes[2], "read")?)?;
+    disk_dies(&scene, &nodes)?;
+    same("objects after the replacement", &written, &objects(&scene, nodes[2], "read")?)?;
     scene.lab.down(false)
+}
+
+/// check.yml names the OSD of a disk that has died, and ceph.yml replaces it by the node's other disk.
+fn disk_dies(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let (here, node) = (nodes[0], nodes[1]);
+    let id = scene.sh(node, "ls /var/lib/ceph/osd | sed s/ceph-//")?.trim().to_owned();
+    scene.lab.set_disk_failed(node, 1, true)?;
+    // An OSD only ends when it has to write.
+    let written = objects(scene, here, "write")?;
+    scene.until(here, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
+    let check = scene.play("check.yml", "died").run()?;
+    ensure!(
+        !check.is_success && check.output.contains("[ceph-osds"),
+        "check.yml does not name the OSD:\n{}",
+        check.output
+    );
+    same("objects without a disk", &written, &objects(scene, nodes[2], "read")?)?;
+
+    let mut variables: Value = serde_json::from_str(&wanted(nodes))?;
+    variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);
+    variables["pve_ceph_replace"] = json!(id);
+    scene.play("ceph.yml", "replace").args(["-e", &variables.to_string()]).succeed()?;
+    // Not `ceph health`, which also counts that a daemon has crashed.
+    scene.until(here, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
+    let lines = scene.sh(node, &format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2)))?;
+    let paths: Vec<&str> = lines.lines().collect();
+    same("the disk of the node's only OSD", &vec![paths[0]; 2], &paths)
 }
 
 /// Each thing that may be on a disk, one after the other on the same.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::killed;
 use super::ceph::{becomes_healthy, begin, disk, objects, wanted};
-use super::scene::{Scene, refused, same};
+use super::scene::{AT_ONCE, Scene, refused, same};
 use crate::lab::Node;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -120,9 +120,18 @@ fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     scene.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last}")]).succeed()?;
     scene.lab.reset(&[last])?;
-    scene.site("again", &[])?;
+    scene.site("again", &AT_ONCE)?;
     scene.play("ceph.yml", "again").args(["-e", &osds.to_string()]).succeed()?;
-    same("OSDs", &"4", &scene.sh(last, "ceph osd ls | wc -l")?.trim())
+    same("OSDs", &"4", &scene.sh(last, "ceph osd ls | wc -l")?.trim())?;
+
+    // A single OSD is drained by its own name.
+    let id = scene.sh(last, &format!("ceph osd ls-tree {last}"))?;
+    if let Some(disks) = osds["pve_ceph_osds"].as_object_mut() {
+        disks.remove(&last.name());
+    }
+    let variables = with(osds, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
+    scene.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
+    same("OSDs", &"3", &scene.sh(last, "ceph osd ls | wc -l")?.trim())
 }
 
 fn ends(scene: &Scene<'_>) -> Result<()> {

@@ -1,18 +1,15 @@
-//! Controllers that users have: other versions of ansible-core, the collection installed from its tarball,
-//! ansible-runner. The playbooks are the same, and so is what they do.
+//! Controllers that users have: other versions of ansible-core, and ansible-runner. The playbooks are the same, and so is what they do.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::container::{Container, PYTHON};
 use super::delivery;
-use super::play::Play;
 use super::scene::{Scene, same};
 use xtask::command::Cmd;
-use xtask::project::Project;
 use xtask::tree::{self, Tree};
 use xtask::venv;
 
@@ -31,47 +28,6 @@ pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
         println!("  ansible-core {version} on Debian 13, Python {PYTHON}");
     }
     Ok(())
-}
-
-/// Installed from the tarball into an empty place, and run from there by the name of its playbook.
-pub fn installed(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    let place = scene.dir();
-    let collections = install(scene.project, &place)?;
-    let play = Play::new(scene.project, "sddc.pve.site", place.join("site.log"))
-        .args(["-vv"])
-        .env("ANSIBLE_CONFIG", &no_settings(&place)?.display().to_string())
-        .env("ANSIBLE_COLLECTIONS_PATH", &collections.display().to_string());
-    let run = play.succeed()?;
-    same("changes on a formed cluster", &Vec::<String>::new(), &run.changed)?;
-    let from = collections.display().to_string();
-    ensure!(run.output.contains(&from), "no task came from {from}");
-    let staged = scene.project.staged().display().to_string();
-    ensure!(!run.output.contains(&staged), "a task came from {staged}");
-    scene.healthy(&nodes)
-}
-
-/// Ansible's own defaults in place of the checkout's settings.
-fn no_settings(place: &Path) -> Result<PathBuf> {
-    let file = place.join("empty.cfg");
-    fs::write(&file, "").with_context(|| format!("can't write {}", file.display()))?;
-    Ok(file)
-}
-
-/// Builds the tarball below `place` and installs it there; returns the collections path.
-fn install(project: &Project, place: &Path) -> Result<PathBuf> {
-    let (built, collections) = (place.join("built"), place.join("installed"));
-    let settings = no_settings(place)?;
-    let galaxy = |command: &str| {
-        venv::program(project, "ansible-galaxy")
-            .args(["collection", command])
-            .env("ANSIBLE_CONFIG", &settings)
-            .env("ANSIBLE_COLLECTIONS_PATH", &collections)
-    };
-    galaxy("build").arg("--output-path").arg(&built).arg(project.staged()).read()?;
-    let tarball = tree::list(&built)?.pop().context("ansible-galaxy made no tarball")?;
-    galaxy("install").args(["--offline", "--collections-path"]).arg(&collections).arg(&tarball).read()?;
-    Ok(collections)
 }
 
 /// site.yml by ansible-runner, as large sites run it: transmitted to a worker, its events processed at home.

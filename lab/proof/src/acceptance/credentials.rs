@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use super::scene::{PASSWORD, Scene, refused, same};
+use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
@@ -29,8 +30,7 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
     let args = ["-e", "pve_join_method=ticket"];
     let check = scene.site("check", &[&args[..], &["--check", "--diff"]].concat())?;
     ensure!(check.is_success, "check mode failed");
-    let run = scene.site("ticket", &[&args[..], &["-vvvv"]].concat())?;
-    scene.healthy(&nodes)?;
+    let run = join_and_search(scene, &nodes, "ticket")?;
     ensure!(!run.output.contains("PVE:root@pam:"), "the output at -vvvv has a ticket");
     for node in &nodes {
         let logs = "journalctl --no-pager | grep -c 'PVE:root@pam:[0-9A-F]*::'; \
@@ -53,9 +53,8 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
 /// site.yml joins with tokens; then a node joins with a token alone, without a controller.
 pub fn token(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let args = ["-e", "pve_join_method=token", "-vvvv"];
-    let run = scene.site("token", &args)?;
-    scene.healthy(&nodes)?;
+    let args = ["-e", "pve_join_method=token"];
+    let run = join_and_search(scene, &nodes, "token")?;
     // Package sources name Proxmox' host.
     let is_token = |(at, _): (usize, &str)| !run.output[at..].starts_with("proxmox.com");
     ensure!(!run.output.match_indices("proxmox.").any(is_token), "the output at -vvvv has a token");

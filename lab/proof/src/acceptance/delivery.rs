@@ -41,9 +41,9 @@ pub fn both_ways(scene: &Scene<'_>) -> Result<()> {
     compare(scene, &[WAYS[0], WAYS[2]])
 }
 
-/// Both without pipelining, beside the collection's own way.
+/// The same, each also without pipelining.
 pub fn every_way(scene: &Scene<'_>) -> Result<()> {
-    compare(scene, &[WAYS[0], WAYS[1], WAYS[3]])
+    compare(scene, &WAYS)
 }
 
 fn compare(scene: &Scene<'_>, ways: &[Way]) -> Result<()> {

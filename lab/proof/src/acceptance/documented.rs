@@ -8,7 +8,6 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::ceph::disk;
 use super::commands::NODE_PACKAGES;
 use super::ha::{CT, MAIL, STORAGE};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
@@ -29,18 +28,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "docs-daily",
-        what: "the documented commands for a running cluster work as they stand",
-        run: |scene| formed(scene)?.types(DAILY),
-    },
-    Scenario {
-        name: "docs-ceph",
-        what: "the documented commands for Ceph work as they stand",
-        run: |scene| formed(&scene.with_disks(2)?)?.types(CEPH),
-    },
-    Scenario {
-        name: "docs-changes",
-        what: "the documented commands for high availability and leaving work as they stand",
-        run: changes,
+        what: "the documented commands for a running cluster, for high availability and for leaving work as they stand",
+        run: daily,
     },
 ];
 
@@ -111,30 +100,6 @@ const DAILY: &[Line] = &[
     },
 ];
 
-/// The same on a cluster whose nodes have disks.
-const CEPH: &[Line] = &[
-    line("ansible-playbook -i hosts.ini sddc.pve.ceph --check"),
-    Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.ceph",
-        given: |reader| reader.has_disks(&reader.nodes, 1),
-    },
-    Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3",
-        given: |reader| {
-            let has_it = reader.scene.sh(reader.nodes[0], "ceph osd find 3 --format json")?;
-            let node = reader.nodes.iter().find(|node| has_it.contains(&format!("\"{node}\"")));
-            let node = *node.context("no node has osd.3")?;
-            reader.has_disks(&[node], 2)
-        },
-    },
-    Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=osd.3",
-        given: |reader| reader.has_disks(&[reader.nodes[3]], 0),
-    },
-    line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4"),
-    line("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_destroy=ID"),
-];
-
 /// The same until the cluster is taken apart.
 const CHANGES: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4"),
@@ -165,6 +130,12 @@ const CHANGES: &[Line] = &[
 /// Lines that another scenario plays, and which: it has more to them than a command.
 #[cfg(test)]
 const ELSEWHERE: &[(&str, &str)] = &[
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph --check", "ceph"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph", "ceph"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3", "ceph-faults"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=osd.3", "ceph-leaves"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4", "ceph-leaves"),
+    ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_destroy=ID", "ceph-ends"),
     ("ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle --check", "ceph-next"),
     ("ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle", "ceph-next"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=daemons", "ceph-next"),
@@ -247,11 +218,7 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
         &["stuck-members"],
     ),
     ("nobody gets in since `site` changed the firewall", "nothing: wait two minutes", &["firewall-undone"]),
-    (
-        "Ceph is not healthy",
-        "ansible-playbook -i hosts.ini sddc.pve.check",
-        &["ceph-faults", "ceph-disk-died"],
-    ),
+    ("Ceph is not healthy", "ansible-playbook -i hosts.ini sddc.pve.check", &["ceph-faults"]),
     (
         "Ceph shows `HEALTH_ERR` with `AUTH_INSECURE_…`",
         "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=daemons",
@@ -260,7 +227,7 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
     (
         "a disk of Ceph died",
         "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3",
-        &["ceph-disk-died"],
+        &["ceph-faults"],
     ),
     ("an update stopped half-way", "ansible-playbook -i hosts.ini sddc.pve.update", &["update"]),
     ("an upgrade stopped half-way", "ansible-playbook -i hosts.ini sddc.pve.upgrade", &["major"]),
@@ -388,18 +355,6 @@ impl<'s, 'a> Reader<'s, 'a> {
         self.writes("hosts.ini", &self.own(&text)?)
     }
 
-    /// As `ceph.yml --check` prints it: one disk of each, or none.
-    fn has_disks(&self, nodes: &[Node], number: u8) -> Result<()> {
-        let path = self.user.home().join("group_vars/proxmox_nodes.yml");
-        let known = fs::read_to_string(path).unwrap_or_else(|_| "pve_ceph_osds:\n".to_owned());
-        let is_other = |line: &&str| !nodes.iter().any(|node| line.starts_with(&format!("  {node}:")));
-        let mut text: String = known.lines().filter(is_other).map(|line| format!("{line}\n")).collect();
-        for node in nodes.iter().filter(|_| number > 0) {
-            text += &format!("  {node}: [{}]\n", disk(*node, number));
-        }
-        self.writes("group_vars/proxmox_nodes.yml", &text)
-    }
-
     /// Types them; what stands for an id is replaced by the one that the page says how to find.
     fn types(&self, lines: &[Line]) -> Result<()> {
         for line in lines {
@@ -408,14 +363,6 @@ impl<'s, 'a> Reader<'s, 'a> {
             if typed.contains("k3x9mqp2ab") {
                 let ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
                 typed = typed.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], ids)?.trim());
-            }
-            if typed.ends_with("=osd.3") {
-                let id = self.scene.sh(self.nodes[0], &format!("ceph osd ls-tree {}", self.nodes[3]))?;
-                typed = typed.replace("=osd.3", &format!("=osd.{}", id.trim()));
-            }
-            if typed.ends_with("=ID") {
-                let id = self.scene.sh(self.nodes[0], "ceph fsid")?;
-                typed = typed.replace("=ID", &format!("={}", id.trim()));
             }
             let start = std::time::Instant::now();
             let output = self.user.types(&typed)?;
@@ -450,16 +397,12 @@ fn begins(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// A reader who has formed a cluster of four.
-fn formed<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
+/// A reader forms a cluster of four, works with it, and takes it apart.
+fn daily(scene: &Scene<'_>) -> Result<()> {
     let reader = Reader::new(scene, 4)?;
     reader.has_inventory()?;
     reader.types(&FORMING[1..])?;
-    Ok(reader)
-}
-
-fn changes(scene: &Scene<'_>) -> Result<()> {
-    let reader = formed(scene)?;
+    reader.types(DAILY)?;
     reader.types(CHANGES)?;
     let left = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
     same("corosync.conf after the cluster was taken apart", &String::new(), &left)
@@ -499,8 +442,7 @@ mod tests {
         let in_trouble = TROUBLE.iter().map(|(_, typed, _)| (*typed).to_owned());
         let in_trouble = in_trouble.filter(|typed| typed.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
-        let played =
-            [BARE, FORMING, DAILY, CEPH, CHANGES].into_iter().flatten().map(|line| line.typed.to_owned());
+        let played = [BARE, FORMING, DAILY, CHANGES].into_iter().flatten().map(|line| line.typed.to_owned());
         let played = played.chain(ELSEWHERE.iter().map(|(line, _)| (*line).to_owned()));
         let played: BTreeSet<String> = played.collect();
         let missing: Vec<_> = documented.difference(&played).collect();

@@ -14,6 +14,7 @@ const MOST_TASKS: usize = 23;
 pub fn fresh(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
+    check_mode(scene, &nodes)?;
     // As with Ansible's defaults, which print the tasks that are skipped too.
     let first = scene.play("site.yml", "first").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "true").succeed()?;
     let tasks = first.output.matches("\nTASK [").count();
@@ -37,9 +38,8 @@ pub fn fresh(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Check mode on fresh nodes shows what would be and touches nothing.
-pub fn check_mode(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    let before = scene.untouched(&nodes)?;
+fn check_mode(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let before = scene.untouched(nodes)?;
     let traces = |node: &Node| {
         scene.sh(
             *node,

@@ -19,18 +19,11 @@ const LOCAL: &str =
 /// A mail program that answers: the lab's Debian has none.
 pub(super) const MAIL: &str = "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 755 /usr/sbin/sendmail";
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "ha",
-        what: "ha.yml refuses a guest that only one node can run, and sets up the others once",
-        run: sample,
-    },
-    Scenario {
-        name: "ha-faults",
-        what: "ha.yml refuses all that would not work, and a node that is killed has its guests started elsewhere",
-        run: set_up,
-    },
-];
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "ha",
+    what: "ha.yml refuses all that would not work, sets up the rest once, and a node that is killed has its guests started elsewhere",
+    run: set_up,
+}];
 
 /// A way in which high availability would not work.
 struct Fault {
@@ -87,21 +80,6 @@ fn awaited(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
     scene.until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
 }
 
-fn sample(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    for line in [STORAGE, VM, CT, LOCAL] {
-        scene.sh(nodes[0], line)?;
-    }
-    nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
-    let play = |label: &str, more: Option<&str>| scene.play("ha.yml", label).args(["-e", &wanted(more)]);
-    refused(&play("local-disk", Some("vm:102")).run()?, &["[ERROR ha-guests]", "scsi0 on local"])?;
-    play("set-up", None).succeed()?;
-    awaited(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
-    same("changes of the second run", &Vec::<String>::new(), &play("again", None).succeed()?.changed)?;
-    typed(scene, nodes[0], &["ha", "node", "cluster"])?;
-    scene.lab.down(false)
-}
-
 fn set_up(scene: &Scene<'_>) -> Result<()> {
     let two = scene.formed(2)?;
     for line in [STORAGE, VM, CT, LOCAL] {
@@ -150,6 +128,9 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     awaited(scene, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
     let run = scene.play("check.yml", "disarmed").run()?;
     ensure!(!run.is_success && run.output.contains("[ha-manager"), "check.yml says nothing:\n{}", run.output);
+    scene.sh(nodes[0], "ha-manager crm-command arm-ha")?;
+    awaited(scene, nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
+    typed(scene, nodes[0], &["ha", "node", "cluster"])?;
     scene.lab.down(false)
 }
 

@@ -4,17 +4,17 @@
 use std::thread;
 use std::time::Instant;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
 use super::Scenario;
-use super::killed::{KEEP, Victim, cut_off, renew};
-use super::play::Run;
+use super::killed::{Victim, cut_off};
+use super::play::{Play, Run};
 use super::scene::{AT_ONCE, Scene, same};
 use crate::lab::Node;
 use crate::stop_at_step;
 
-const ALLOWED: [&str; 4] = ["-e", "pve_ha_disarm=true", "-e", "pve_probe=false"];
+const ALLOWED: [&str; 4] = ["-e", "pve_ha_disarm=true", AT_ONCE[0], AT_ONCE[1]];
 const CONFIRM: [&str; 2] = ["-e", r#"{"pve_reset_confirm":"sddc-cluster","pve_reset_guests":[101]}"#];
 const REJOIN: [&str; 2] = ["-e", "pve_rejoin=pve3"];
 const GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg; \
@@ -24,29 +24,26 @@ const LEFT: &str =
     "ls /etc/pve/priv/sddc-pve/ha-disarmed /etc/systemd/system/sddc-pve-arm-ha.* 2>/dev/null; true";
 /// Seconds within which a timer is one that is meant to arm: that of a play has six minutes and more.
 const SHORT_TIMER: i64 = 90;
-/// More steps than any operation has.
-const STEPS: usize = 40;
+/// The step of a join that starts corosync, when the node's own database is gone.
+const IN_JOIN: usize = 6;
+/// The step of a reset that separates the node.
+const IN_RESET: usize = 3;
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "ha-disarm",
-        what: "a join beside a single node disarms high availability when it may, and it is armed again after a kill at each step",
-        run: join,
-    },
-    Scenario {
-        name: "ha-disarm-reset",
-        what: "the same of a cluster that is taken apart, and of a join whose controller is killed",
-        run: reset,
-    },
-    Scenario {
-        name: "ha-disarm-rejoin",
-        what: "the same of a node that leaves and joins again",
-        run: rejoin,
-    },
-];
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "ha-disarm",
+    what: "a join, a reset and a rejoin disarm high availability when they may, and it is armed again after a kill",
+    run: all,
+}];
 
-/// A play whose operation is to be killed.
-type Begin<'p> = &'p (dyn Fn(&str) -> Result<Run> + Sync);
+/// One cluster grows from one node to three.
+fn all(scene: &Scene<'_>) -> Result<()> {
+    let nodes = Node::first(3);
+    by_itself(scene, single(scene)?)?;
+    join(scene, &nodes[..2]).context("join")?;
+    reset(scene, &nodes[..2]).context("reset")?;
+    rejoin(scene, &nodes).context("rejoin")?;
+    end(scene, &nodes)
+}
 
 /// A cluster of one node, whose guest is under high availability.
 fn single(scene: &Scene<'_>) -> Result<Node> {
@@ -83,49 +80,35 @@ fn by_itself(scene: &Scene<'_>, node: Node) -> Result<()> {
     Ok(())
 }
 
-/// A second node joins, once nobody kills it.
-fn join(scene: &Scene<'_>) -> Result<()> {
-    by_itself(scene, single(scene)?)?;
-    let nodes = &Node::first(2)[..];
+/// A second node joins.
+fn join(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.add(&nodes[1..])?;
     refused(&scene.play("site.yml", "join-refused").run()?)?;
     scene.play("site.yml", "join-check").args(["--check"]).args(ALLOWED).succeed()?;
     armed(scene, nodes[0])?;
-    let play = |label: &str| scene.play("site.yml", label).args(ALLOWED).run();
-    scene.sh(nodes[1], KEEP)?;
-    at_each_step(scene, nodes[1], "join", &|| renew(scene, nodes), &play, &|_| armed(scene, nodes[0]))?;
-    scene.healthy(nodes)?;
+    // The same run finishes the join, or undoes it.
+    killed(scene, scene.play("site.yml", "join-killed").args(ALLOWED), nodes[1], "join", IN_JOIN)?;
     armed(scene, nodes[0])?;
-    end(scene, nodes)
+    scene.site("join-again", &ALLOWED)?;
+    scene.healthy(nodes)?;
+    armed(scene, nodes[0])
 }
 
-/// The whole is taken apart, and formed again.
-fn reset(scene: &Scene<'_>) -> Result<()> {
-    single(scene)?;
-    let nodes = &Node::first(2)[..];
-    scene.lab.add(&nodes[1..])?;
-    scene.site("two", &ALLOWED)?;
-    let play = |label: &str, args: &[&str]| {
-        scene.play("reset.yml", label).args(CONFIRM).args(args.iter().copied()).run()
-    };
-    refused(&play("reset-refused", &[])?)?;
-    let run = play("reset-check", &[&ALLOWED[..], &["--check"]].concat())?;
-    ensure!(run.is_success, "the check run failed: {}", run.messages());
+/// The cluster is taken apart, and formed again.
+fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let play = |label: &str| scene.play("reset.yml", label).args(CONFIRM);
+    refused(&play("reset-refused").run()?)?;
+    play("reset-check").args(ALLOWED).args(["--check"]).succeed()?;
     armed(scene, nodes[0])?;
-    let form = |step: usize| {
-        // The other node has left, so there is no quorum unless the killed operation was over.
-        let run = play(&format!("reset-{step}-again"), &ALLOWED)?;
-        ensure!(run.is_success, "one run more does not take it apart: {}", run.messages());
-        nodes.iter().try_for_each(|node| same("what is left", &String::new(), &scene.sh(*node, LEFT)?))?;
-        if step == 1 {
-            without_controller(scene, nodes)?;
-        }
-        scene.site(&format!("reset-{step}-formed"), &ALLOWED)?;
-        scene.healthy(nodes)?;
-        armed(scene, nodes[0])
-    };
-    at_each_step(scene, nodes[0], "reset", &|| Ok(()), &|label| play(label, &ALLOWED), &form)?;
-    end(scene, nodes)
+    let run = killed(scene, play("reset-killed").args(ALLOWED), nodes[0], "reset", IN_RESET)?;
+    ensure!(!run.is_success, "the reset succeeded though it was killed");
+    // The other node has left, so there is no quorum to arm it with until the reset is finished.
+    play("reset-again").args(ALLOWED).succeed()?;
+    nodes.iter().try_for_each(|node| same("what is left", &String::new(), &scene.sh(*node, LEFT)?))?;
+    without_controller(scene, nodes)?;
+    scene.site("formed", &ALLOWED)?;
+    scene.healthy(nodes)?;
+    armed(scene, nodes[0])
 }
 
 /// The controller dies while the second node joins, which goes on. The first one has a timer for the rest.
@@ -153,15 +136,11 @@ fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 /// A node leaves that had a guest a moment ago, and joins again.
-fn rejoin(scene: &Scene<'_>) -> Result<()> {
-    single(scene)?;
-    let nodes = &Node::first(3)[..];
-    scene.lab.add(&nodes[1..])?;
+fn rejoin(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    scene.lab.add(&nodes[2..])?;
     scene.site("three", &ALLOWED)?;
     let (first, leaver) = (nodes[0], nodes[2]);
-    let play = |label: &str, args: &[&str]| {
-        scene.play("rejoin.yml", label).args(REJOIN).args(args.iter().copied()).run()
-    };
+    let play = |label: &str| scene.play("rejoin.yml", label).args(REJOIN);
     let busy = || {
         // It keeps its watchdog for ten more looks, which take their time there.
         scene.lab.slow(leaver, None)?;
@@ -169,23 +148,21 @@ fn rejoin(scene: &Scene<'_>) -> Result<()> {
             scene.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
             scene.until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
         }
-        scene
-            .sh(first, &format!("ha-manager status | grep 'lrm {leaver} (active, watchdog active'"))
-            .map(drop)
+        scene.sh(first, &format!("ha-manager status | grep 'lrm {leaver} (active, watchdog active'"))
     };
     busy()?;
-    refused(&play("rejoin-refused", &[])?)?;
-    let whole = |step: usize| {
-        armed(scene, first)?;
-        let run = play(&format!("rejoin-{step}-again"), &ALLOWED)?;
-        ensure!(run.is_success, "one run more does not let it join: {}", run.messages());
-        scene.healthy(nodes)?;
-        armed(scene, first)
-    };
-    at_each_step(scene, leaver, "reset", &busy, &|label| play(&format!("rejoin-{label}"), &ALLOWED), &whole)?;
+    refused(&play("rejoin-refused").run()?)?;
+    busy()?;
+    let run = killed(scene, play("rejoin-killed").args(ALLOWED), leaver, "reset", IN_RESET)?;
+    ensure!(!run.is_success, "the rejoin succeeded though it was killed");
+    armed(scene, first)?;
+    play("rejoin-again").args(ALLOWED).succeed()?;
     scene.healthy(nodes)?;
     armed(scene, first)?;
-    end(scene, nodes)
+    busy()?;
+    play("rejoin").args(ALLOWED).succeed()?;
+    scene.healthy(nodes)?;
+    armed(scene, first)
 }
 
 /// It names cause and remedy, site.yml in the lines before the failure.
@@ -193,42 +170,22 @@ fn refused(run: &Run) -> Result<()> {
     super::scene::refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }
 
-/// Has a play's operation on a node killed at each of its steps, and looks each time at what came of it. At last it is left alone.
-fn at_each_step(
-    scene: &Scene<'_>,
-    node: Node,
-    kind: &str,
-    prepare: &dyn Fn() -> Result<()>,
-    begin: Begin<'_>,
-    after: &dyn Fn(usize) -> Result<()>,
-) -> Result<()> {
-    for step in 1..=STEPS {
-        prepare()?;
-        let ahead = stop_at_step::ahead(node, kind, step)?;
-        let (name, run) = thread::scope(|threads| {
-            let play = threads.spawn(|| begin(&format!("{kind}-{step}")));
-            let struck = ahead.struck();
-            if let Ok(Some(_)) = &struck {
-                stop_at_step::kill(&scene.lab, node)?;
-            }
-            let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-            let struck = struck.with_context(|| format!("the play said: {}", run.messages()))?;
-            anyhow::Ok((struck.map(|struck| struck.name), run))
-        })?;
-        let Some(name) = name else {
-            ensure!(run.is_success, "the {kind} that was left alone failed: {}", run.messages());
-            ensure!(step > 3, "a {kind} has more than {} steps", step - 1);
-            return Ok(());
-        };
-        // The same run finishes a join, or undoes it.
-        ensure!(
-            kind == "join" || !run.is_success,
-            "the {kind} succeeded though it was killed at step {step}, {name:?}"
-        );
-        after(step).with_context(|| format!("after the {kind} was killed at step {step}, {name:?}"))?;
-        println!("  armed after the {kind} was killed at step {step}, {name:?}");
-    }
-    bail!("no end after {STEPS} steps")
+/// Runs a play, and kills its operation on a node at a step. One step is enough, since the play arms high availability after
+/// any failure; the unit tests of each operation kill it at every program.
+fn killed(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: usize) -> Result<Run> {
+    let ahead = stop_at_step::ahead(node, kind, step)?;
+    thread::scope(|threads| {
+        let play = threads.spawn(|| play.run());
+        let struck = ahead.struck();
+        if let Ok(Some(_)) = &struck {
+            stop_at_step::kill(&scene.lab, node)?;
+        }
+        let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
+        let struck =
+            struck?.with_context(|| format!("the {kind} ended before step {step}: {}", run.messages()))?;
+        println!("  killed the {kind} at {:?}", struck.name);
+        Ok(run)
+    })
 }
 
 /// High availability is armed, keeps the guest running, and nothing is left that would arm it.

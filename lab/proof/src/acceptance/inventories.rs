@@ -16,23 +16,13 @@ use super::Scenario;
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "inventories",
-        what: "names that only the controller knows form a cluster of three",
-        run: forms::few,
-    },
-    Scenario {
-        name: "inventories-others",
-        what: "so does every other ordinary form: bare addresses, FQDNs, other groups, a local node, ports, a jump host, a vault",
-        run: forms::others,
+        what: "every ordinary form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a jump host, sudo, a vault",
+        run: forms::all,
     },
     Scenario {
         name: "wrong-inventories",
         what: "inventories with a fault in one host are refused on one screen, with nothing changed on any node",
-        run: wrong::few,
-    },
-    Scenario {
-        name: "wrong-inventories-others",
-        what: "the same with every other fault",
-        run: wrong::others,
+        run: wrong::all,
     },
     Scenario {
         name: "inventory-names",

@@ -1,12 +1,12 @@
-//! Joins by a credential, cut off at each step of their journal: the join's own process is killed, or its controller, or
-//! the member that it joins. One run more makes the node a whole member (or names what a person must do where the member
-//! is alone without quorum), and nothing of the credential is left.
+//! Joins by a credential that are cut off: the join's own process is killed, or its controller, or the member that it joins.
+//! One more run makes the node a full member (or names what a person must do where the member is alone without quorum), and
+//! nothing of the credential is left. The join's unit tests kill it at every program; here real signals hit selected steps.
 
 use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
@@ -20,38 +20,23 @@ use crate::lab::{LINKS, Node};
 use crate::stop_at_step::{self, UNIT};
 use crate::wait;
 
-/// A credential and who is killed.
-pub const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "token-killed",
-        what: "after kill -9 of a join by token, at each step, the next run ends well",
-        run: token,
-    },
-    Scenario {
-        name: "token-controller-killed",
-        what: "a join by token outlives its controller at each step",
-        run: token_without_controller,
-    },
-    Scenario {
-        name: "token-member-killed",
-        what: "a join by token whose member loses its power at each step ends well, or says what helps",
-        run: token_without_member,
-    },
-    Scenario {
-        name: "auto-killed",
-        what: "after kill -9 of a join with a temporary password, at each step, the next run ends well",
-        run: auto,
-    },
-    Scenario {
-        name: "auto-controller-killed",
-        what: "the same when its controller is killed",
-        run: auto_without_controller,
-    },
-    Scenario {
-        name: "auto-member-killed",
-        what: "the same when its member loses its power",
-        run: auto_without_member,
-    },
+pub const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "credential-killed",
+    what: "a join by token or temporary password whose process, controller or member is killed ends well, or says what helps",
+    run: all,
+}];
+
+/// The credential, who is killed, and how the name of the step begins. The joiner only notices a dead member when it next needs
+/// it, so the member dies once before it lists the joiner, once before they have quorum, and once afterwards.
+const STRIKES: [(Way, Victim, &str); 8] = [
+    (with_token, Victim::Operation, "start corosync"),
+    (with_token, Victim::Member, "ask a member with the token"),
+    (with_token, Victim::Member, "start corosync"),
+    (with_token, Victim::Member, "pvecm updatecerts"),
+    (with_auto, Victim::Operation, "pvecm add"),
+    (with_auto, Victim::Controller, "pvecm add"),
+    (with_auto, Victim::Member, "pvecm add"),
+    (with_auto, Victim::Member, "wait for quorum"),
 ];
 
 const CLUSTER: &str = "sddc-cluster";
@@ -60,11 +45,9 @@ const SHORT: u64 = 60;
 const LONG: u64 = 240;
 /// Of ssh on a busy machine: a node without power is known to be gone all the same.
 const PATIENT: [&str; 2] = ["-e", "ansible_ssh_timeout=30"];
-/// More steps than any join has.
-const STEPS: usize = 40;
 /// The joiner as it was before it ever joined, beside itself: what a join can leave is below these, and /etc/pve is
 /// another file system.
-pub(super) const KEEP: &str = "systemctl stop pvedaemon pveproxy pve-cluster; mkdir -p /var/tmp/before/var/lib; \
+const KEEP: &str = "systemctl stop pvedaemon pveproxy pve-cluster; mkdir -p /var/tmp/before/var/lib; \
     cp -ax /etc /root /var/tmp/before; rm -rf /var/tmp/before/root/.ansible; \
     cp -ax /var/lib/pve-cluster /var/lib/corosync /var/tmp/before/var/lib; \
     systemctl start pve-cluster pvedaemon pveproxy";
@@ -76,7 +59,7 @@ const BRING_BACK: &str = "set -e; systemctl stop pvedaemon pveproxy corosync pve
     systemctl daemon-reload; systemctl reset-failed; systemctl start pve-cluster pvedaemon pveproxy; systemctl reload ssh; \
     ls /etc/pve/local/pve-ssl.key >/dev/null; test ! -e /etc/pve/corosync.conf";
 /// Who is cut off.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Victim {
     /// The process of the join.
     Operation,
@@ -90,36 +73,6 @@ pub(super) enum Victim {
 type Join<'s> = Box<dyn Fn(&str, &[&str]) -> Result<Run> + Sync + 's>;
 /// Makes the credential where the join itself does not, and the join that uses it.
 type Way = for<'s> fn(&'s Scene<'_>, &[Node], u64) -> Result<Join<'s>>;
-
-/// By token, its process killed.
-fn token(scene: &Scene<'_>) -> Result<()> {
-    each_step(scene, with_token, Victim::Operation)
-}
-
-/// By token, its controller killed.
-fn token_without_controller(scene: &Scene<'_>) -> Result<()> {
-    each_step(scene, with_token, Victim::Controller)
-}
-
-/// By token, the member killed.
-fn token_without_member(scene: &Scene<'_>) -> Result<()> {
-    each_step(scene, with_token, Victim::Member)
-}
-
-/// With a temporary password, its process killed.
-fn auto(scene: &Scene<'_>) -> Result<()> {
-    each_step(scene, with_auto, Victim::Operation)
-}
-
-/// With a temporary password, its controller killed.
-fn auto_without_controller(scene: &Scene<'_>) -> Result<()> {
-    each_step(scene, with_auto, Victim::Controller)
-}
-
-/// With a temporary password, the member killed.
-fn auto_without_member(scene: &Scene<'_>) -> Result<()> {
-    each_step(scene, with_auto, Victim::Member)
-}
 
 /// One member, and a node that never was one.
 fn create(scene: &Scene<'_>) -> Result<Vec<Node>> {
@@ -136,7 +89,7 @@ fn create(scene: &Scene<'_>) -> Result<Vec<Node>> {
 }
 
 /// The same again: the joiner is what it was, and the member forgets it.
-pub(super) fn renew(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn renew(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (member, joiner) = (nodes[0], nodes[1]);
     scene.sh(joiner, BRING_BACK)?;
     delist(scene, member, joiner)?;
@@ -170,44 +123,35 @@ fn with_auto<'s>(scene: &'s Scene<'_>, _: &[Node], timeout: u64) -> Result<Join<
     }))
 }
 
-fn each_step(scene: &Scene<'_>, way: Way, victim: Victim) -> Result<()> {
-    let outcome = at_each_step(scene, way, victim);
-    scene.lab.delays(true)?;
-    outcome
-}
-
-fn at_each_step(scene: &Scene<'_>, way: Way, victim: Victim) -> Result<()> {
+fn all(scene: &Scene<'_>) -> Result<()> {
     let nodes = create(scene)?;
-    for step in 1..=STEPS {
-        if step > 1 {
+    for (number, (way, victim, step)) in STRIKES.into_iter().enumerate() {
+        if number > 0 {
             renew(scene, &nodes)?;
         }
         let before = shadow(scene, nodes[0])?;
-        // A member without power is waited for so long, and the timer of the first step's password; else a busy machine
-        // has its time.
-        let timeout = if victim == Victim::Member || step == 1 { SHORT } else { LONG };
+        // The join waits this long for a member without power; otherwise a busy machine has its time.
+        let timeout = if victim == Victim::Member { SHORT } else { LONG };
         let join = way(scene, &nodes, timeout)?;
-        let struck = strike(scene, step, &nodes, &*join, victim).with_context(|| format!("step {step}"))?;
-        let Some(name) = struck else {
-            ensure!(step > 5, "a join has more than {} steps", step - 1);
-            return Ok(());
-        };
-        println!("  struck at step {step}, {name:?}");
-        whole_again(scene, &nodes, step, &*join, victim)
-            .and_then(|()| no_password(scene, step, nodes[0], &before))
-            .with_context(|| format!("after it was struck at step {step}, {name:?}"))?;
+        let what = format!("strike {number}: {victim:?} killed at {step:?}");
+        strike(scene, number, step, &nodes, &*join, victim)
+            .and_then(|()| whole_again(scene, &nodes, number, &*join, victim))
+            .and_then(|()| no_password(scene, nodes[0], &before))
+            .with_context(|| what.clone())?;
+        println!("  {what}");
     }
-    bail!("no end after {STEPS} steps")
+    Ok(())
 }
 
-/// Begins the join and strikes at a step; the step's name, nothing when the join ended before.
+/// Begins the join and strikes at a step.
 fn strike(
     scene: &Scene<'_>,
-    step: usize,
+    number: usize,
+    step: &str,
     nodes: &[Node],
     join: &(dyn Fn(&str, &[&str]) -> Result<Run> + Sync),
     victim: Victim,
-) -> Result<Option<String>> {
+) -> Result<()> {
     let joiner = nodes[1];
     let ahead = stop_at_step::ahead(joiner, "join", step)?;
     // Distinguished from what else runs on this machine.
@@ -215,22 +159,18 @@ fn strike(
     // A cluster that lists a node which did not join is not waited for: it does not become well by itself.
     let more = ["-e", &mark, "-e", "pve_validate_timeout=20"];
     thread::scope(|threads| {
-        let first = threads.spawn(|| join(&format!("{step}-first"), &more));
-        let struck = ahead.struck().map(|struck| struck.map(|struck| struck.name));
+        let first = threads.spawn(|| join(&format!("{number}-first"), &more));
+        let struck = ahead.struck();
         if let Ok(Some(_)) = &struck {
             cut_off(scene, nodes, victim, &mark)?;
         }
         let run = first.join().map_err(|_| anyhow!("the join's thread panicked"))??;
-        let Some(name) = struck? else {
-            ensure!(run.is_success, "the join that was left alone failed: {}", run.messages());
-            return Ok(None);
-        };
+        struck?.with_context(|| format!("the join ended before that step: {}", run.messages()))?;
         if victim == Victim::Operation && run.is_success {
             // site.yml settles the join at once. The module, by itself, leaves that to the next run.
             scene.healthy(nodes).context("the join succeeded though its process was killed")?;
         }
-        stop_at_step::await_ended(&scene.lab, joiner)?;
-        Ok(Some(name))
+        stop_at_step::await_ended(&scene.lab, joiner)
     })
 }
 
@@ -276,7 +216,7 @@ fn kill_those(is_one: impl Fn(&[&str]) -> bool) -> Result<()> {
 fn whole_again(
     scene: &Scene<'_>,
     nodes: &[Node],
-    step: usize,
+    number: usize,
     join: &(dyn Fn(&str, &[&str]) -> Result<Run> + Sync),
     victim: Victim,
 ) -> Result<()> {
@@ -286,9 +226,9 @@ fn whole_again(
         let is_quorate = "corosync-quorumtool -s | grep -q 'Quorate: *Yes'";
         wait::at_most(&scene.lab, nodes[0], is_quorate, Duration::from_secs(20))?;
     }
-    let again = join(&format!("{step}-again"), &[])?;
+    let again = join(&format!("{number}-again"), &[])?;
     if victim == Victim::Member && !again.is_success {
-        remedied(scene, nodes, step, &again, join)?;
+        remedied(scene, nodes, number, &again, join)?;
     } else {
         ensure!(again.is_success, "one run more does not join: {}", again.messages());
     }
@@ -304,7 +244,7 @@ fn whole_again(
 fn remedied(
     scene: &Scene<'_>,
     nodes: &[Node],
-    step: usize,
+    number: usize,
     refused: &Run,
     join: &(dyn Fn(&str, &[&str]) -> Result<Run> + Sync),
 ) -> Result<()> {
@@ -314,17 +254,17 @@ fn remedied(
     ensure!(output.contains(expected) && output.contains(&delnode), "the remedy is not named: {output}");
     delist(scene, nodes[0], nodes[1])?;
     println!("    a person had to say {expected:?} and {delnode:?}");
-    let again = join(&format!("{step}-remedied"), &[])?;
+    let again = join(&format!("{number}-remedied"), &[])?;
     ensure!(again.is_success, "the remedy does not help: {}", again.messages());
     Ok(())
 }
 
-/// Root's password on the member is the one of before, at once or when its time is up. That is waited for once; later
-/// its timer must be set, and what it starts is started.
-fn no_password(scene: &Scene<'_>, step: usize, member: Node, before: &str) -> Result<()> {
+/// Root's password on the member is the one of before, at once or when its time is up. Its timer must be set, and is not
+/// waited for: `auto` does that.
+fn no_password(scene: &Scene<'_>, member: Node, before: &str) -> Result<()> {
     let restore = "sddc-pve-restore-password";
     let timer = scene.sh(member, &format!("systemctl is-active {restore}.timer || true"))?;
-    if step > 1 && timer.trim() == "active" {
+    if timer.trim() == "active" {
         let left = scene.sh(
             member,
             &format!("date +%s; date +%s -d \"$(systemctl show -P NextElapseUSecRealtime {restore}.timer)\""),

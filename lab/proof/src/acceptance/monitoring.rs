@@ -83,13 +83,14 @@ struct Fault {
     repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
-/// What happens to a node that has just come back is not reported: that one comes last.
-const FAULTS: [Fault; 4] = [
-    Fault {
-        alert: "PveLinkDown",
-        make: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
-        repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
-    },
+const LINK_DOWN: Fault = Fault {
+    alert: "PveLinkDown",
+    make: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
+    repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+};
+
+/// The other faults, but for a node without power, which `messages` has.
+const FAULTS: [Fault; 2] = [
     Fault {
         alert: "PveCheckFailed",
         make: |scene, node| scene.sh(node, "systemctl disable corosync").map(drop),
@@ -112,11 +113,6 @@ const FAULTS: [Fault; 4] = [
                 .sh(node, "cat /root/pve-ssl.pem >/etc/pve/local/pve-ssl.pem && systemctl reload-or-restart pveproxy")
                 .map(drop)
         },
-    },
-    Fault {
-        alert: "PveNodeMissing",
-        make: |scene, node| scene.lab.kill(node),
-        repair: |scene, node| scene.lab.start(node),
     },
 ];
 
@@ -157,12 +153,15 @@ impl<'s, 'a> Watched<'s, 'a> {
         play.args(args.iter().copied()).run()
     }
 
-    fn set_up(&self) -> Result<()> {
+    fn refusals(&self) -> Result<()> {
         let before = self.scene.untouched(&self.nodes)?;
         refused(&self.play("nobody", &[])?, &["pve_monitoring_mail"])?;
         self.scene.still(&before)?;
         self.names_who_has_a_port(self.host, 9090, &before)?;
-        self.names_who_has_a_port(self.nodes[1], 9100, &before)?;
+        self.names_who_has_a_port(self.nodes[1], 9100, &before)
+    }
+
+    fn set_up(&self) -> Result<()> {
         let run = self.play("set-up", &WANTED)?;
         ensure!(run.is_success, "it could not be set up: {}", run.messages());
         println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
@@ -253,8 +252,9 @@ impl<'s, 'a> Watched<'s, 'a> {
 
 fn sample(scene: &Scene<'_>) -> Result<()> {
     let watched = Watched::begin(scene)?;
+    watched.refusals()?;
     watched.set_up()?;
-    watched.reported(&FAULTS[0], watched.nodes[1], Some("Link 1 of corosync is down"))?;
+    watched.reported(&LINK_DOWN, watched.nodes[1], Some("Link 1 of corosync is down"))?;
     typed(scene, watched.nodes[0], &["metrics"])?;
     typed(scene, watched.host, &["packages"])?;
     scene.lab.down(false)
@@ -292,6 +292,7 @@ fn messages(watched: &Watched<'_, '_>) -> Result<()> {
     let first = reported(1)?;
     println!("  a node without power is reported after {:.0} s", start.elapsed().as_secs_f64());
     ensure!(first.len() == 1 && first[0].ends_with(&missing), "{first:?} was reported, not that {missing}");
+    watched.until_alerts(&["PveNodeMissing"])?;
     // All that follows from it would be reported by now: no rule for nodes waits longer.
     std::thread::sleep(Duration::from_secs(300));
     scene.lab.start(node)?;
@@ -305,7 +306,7 @@ fn messages(watched: &Watched<'_, '_>) -> Result<()> {
         all.len() == 2 && all[1].contains("resolved: ") && all[1].ends_with(&missing),
         "{all:?} was reported for one node without power"
     );
-    Ok(())
+    watched.until_alerts(&[]).map(drop)
 }
 
 fn all(scene: &Scene<'_>) -> Result<()> {

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::scene::{Scene, refused, same};
+use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 use crate::wait;
 
@@ -20,9 +21,8 @@ const HOLD: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'import
 pub fn auto(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let entries: Vec<String> = nodes.iter().map(|node| shadow(scene, *node)).collect::<Result<_>>()?;
-    let args = ["-e", "pve_join_method=auto", "-vvvv"];
-    let run = scene.site("auto", &args)?;
-    scene.healthy(&nodes)?;
+    let args = ["-e", "pve_join_method=auto"];
+    let run = join_and_search(scene, &nodes, "auto")?;
     ensure!(!run.output.contains("$6$"), "the output at -vvvv has a hash");
     let again = scene.site("again", &args)?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;

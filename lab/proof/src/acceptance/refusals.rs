@@ -15,6 +15,7 @@ fn links(node: Node) -> Value {
 }
 
 /// Members pve1 and pve2, joiner pve3.
+#[derive(Clone, Copy)]
 struct Cast {
     member: Node,
     other: Node,
@@ -84,9 +85,15 @@ fn with(args: &Value, other: Value) -> Value {
     args
 }
 
-/// Joins that must be refused over the API of a member.
-pub fn api_joins(scene: &Scene<'_>) -> Result<()> {
+/// Refusals change nothing, so both kinds use the same nodes.
+pub fn all(scene: &Scene<'_>) -> Result<()> {
     let cast = Cast::gather(scene)?;
+    brokered_joins(scene, cast)?;
+    api_joins(scene, cast)
+}
+
+/// Joins that must be refused over the API of a member.
+fn api_joins(scene: &Scene<'_>, cast: Cast) -> Result<()> {
     let Cast { member, other, joiner } = cast;
     let good = with(&api(scene, member)?, json!({ "links": links(joiner) }));
     let wrong_pin = [["AB"; 32].join(":")].concat();
@@ -145,8 +152,7 @@ pub fn api_joins(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Admissions that must be refused by a member, and joins that the joiner itself must refuse.
-pub fn brokered_joins(scene: &Scene<'_>) -> Result<()> {
-    let cast = Cast::gather(scene)?;
+fn brokered_joins(scene: &Scene<'_>, cast: Cast) -> Result<()> {
     let Cast { member, other, joiner } = cast;
     let (absent, second) = (LINKS[0].address(99), other.address(LINKS[0]));
     let far = json!([{ "number": 0, "address": absent }, { "number": 1, "address": LINKS[1].address(99) }]);

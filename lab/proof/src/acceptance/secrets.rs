@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
+use super::passwords::shadow;
+use super::play::Run;
 use super::scene::{PASSWORD, Scene, same};
 use crate::lab::Node;
 
@@ -21,6 +23,8 @@ touch /run/ps-watch.over
 ";
 const START: &str =
     "touch /run/begun /run/ps-watch; setsid sh /root/ps-watch.sh </dev/null >/dev/null 2>&1 &";
+/// Prints the files, keys, units and processes of credentials on a node.
+const LEFT: &str = include_str!("../../../../molecule/methods/left.sh");
 /// A word that is no secret, and where it is put.
 const CANARY: &str = "canary-7f3a9c";
 const PLANT: &str = "\
@@ -76,28 +80,28 @@ for pid in subprocess.run(["pgrep", "--oldest", "-x", "pmxcfs"], capture_output=
     print("read", read > 65536)
 "#;
 
-/// Joins over the API with root's password at -vvvv and looks for the password everywhere, then for the cluster's key.
+/// The methods that have no scenario of their own. `ticket`, `token`, `auto` and `ssh` search in theirs.
 pub fn nowhere(scene: &Scene<'_>) -> Result<()> {
-    search(scene, "api")
+    for method in ["brokered", "api", "expect"] {
+        let nodes = scene.fresh(3)?;
+        join_and_search(scene, &nodes, method).with_context(|| format!("method {method}"))?;
+    }
+    Ok(())
 }
 
-/// The same with every other method, and with what each makes up by itself.
-pub fn every_method(scene: &Scene<'_>) -> Result<()> {
-    ["brokered", "expect", "auto", "ticket", "token", "ssh"]
-        .iter()
-        .try_for_each(|method| search(scene, method).with_context(|| format!("method {method}")))
-}
-
-fn search(scene: &Scene<'_>, method: &str) -> Result<()> {
-    let nodes = scene.fresh(3)?;
+/// Runs site.yml at -vvvv, which joins the last two of three nodes by this method. Then looks everywhere for root's password, the
+/// cluster's key and the method's own secrets, and for anything that is left of a credential.
+pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Run> {
+    let shadows = || nodes.iter().map(|node| shadow(scene, *node)).collect::<Result<Vec<_>>>();
+    let before = shadows()?;
     let secrets = scene.dir().join("secrets.yml");
     std::fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
-    for node in &nodes {
+    for node in nodes {
         scene.sh(*node, TAPS)?;
         scene.lab.write(*node, "/root/ps-watch.sh", WATCH)?;
         scene.sh(*node, START)?;
     }
-    for node in &nodes {
+    for node in nodes {
         scene.sh(*node, PLANT)?;
     }
     let run = scene
@@ -105,21 +109,21 @@ fn search(scene: &Scene<'_>, method: &str) -> Result<()> {
         .args(["-vvvv", "--diff", "-e", &format!("pve_join_method={method}"), "-e"])
         .args([format!("@{}", secrets.display())])
         .run()?;
-    for node in &nodes {
+    for node in nodes {
         scene.sh(*node, "rm /run/ps-watch")?;
         scene.until(*node, "test -e /run/ps-watch.over")?;
     }
     ensure!(run.is_success, "the join failed: {}", run.messages());
-    scene.healthy(&nodes)?;
+    scene.healthy(nodes)?;
 
     let key = scene.sh(nodes[0], "base64 -w0 /etc/corosync/authkey")?;
     let key = key.get(..60).ok_or_else(|| anyhow!("no authkey"))?;
     let mut secrets = vec![PASSWORD.to_owned(), key.to_owned()];
-    secrets.extend(caught(scene, &nodes, method)?);
+    secrets.extend(caught(scene, nodes, method)?);
     for secret in &secrets {
         ensure!(!run.output.contains(secret), "the output at -vvvv has a secret");
     }
-    for node in &nodes {
+    for node in nodes {
         let planted = ["/run/canary", "/tmp/canary", "/var/tmp/canary", "a process", "the journal"];
         let planted: BTreeSet<String> = planted.map(str::to_owned).into();
         same("places of the planted word", &planted, &places(scene, *node, CANARY)?)?;
@@ -142,8 +146,19 @@ fn search(scene: &Scene<'_>, method: &str) -> Result<()> {
         ensure!(open.is_empty(), "others can read {open} on {node}");
         let audit = scene.sh(*node, "cat /var/log/pve-cluster-audit.jsonl")?;
         ensure!(!audit.is_empty(), "{node} has no audit line");
+        // A temporary password is typed at a terminal.
+        let join =
+            format!(r#""operation":"join","method":"{}""#, if method == "auto" { "expect" } else { method });
+        let joins =
+            audit.lines().filter(|line| line.contains(&join) && line.contains(r#""result":"succeeded""#));
+        same(&format!("joins of {node} by this method"), &usize::from(*node != nodes[0]), &joins.count())?;
+        scene.sh(*node, "cd /usr/local/sbin && rm -r openssl perl ssh /root/taps")?;
+        scene.lab.write(*node, "/root/left.sh", LEFT)?;
+        same(&format!("what is left on {node}"), &String::new(), &scene.sh(*node, "bash /root/left.sh")?)?;
     }
-    Ok(())
+    ensure!(shadows()? == before, "/etc/shadow has changed");
+    scene.lab.lets_root_in(nodes, "after site.yml")?;
+    Ok(run)
 }
 
 /// What the tools before the system's own ones kept of a method's secrets: one for each of the two joins.

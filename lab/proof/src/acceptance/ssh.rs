@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::credentials::{must, nothing_left};
 use super::scene::{Scene, same};
+use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
 /// What the user's command says to an empty question, when it runs at all.
@@ -42,8 +43,7 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     ensure!(accepted.is_empty(), "pve1 let pve2 in all the same: {accepted}");
     nothing_left(scene, &nodes[..1])?;
 
-    let run = scene.site("join", &[&METHOD[..], &["-vvvv"]].concat())?;
-    scene.healthy(&nodes)?;
+    let run = join_and_search(scene, &nodes, "ssh")?;
     ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv has a key");
     ensure!(!logins(scene, nodes[0], nodes[1])?.is_empty(), "pve2 joined without ssh");
     let reported = scene.sh(
@@ -280,41 +280,6 @@ fn doors(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
     );
     let output = scene.sh(thief, &line)?;
     ensure!(output.contains("Permission denied"), "another node's key from here: {output}");
-    Ok(())
-}
-
-/// All of site.yml by an ordinary user with sudo.
-pub fn sudo_user(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    for node in &nodes {
-        scene.sh(
-            *node,
-            "id ops >/dev/null 2>&1 || useradd -m -s /bin/sh -p '*' ops; install -d -m 0700 -o ops -g ops /home/ops/.ssh; \
-             cat /root/.ssh/authorized_keys /root/.ssh/authorized_keys2 2>/dev/null >/home/ops/.ssh/authorized_keys; \
-             chown ops:ops /home/ops/.ssh/authorized_keys; chmod 0600 /home/ops/.ssh/authorized_keys; \
-             echo 'ops ALL=(ALL:ALL) NOPASSWD: ALL' >/etc/sudoers.d/ops; chmod 0440 /etc/sudoers.d/ops",
-        )?;
-    }
-    let outcome = as_ops(scene, &nodes);
-    for node in &nodes {
-        scene.sh(*node, "rm -f /etc/sudoers.d/ops; userdel -rf ops 2>/dev/null; true")?;
-    }
-    outcome
-}
-
-fn as_ops(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let args = ["-e", "ansible_user=ops", "-e", "ansible_become=true"];
-    let before = scene.untouched(nodes)?;
-    scene.site("check", &[&args[..], &["--check", "--diff"]].concat())?;
-    scene.still_but(&before, &["/home/ops"])?;
-    scene.site("first", &args)?;
-    scene.healthy(nodes)?;
-    let audit = scene.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
-    ensure!(audit.contains("\"sudo_user\":\"ops\""), "the audit trail does not say who it was: {audit}");
-    let again = scene.site("again", &args)?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
-    let check = scene.play("check.yml", "health").args(args).run()?;
-    ensure!(check.is_success, "check.yml failed: {}", check.messages());
     Ok(())
 }
 

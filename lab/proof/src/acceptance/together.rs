@@ -96,8 +96,8 @@ fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
 fn every_method(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let mixed = json!({ "method": "api", "methods": { "pve2": "token", "pve4": "ssh", "pve5": "ticket" } });
-    let alone =
-        ["brokered", "ticket", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
+    // A ticket is used as a password is, and `together` has eight joins by password.
+    let alone = ["brokered", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
     for (label, count, variables) in alone.into_iter().chain([("mixed", 5, mixed)]) {
         let nodes = scene.fresh(count)?;
         play(scene, BY_METHOD, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
@@ -144,7 +144,8 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
 /// pve3 gets a corosync.conf that is older than the cluster's, as beside somebody's `pvecm add`.
 fn exited(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
-    for method in ["api", "expect", "token", "ssh"] {
+    // `expect` runs the same steps as `api`.
+    for method in ["api", "token", "ssh"] {
         let nodes = Node::first(3);
         let run = |label: &str, limit: &str| {
             let args = ["-e".to_owned(), format!("method={method}"), format!("--limit={limit}")];

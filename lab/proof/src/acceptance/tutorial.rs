@@ -18,7 +18,8 @@ use xtask::report::Browser;
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "tutorial",
     what: "each command of the tutorial prints what the page shows",
-    run: |scene| follow(&scene.with_disks(1)?),
+    // The page shows what is printed at the pace of real nodes.
+    run: |scene| follow(&scene.with_disks(1)?.with_delays()?),
 }];
 
 /// The variable that has the pages and the picture written instead of compared.

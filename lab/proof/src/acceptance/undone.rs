@@ -1,4 +1,4 @@
-//! Joins that fail at their worst moment, by every method: once the node has given up what it was, corosync does not start.
+//! Joins that fail at their worst moment: once the node has given up what it was, corosync does not start.
 //! Afterwards the node is what it was, byte for byte, and so is the cluster; the next method finds it fit for another try.
 
 use std::fs;
@@ -7,11 +7,13 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::play::Run;
-use super::scene::{PASSWORD, Scene, same};
+use super::scene::{AT_ONCE, PASSWORD, Scene, same};
 use crate::lab::Node;
 use crate::second_opinion;
 
-const METHODS: [&str; 7] = ["brokered", "ticket", "token", "ssh", "auto", "api", "expect"];
+/// One method for each way in which the joiner is changed: by our own steps, by `pvecm add` over the API, and by `pvecm add` over ssh.
+/// These three also put a credential on the member, which must go again. The join's unit tests undo every method.
+const METHODS: [&str; 3] = ["token", "auto", "ssh"];
 /// What a join touches outside of /etc and /root/.ssh, which the listing of a node covers: pmxcfs' database (its copies in
 /// backup/ are PVE's own records), what corosync keeps, root's password, and credentials.
 const MORE: &str = "cd /var/lib; find pve-cluster corosync -path pve-cluster/backup -prune -o -type f -print0 | sort -z | \
@@ -22,7 +24,7 @@ const LISTED: &str = "cat /etc/pve/priv/authorized_keys; ls /etc/pve/nodes; \
                       find /etc/pve/priv ! -path '/etc/pve/priv/sddc-pve*' | sort; find /etc/pve/priv/sddc-pve ! -type d 2>/dev/null | sort";
 
 /// One method after the other on the same two nodes.
-pub fn every_method(scene: &Scene<'_>) -> Result<()> {
+pub fn joins(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(2)?;
     let (member, joiner) = (nodes[0], nodes[1]);
     let secrets = scene.dir().join("secrets.yml");
@@ -34,7 +36,7 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
             "-e".to_owned(),
             format!("@{}", secrets.display()),
         ];
-        scene.play("site.yml", label).args(args).run()
+        scene.play("site.yml", label).args(args).args(AT_ONCE).run()
     };
     creation(scene, joiner)?;
 

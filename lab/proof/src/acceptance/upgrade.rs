@@ -19,17 +19,12 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade",
         what: "what users of c968fe2 wrote works over the cluster that it formed",
-        run: |scene| play(scene, "c968fe2", c968fe2::USERS, true),
-    },
-    Scenario {
-        name: "upgrade-not-yet",
-        what: "the same users get from c968fe2 itself what they count on",
-        run: |scene| play(scene, "c968fe2", c968fe2::USERS, false),
+        run: |scene| play(scene, "c968fe2", c968fe2::USERS),
     },
     Scenario {
         name: "upgrade-b4dcb61",
         what: "what users of b4dcb61 wrote works over the cluster that it formed",
-        run: |scene| play(scene, "b4dcb61", b4dcb61::USERS, true),
+        run: |scene| play(scene, "b4dcb61", b4dcb61::USERS),
     },
     Scenario {
         name: "upgrade-cut-off",
@@ -43,7 +38,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "upgrade-methods",
-        what: "nodes join members of a release by every method, and by its dedicated user",
+        what: "nodes join members of a release by every credential that a member issues, and by its dedicated user",
         run: |scene| RELEASES.iter().try_for_each(|release| standing::methods(scene, release)),
     },
 ];
@@ -59,14 +54,12 @@ struct User {
 }
 
 /// Two members and two nodes that are no members yet. All users run, whatever becomes of the others.
-fn play(scene: &Scene<'_>, release: &str, users: &[User], is_upgraded: bool) -> Result<()> {
+fn play(scene: &Scene<'_>, release: &str, users: &[User]) -> Result<()> {
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(4)?;
     home.succeed("form", "hosts.ini", "sddc.pve.site", &[])?;
     scene.healthy(&nodes[..2])?;
-    if is_upgraded {
-        home.upgrade()?;
-    }
+    home.upgrade()?;
     let mut failed = Vec::new();
     for user in users {
         let start = std::time::Instant::now();

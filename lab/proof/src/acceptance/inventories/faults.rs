@@ -27,8 +27,8 @@ const fn fault(
     Fault { name, spoil, says }
 }
 
-/// The covering selection: one of each kind.
-pub const FEW: &[Fault] = &[
+/// Every fault.
+pub const ALL: &[Fault] = &[
     fault("addresses-swapped", swap_addresses, &["HOST", "OTHER", "addresses of the two|ansible_host"]),
     fault(
         "address-doubled",
@@ -71,10 +71,6 @@ pub const FEW: &[Fault] = &[
         },
         &["can't log in to pve1 with pve_join_password", "nothing was changed"],
     ),
-];
-
-/// All others.
-pub const OTHERS: &[Fault] = &[
     fault(
         "host-twice",
         |b, _, other| {

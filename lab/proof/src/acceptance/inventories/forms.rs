@@ -25,25 +25,8 @@ struct Form {
 
 const SCRIPT: &str = "pve_post_install_script=@dir/post-install.sh";
 
-const FEW: &[Form] = &[Form {
-    name: "names-only",
-    file: "hosts.ini",
-    text: "\
-[proxmox_nodes]
-pve1
-pve2
-pve3
-
-[proxmox_nodes:vars]
-ansible_user=root
-cluster_name=homelab
-",
-    args: &[],
-    links: 1,
-    prepare: nothing,
-}];
-
-const OTHERS: &[Form] = &[
+/// Features that are independent of each other share a form, since each form costs a cluster.
+const FORMS: &[Form] = &[
     Form {
         name: "addresses",
         file: "hosts.yml",
@@ -62,52 +45,41 @@ proxmox_nodes:
         prepare: windows_script,
     },
     Form {
-        name: "fqdn",
+        name: "fqdn-and-group-by-argument",
         file: "hosts.yml",
         text: "\
-proxmox_nodes:
-  hosts:
-    pve1.home.example:
-    pve2.home.example:
-    pve3.home.example:
+all:
   vars:
     ansible_user: root
     cluster_name: homelab
     pve_links: {0: @net0, 1: @net1}
+  children:
+    hypervisors:
+      children:
+        rack1:
+          hosts:
+            pve1.home.example:
+            pve2.home.example:
+        rack2:
+          hosts:
+            pve3.home.example:
 ",
-        args: &[],
+        args: &["-e", "pve_group=hypervisors"],
         links: 2,
         prepare: nothing,
     },
     Form {
-        name: "upper-case",
+        name: "upper-case-and-group-in-inventory",
         file: "hosts.ini",
         text: "\
-[proxmox_nodes]
+[proxmox]
 PVE1 ansible_host=@1
 PVE2 ansible_host=@2
 PVE3 ansible_host=pve3.home.example
 
-[proxmox_nodes:vars]
-ansible_user=root
-cluster_name=HomeLab
-",
-        args: &[],
-        links: 1,
-        prepare: nothing,
-    },
-    Form {
-        name: "group-in-inventory",
-        file: "hosts.ini",
-        text: "\
-[proxmox]
-pve1 ansible_host=@1
-pve2 ansible_host=@2
-pve3 ansible_host=@3
-
 [proxmox:vars]
 ansible_user=root
-cluster_name=homelab
+cluster_name=HomeLab
 pve_group=proxmox
 ",
         args: &[],
@@ -115,23 +87,7 @@ pve_group=proxmox
         prepare: nothing,
     },
     Form {
-        name: "group-by-argument",
-        file: "hosts.yml",
-        text: "\
-all:
-  vars: {ansible_user: root, cluster_name: homelab}
-  children:
-    hypervisors:
-      children:
-        rack1: {hosts: {pve1: {ansible_host: @1}, pve2: {ansible_host: @2}}}
-        rack2: {hosts: {pve3: {ansible_host: @3}}}
-",
-        args: &["-e", "pve_group=hypervisors"],
-        links: 1,
-        prepare: nothing,
-    },
-    Form {
-        name: "vault-and-sudo",
+        name: "names-vault-and-sudo",
         file: "hosts.ini",
         text: "\
 [proxmox_nodes]
@@ -173,20 +129,10 @@ fn nothing(_: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// The covering selection.
-pub fn few(scene: &Scene<'_>) -> Result<()> {
-    all(scene, FEW, Vec::new())
-}
-
-/// All others, and the one whose controller is the first node itself.
-pub fn others(scene: &Scene<'_>) -> Result<()> {
-    let local = reported("local-first-node", on_node::local_first_node(scene));
-    all(scene, OTHERS, local.into_iter().collect())
-}
-
-/// Runs every form before it fails for any.
-fn all(scene: &Scene<'_>, forms: &[Form], mut faults: Vec<String>) -> Result<()> {
-    faults.extend(forms.iter().filter_map(|form| reported(form.name, played(scene, form))));
+/// Runs every form, and the one whose controller is the first node itself, before it fails for any.
+pub fn all(scene: &Scene<'_>) -> Result<()> {
+    let mut faults = Vec::from_iter(reported("local-first-node", on_node::local_first_node(scene)));
+    faults.extend(FORMS.iter().filter_map(|form| reported(form.name, played(scene, form))));
     if !faults.is_empty() {
         bail!("{}", faults.join("\n\n"));
     }
@@ -216,6 +162,17 @@ fn played(scene: &Scene<'_>, form: &Form) -> Result<()> {
     let dir = controller.path("").display().to_string();
     let args: Vec<String> = form.args.iter().map(|arg| arg.replace("@dir/", &dir)).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let is_sudo = form.text.contains("ansible_become=true");
+    if is_sudo {
+        let before = scene.untouched(nodes)?;
+        controller.succeed(
+            "site.yml",
+            "preview",
+            form.file,
+            &[&args[..], &["--check", "--diff"]].concat(),
+        )?;
+        scene.still_but(&before, &["/home/ops"])?;
+    }
     let first = controller.succeed("site.yml", "first", form.file, &args)?;
     are_members(scene, nodes, form.links)?;
     controller.reaches_all(form.file, &args)?;
@@ -227,6 +184,11 @@ fn played(scene: &Scene<'_>, form: &Form) -> Result<()> {
         let end = shown(run);
         let words = [" is healthy.", "the failure of any 1 node", "https://"];
         ensure!(words.iter().all(|word| end.contains(word)), "the run ends without its summary:\n{end}");
+    }
+    if is_sudo {
+        let audit = scene.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
+        ensure!(audit.contains("\"sudo_user\":\"ops\""), "the audit trail does not say who it was: {audit}");
+        controller.succeed("check.yml", "check", form.file, &args)?;
     }
     for node in nodes.iter().filter(|_| form.args.contains(&SCRIPT)) {
         same(

@@ -24,19 +24,10 @@ const BEYOND: &str = "find /root /home /opt /srv /usr/local /var/spool /var/lib/
 /// What a refusal may leave there.
 const MAY_BE_NEW: [&str; 2] = ["/root/.ansible/tmp/sddc.pve-", "/var/log/pve-cluster-audit.jsonl"];
 
-/// The covering selection.
-pub fn few(scene: &Scene<'_>) -> Result<()> {
-    all(scene, faults::FEW)
-}
-
-/// Every other fault.
-pub fn others(scene: &Scene<'_>) -> Result<()> {
-    all(scene, faults::OTHERS)
-}
-
 /// Runs with every fault before it fails for any. Refused plays do not disturb each other, so several run at once; where one
 /// of them has changed a node, each is run once more, alone on fresh nodes.
-fn all(scene: &Scene<'_>, faults: &[Fault]) -> Result<()> {
+pub fn all(scene: &Scene<'_>) -> Result<()> {
+    let faults = faults::ALL;
     let mut bench = Bench::fresh(scene)?;
     let mut reported = Vec::new();
     let numbered: Vec<(usize, &Fault)> = faults.iter().enumerate().collect();
@@ -173,7 +164,7 @@ mod tests {
     #[test]
     fn each_inventory_is_wrong() {
         let nodes = Node::first(3);
-        for fault in faults::FEW.iter().chain(faults::OTHERS) {
+        for fault in faults::ALL {
             let (right, mut spoilt) = (Book::right(&nodes), Book::right(&nodes));
             (fault.spoil)(&mut spoilt, 2, 0);
             let is_same = right.file(false) == spoilt.file(false) && right.args == spoilt.args;

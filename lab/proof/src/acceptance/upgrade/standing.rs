@@ -5,20 +5,18 @@ use anyhow::{Context, Result, ensure};
 
 use super::home::Home;
 use crate::acceptance::qdevice;
-use crate::acceptance::scene::{AT_ONCE, PASSWORD, Scene, same};
+use crate::acceptance::scene::{AT_ONCE, Scene, same};
 
 const SITE: &str = "sddc.pve.site";
 const DEVICE: &str = "sddc.pve.qdevice";
 const ADMIN: &str = "sddc.pve.cluster_admin";
 const REMOVE: [&str; 2] = ["-e", "pve_remove=pve3"];
-/// What is typed behind `site.yml` for each method but the default one.
-const METHODS: [&[&str]; 7] = [
+/// Arguments of `site.yml` for each method in which a member issues something. With root's own password only Proxmox VE answers.
+const METHODS: [&[&str]; 5] = [
     &["pve_join_method=ssh", "pve_join_ssh_user=clusteradmin"],
     &["pve_join_method=ssh"],
     &["pve_join_method=ticket"],
     &["pve_join_method=token"],
-    &["pve_join_method=api"],
-    &["pve_join_method=expect"],
     &["pve_join_method=auto"],
 ];
 
@@ -52,8 +50,6 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
     let mut failed = Vec::new();
     for (number, method) in METHODS.iter().enumerate() {
         let mut args: Vec<&str> = method.iter().flat_map(|arg| ["-e", arg]).collect();
-        let password = format!("pve_join_password={PASSWORD}");
-        args.extend(["-e", &password]);
         args.extend(AT_ONCE);
         let joined = home.succeed(&format!("{number}-join"), "hosts-three.ini", SITE, &args);
         match joined.and_then(|_| scene.healthy(&nodes)).with_context(|| method.join(" ")) {
