@@ -11,11 +11,9 @@ use super::play::Run;
 use super::scene::{PASSWORD, Scene, same};
 use crate::lab::Node;
 
-/// Watches every process's command line and environment until its flag file is gone, then says that it is over. The key of a
-/// join over ssh, which no tool is given by its command line, is caught where it lies while pvecm runs.
+/// Watches every process's command line and environment until its flag file is gone, then says that it is over.
 const WATCH: &str = "\
 while [ -e /run/ps-watch ]; do
-  for f in $(grep -ls 'OPENSSH PRIVATE KEY' /run/sddc-pve/*); do cat $f >/root/taps/key; done
   grep -ahz '' /proc/[0-9]*/cmdline /proc/[0-9]*/environ | tr '\\0' '\\n'
   sleep 0.1
 done >/root/ps-watch.log 2>/dev/null
@@ -34,7 +32,7 @@ logger canary-7f3a9c; CANARY=canary-7f3a9c setsid sh -c 'while [ -e /run/ps-watc
 const FILES: &str = "find / /run /tmp /dev/shm /etc/pve -xdev \\( -path /proc -o -path /sys -o -name ps-watch.log \
                      -o -path /root/taps \\) -prune -o -type f -newer /run/begun -print0 2>/dev/null";
 /// Tools before the system's own ones that keep what a credential passes through them: the temporary password on its
-/// way to be hashed, the ticket as it is made, the token's key as ssh is given it.
+/// way to be hashed, the ticket as it is made, the key of a token or of a join over ssh as ssh is given it.
 const TAPS: &str = r#"
 mkdir -m 0700 /root/taps; cd /usr/local/sbin
 cat >openssl <<'END'
