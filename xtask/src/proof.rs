@@ -7,18 +7,10 @@ use crate::build;
 use crate::command::Cmd;
 use crate::project::Project;
 
-/// Says that the test command has built the program: asking cargo again would wait for whatever it compiles.
-pub const BUILT: &str = "SDDC_PVE_PROOF";
-
-/// Builds it.
-pub fn build(project: &Project) -> Result<()> {
-    build::development(project, "build")?.args(["--bin", "proof"]).run()
-}
-
-/// The program, ready for its arguments.
+/// The program, built if necessary and ready for its arguments.
 pub fn program(project: &Project) -> Result<Cmd> {
-    if std::env::var_os(BUILT).is_none() && !build::is_fresh(project) {
-        build(project)?;
+    if !build::is_fresh(project) {
+        build::development(project, "build")?.args(["--bin", "proof"]).run()?;
     }
     Ok(Cmd::new(build::developed(project, "proof")?))
 }

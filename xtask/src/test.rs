@@ -70,7 +70,6 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             .context("tests on nodes can't run; `cargo xtask test unit action` needs no Docker")?;
         let (first, second) = (lab_number::number(), lab_number::beside());
         println!("the nodes of labs {first} and {second} are replaced, and removed at the end");
-        proof::build(project)?;
     }
     let run = Run {
         project,
@@ -81,7 +80,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         errors: Mutex::default(),
     };
     let verdicts = run.progress.show_during(start, || schedule::run(&run.selection.jobs, &run));
-    let labs = LABS.into_iter().filter(|_| needs_labs);
+    let has_image = verdicts.iter().any(|(name, verdict)| name == "image" && verdict.is_pass());
+    let labs = LABS.into_iter().filter(|_| needs_labs && has_image);
     let left_over = labs.filter_map(|lab| run.take_down(lab).err());
     let mut errors: Vec<String> = left_over.map(|error| format!("can't remove a lab: {error:#}")).collect();
     errors.extend(run.errors.into_inner().unwrap_or_else(PoisonError::into_inner));
@@ -176,8 +176,7 @@ impl Run<'_> {
             .env("CARGO_TERM_COLOR", "never")
             .env("NO_COLOR", "1")
             .env("TERM", "dumb")
-            .envs(self.environment(lab))
-            .envs(job.needs.contains(&"build").then(|| (build::STAGED, self.project.root().into())))
+            .envs(self.environment(lab, job.needs.contains(&"build")))
             .dir(self.project.root())
             .log(&log)?;
         drop(shown);
@@ -206,15 +205,15 @@ impl Run<'_> {
     }
 
     fn take_down(&self, lab: Lab) -> Result<()> {
-        Cmd::new(myself()).args(["lab", "down"]).envs(self.environment(Some(lab))).read().map(drop)
+        Cmd::new(myself()).args(["lab", "down"]).envs(self.environment(Some(lab), true)).read().map(drop)
     }
 
-    fn environment(&self, lab: Option<Lab>) -> Vec<(&'static str, OsString)> {
+    /// `is_built` says that the layer `build` has passed, so that cargo need not be asked again.
+    fn environment(&self, lab: Option<Lab>, is_built: bool) -> Vec<(&'static str, OsString)> {
         let number = (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::beside().into()));
-        let has_proof = self.selection.jobs.iter().any(|job| job.lane == Lane::Lab);
-        let proof = has_proof.then(|| (proof::BUILT, "1".into()));
+        let staged = is_built.then(|| (build::STAGED, self.project.root().into()));
         let manifest = self.project.path("xtask").into_os_string();
-        number.into_iter().chain(proof).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
+        number.into_iter().chain(staged).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
     }
 }
 

@@ -11,6 +11,12 @@ use crate::tool;
 
 const REQUIREMENTS: &str = "xtask/requirements.txt";
 
+/// The packages that are compiled to bytecode in advance, because some tests run Ansible where Python may not write any. Compiling
+/// all packages would take longer than installing them.
+const ALWAYS_IMPORTED: [&str; 5] = ["ansible", "cryptography", "jinja2", "packaging", "yaml"];
+const COMPILE: &str = "import compileall, sys, sysconfig; site = sysconfig.get_path('purelib'); \
+                       sys.exit(not all(compileall.compile_dir(f'{site}/{name}', quiet=1) for name in sys.argv[1:]))";
+
 /// Every ansible-core that the tests play with, the oldest first: that is the one of `target/venv`.
 pub const TESTED: [&str; 3] = ["2.19.14", "2.20.10", "2.21.5"];
 
@@ -33,9 +39,11 @@ pub fn ensure(project: &Project) -> Result<()> {
     Cmd::new(python).args(["-m", "venv", "--clear"]).arg(&venv).run()?;
     Cmd::new(project.venv_program("python"))
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"])
+        .arg("--no-compile")
         .arg("--requirement")
         .arg(project.path(REQUIREMENTS))
         .run()?;
+    Cmd::new(project.venv_program("python")).args(["-c", COMPILE]).args(ALWAYS_IMPORTED).run()?;
     fs::write(&marker, wanted).with_context(|| format!("can't write {}", marker.display()))
 }
 

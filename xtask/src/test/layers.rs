@@ -81,14 +81,18 @@ const fn on_nodes(name: &'static str, what: &'static str, run: Body) -> Layer {
 pub const LAYERS: &[Layer] = &[
     cargo("build", "the collection, with its programs", stage::for_tests).by_default(),
     tool("venv", "ansible-core and tools at their pinned versions", venv::ensure).by_default(),
-    tool("image", "Debian for the lab's nodes", |project| proof::become_it(project, &["lab", "base"]))
+    staged("image", "Debian for the lab's nodes", |project| proof::become_it(project, &["lab", "base"]))
         .by_default(),
     cargo("unit", "plans, parsers, modules over a fake root", unit).by_default(),
     staged("action", "the plugins", collection::action).by_default(),
     staged("reference", "the pages of modules, variables and checks are current", reference::is_fresh)
         .by_default(),
-    on_nodes("playbooks", "each playbook, on a cluster in the lab", |project| {
+    on_nodes("playbooks", "the playbooks that form and maintain a cluster, on three nodes", |project| {
         proof::become_it(project, &["acceptance", "playbooks"])
+    })
+    .by_default(),
+    on_nodes("playbooks-pair", "the other playbooks, on two nodes", |project| {
+        proof::become_it(project, &["acceptance", "playbooks-pair"])
     })
     .by_default(),
     tool("fmt", "Rust is formatted", fmt),

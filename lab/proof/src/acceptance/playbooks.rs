@@ -1,22 +1,33 @@
-//! Each playbook at least once, on one cluster: what every run of the tests has. This file owns the order of the stops. A stop is one
-//! run of one playbook and a look at what it did; second runs, refusals and faults belong to the long tests.
+//! Runs each playbook at least once, as part of every test run. There are two scenarios, so that two labs share the work. This file
+//! owns the order of the stops. A stop runs one playbook once and verifies its effect; reruns, refusals and faults are long tests.
 
 mod controller;
 mod pair;
 mod three;
 
+use std::fs;
 use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
-use super::Scenario;
 use super::play::Play;
 use super::scene::{Scene, same};
+use super::{Scenario, ha};
 use crate::lab::Node;
 
-pub(super) const SCENARIOS: &[Scenario] =
-    &[Scenario { name: "playbooks", what: "each playbook does its plainest job on one cluster", run: tour }];
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "playbooks",
+        what: "the playbooks that form and maintain a cluster, on three nodes",
+        run: |scene| tour(scene, THREE_NODES),
+    },
+    Scenario {
+        name: "playbooks-pair",
+        what: "the other playbooks, on two nodes and a host outside of their cluster",
+        run: |scene| tour(scene, TWO_NODES),
+    },
+];
 
 /// A playbook's name, and the function that runs and judges it.
 type Stop = (&'static str, fn(&Visit<'_>) -> Result<()>);
@@ -25,10 +36,7 @@ type Stop = (&'static str, fn(&Visit<'_>) -> Result<()>);
 const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
 
 /// Each stop finds the nodes as the one before left them.
-const STOPS: &[Stop] = &[
-    ("inventory", controller::inventory),
-    ("scenario", controller::scenario),
-    ("library", controller::library),
+const THREE_NODES: &[Stop] = &[
     ("site", three::site),
     ("check", three::check),
     ("report", three::report),
@@ -44,8 +52,14 @@ const STOPS: &[Stop] = &[
     ("backup", three::backup),
     ("restore", three::restore),
     ("reinstate", three::reinstate),
-    // From here on pve3 is the host outside of the cluster that some playbooks need, and each task costs a third less.
     ("remove", three::remove),
+    ("inventory", controller::inventory),
+    ("scenario", controller::scenario),
+    ("library", controller::library),
+];
+
+/// Here pve3 is the host outside of the cluster that some playbooks need.
+const TWO_NODES: &[Stop] = &[
     ("deploy", pair::deploy),
     ("ceph", pair::ceph),
     ("upgrade", pair::upgrade),
@@ -86,6 +100,13 @@ impl<'a> Visit<'a> {
         has(&self.scene.sh(node, line)?, wanted).with_context(|| format!("{line:?} on {node}"))
     }
 
+    /// Creates container 101 on shared storage, and starts it on the node.
+    fn start_container(&self, node: Node) -> Result<()> {
+        self.scene.sh(node, ha::STORAGE)?;
+        let create = ha::CT.replace("/pve1/", &format!("/{node}/"));
+        self.scene.sh(node, &format!("{create} && pct start 101")).map(drop)
+    }
+
     /// The node has no corosync, and an /etc/pve that knows no other node.
     fn finds_standalone(&self, node: Node) -> Result<()> {
         let line = "ls /etc/pve/nodes; find /etc/pve /etc/corosync -maxdepth 1 -name corosync.conf; pgrep -lx corosync; true";
@@ -93,13 +114,14 @@ impl<'a> Visit<'a> {
     }
 }
 
-fn tour(scene: &Scene<'_>) -> Result<()> {
+fn tour(scene: &Scene<'_>, stops: &[Stop]) -> Result<()> {
     let nodes = scene.fresh(3)?;
     scene.lab.delays(false)?;
-    for &(playbook, judge) in STOPS {
-        let start = Instant::now();
-        judge(&Visit { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] })
-            .with_context(|| format!("playbook {playbook:?}"))?;
+    for &(playbook, judge) in stops {
+        let (start, visit) =
+            (Instant::now(), Visit { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
+        fs::create_dir_all(visit.home())?;
+        judge(&visit).with_context(|| format!("playbook {playbook:?}"))?;
         println!("  {playbook:14} {:3.0} s", start.elapsed().as_secs_f64());
     }
     Ok(())
@@ -113,7 +135,6 @@ fn has(text: &str, wanted: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-    use std::fs;
     use std::path::Path;
 
     use super::*;
@@ -128,7 +149,8 @@ mod tests {
             fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let playbooks: BTreeSet<String> =
             files.filter_map(|file| file.strip_suffix(".yml").map(str::to_owned)).collect();
-        let mut played: BTreeSet<String> = STOPS.iter().map(|(name, _)| (*name).to_owned()).collect();
+        let mut played: BTreeSet<String> =
+            THREE_NODES.iter().chain(TWO_NODES).map(|(name, _)| (*name).to_owned()).collect();
         let import = format!("import_playbook: {IMPORTED}.yml");
         if played
             .iter()
@@ -137,6 +159,6 @@ mod tests {
             played.insert(IMPORTED.to_owned());
         }
         let missing = Vec::from_iter(playbooks.difference(&played));
-        assert!(missing.is_empty(), "no stop runs {missing:?}: add one to STOPS in {}", file!());
+        assert!(missing.is_empty(), "no stop runs {missing:?}: add one in {}", file!());
     }
 }

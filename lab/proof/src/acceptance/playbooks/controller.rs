@@ -22,10 +22,10 @@ pub(super) fn scenario(visit: &Visit<'_>) -> Result<()> {
     has(&written(visit, "molecule/default/create.yml")?, "sddc.pve.pve_lab")
 }
 
-/// The module runs on a node as Ansible would start it, without the collection.
+/// The module runs on a standalone node as Ansible would start it, without the collection.
 pub(super) fn library(visit: &Visit<'_>) -> Result<()> {
     play(visit)?.args(["-e", "pve_modules=pve_cluster_info"]).succeed()?;
-    let node = visit.nodes[0];
+    let node = visit.nodes[2];
     let module = visit.home().join("library/pve_cluster_info");
     lab_nodes::engine::client(["cp"]).arg(module).arg(format!("{}:/root/", node.container())).read()?;
     let line =
@@ -35,14 +35,13 @@ pub(super) fn library(visit: &Visit<'_>) -> Result<()> {
 
 /// It takes the nodes down. To start some it would make an image of its own.
 pub(super) fn lab(visit: &Visit<'_>) -> Result<()> {
-    let wanted = json!({"pve_lab_state": "absent", "pve_lab_directory": visit.scene.project.lab()});
+    let wanted = json!({"pve_lab_state": "absent", "pve_lab_directory": visit.scene.project.lab(), "pve_lab_number": xtask::lab_number::number()});
     play(visit)?.args(["-e", &wanted.to_string()]).succeed()?;
     same("nodes of the lab", &Vec::new(), &Lab::nodes()?)
 }
 
 fn play<'a>(visit: &Visit<'a>) -> Result<Play<'a>> {
     let (project, name) = (visit.scene.project, visit.playbook);
-    fs::create_dir_all(visit.home())?;
     let play = Play::new(project, format!("sddc.pve.{name}"), visit.scene.dir().join(format!("{name}.log")));
     Ok(play.dir(visit.home()).env("ANSIBLE_COLLECTIONS_PATH", &project.collections().display().to_string()))
 }

@@ -1,4 +1,4 @@
-//! The stops on the cluster of two that `remove` leaves, with the third node as the host beside it, and the end of that cluster.
+//! The stops that form a cluster of two, work on it with the third node as a host outside of it, and take it apart.
 
 use anyhow::Result;
 use serde_json::json;
@@ -9,17 +9,15 @@ use super::super::{ha, qdevice, update, worst_day};
 use super::{AT_ONCE, Visit, has};
 use crate::lab::{CLUSTER, LINKS};
 
-/// It leaves the cluster as it is, and goes on to the one part that the inventory asks for.
+/// It forms the cluster, and goes on to the one part that the inventory asks for.
 pub(super) fn deploy(visit: &Visit<'_>) -> Result<()> {
-    let (scene, node) = (visit.scene, visit.nodes[1]);
-    let version = scene.config_version(node)?;
     let network = LINKS[0].subnet();
     play(visit, "others")?
         .args(AT_ONCE)
         .args(["-e", &format!("pve_migration_network={network}")])
         .succeed()?;
-    same("config_version", &version, &scene.config_version(node)?)?;
-    visit.prints(node, "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
+    visit.scene.healthy(&visit.nodes[..2])?;
+    visit.prints(visit.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
 }
 
 /// Only the plan: Ceph needs disks and an image of its own.
@@ -77,11 +75,12 @@ pub(super) fn cluster_admin(visit: &Visit<'_>) -> Result<()> {
 }
 
 pub(super) fn shutdown(visit: &Visit<'_>) -> Result<()> {
+    visit.start_container(visit.nodes[0])?;
     play(visit, "others")?.succeed()?;
     worst_day::await_off(&visit.nodes[..2])
 }
 
-/// The container that `maintenance` has moved runs again, though it has no `onboot`.
+/// The container that ran before `shutdown` runs again, though it has no `onboot`.
 pub(super) fn start(visit: &Visit<'_>) -> Result<()> {
     let members = &visit.nodes[..2];
     members.iter().try_for_each(|node| visit.scene.lab.start(*node))?;
@@ -115,7 +114,7 @@ pub(super) fn upgrade(visit: &Visit<'_>) -> Result<()> {
     same("changes", &Vec::new(), &run.changed)
 }
 
-/// For the container that `maintenance` has moved.
+/// For the container that `start` has started.
 pub(super) fn ha(visit: &Visit<'_>) -> Result<()> {
     let members = &visit.nodes[..2];
     members.iter().try_for_each(|node| visit.scene.sh(*node, ha::MAIL).map(drop))?;

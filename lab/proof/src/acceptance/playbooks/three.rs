@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 
 use super::super::scene::same;
-use super::super::{ha, operator, worst_day};
+use super::super::{operator, worst_day};
 use super::{AT_ONCE, Visit, has};
 use crate::lab::{CLUSTER, LINKS};
 use xtask::command::Cmd;
@@ -104,10 +104,7 @@ pub(super) fn rejoin(visit: &Visit<'_>) -> Result<()> {
 /// The container that runs on the node runs on another afterwards.
 pub(super) fn maintenance(visit: &Visit<'_>) -> Result<()> {
     let [first, second, leaver] = visit.nodes;
-    visit.scene.sh(first, ha::STORAGE)?;
-    visit
-        .scene
-        .sh(leaver, &format!("{} && pct start 101", ha::CT.replace("/pve1/", &format!("/{leaver}/"))))?;
+    visit.start_container(leaver)?;
     visit.play().args(["-e", &format!("pve_maintenance={leaver}")]).succeed()?;
     let status = |node| visit.scene.sh(node, "pct status 101 2>&1; true");
     has(&(status(first)? + &status(second)?), "status: running")
