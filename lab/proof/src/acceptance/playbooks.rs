@@ -12,7 +12,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 
 use super::play::Play;
-use super::scene::{Scene, same};
+use super::scene::{AT_ONCE, Scene, same};
 use super::{Scenario, ha};
 use crate::lab::Node;
 
@@ -31,9 +31,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 
 /// A playbook's name, and the function that runs and judges it.
 type Stop = (&'static str, fn(&Visit<'_>) -> Result<()>);
-
-/// `site` waits to see that the cluster stays healthy, and measures its links. The playbooks after it need not do so again.
-const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
 
 /// Each stop finds the nodes as the one before left them.
 const THREE_NODES: &[Stop] = &[
@@ -116,7 +113,6 @@ impl<'a> Visit<'a> {
 
 fn tour(scene: &Scene<'_>, stops: &[Stop]) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    scene.lab.delays(false)?;
     for &(playbook, judge) in stops {
         let (start, visit) =
             (Instant::now(), Visit { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
