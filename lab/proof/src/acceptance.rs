@@ -393,8 +393,12 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let play = |scenario: &Scenario| {
         let scene = Scene::open(project, scenario.name)?;
         let outcome = (scenario.run)(&scene);
-        // Whatever uses the lab next expects delays. Nodes that are off can't be told, which is no failure of the scenario.
-        let _ = scene.lab.delays(true);
+        // Benchmarks and the demo expect the delays. This fails if a node is off, which is not a failure of the scenario.
+        if scene.lab.delays(true).is_err() {
+            eprintln!(
+                "the emulator's delays may still be off: run `cargo xtask lab delays on` before a benchmark"
+            );
+        }
         outcome
     };
     if let [scenario] = chosen[..] {

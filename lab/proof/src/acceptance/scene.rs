@@ -18,6 +18,8 @@ use xtask::project::Project;
 pub const PASSWORD: &str = "Secret123!";
 /// Arguments that skip the link probe and the wait for a stable cluster, for plays whose subject is neither.
 pub const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
+/// The units whose state a refused operation must not change.
+const UNITS: &[&str] = &["corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh"];
 /// Links of the lab.
 const LINKS: u8 = 2;
 /// Seconds above the product's own short waits, as for a lock, and below a task's `timeout` of a minute or more.
@@ -189,10 +191,14 @@ impl<'a> Scene<'a> {
         let mut seen =
             Untouched { files: BTreeMap::new(), membership: BTreeMap::new(), units: BTreeMap::new() };
         for node in nodes {
+            // After a boot, these units may still be starting, and would change state and files by themselves.
+            self.until(
+                *node,
+                &format!("! systemctl list-jobs --no-legend | grep -E ' ({})[.]service'", UNITS.join("|")),
+            )?;
             seen.files.insert(*node, self.lab.snapshot(*node)?);
             seen.membership.insert(*node, self.membership(*node)?);
-            let units = ["systemctl", "is-active", "corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh"];
-            let units = self.lab.exec(*node, &units)?;
+            let units = self.lab.exec(*node, &[&["systemctl", "is-active"], UNITS].concat())?;
             seen.units.insert(*node, String::from_utf8_lossy(&units.stdout).into_owned());
         }
         Ok(seen)
