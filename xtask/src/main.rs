@@ -22,8 +22,8 @@ cargo xtask COMMAND
 
   demo                      three nodes on this machine, formed by playbooks/site.yml
   check                     after an edit: formats, invariants, the unit tests of what changed
-  test                      unit and plugin tests, and each playbook on a cluster in the lab
-  test --ci                 runs .ci/run: the same, and linters, type checks and Molecule
+  test                      unit and plugin tests, and a cluster of three nodes formed and checked in the lab
+  test --ci                 runs .ci/run: the same, then linters, type checks and every other playbook
   test NAME…                these tests; the long ones are listed in xtask/long-tests.txt, which records their results
   test --area AREA…         the long tests of these areas
   test --stale MINUTES      the long tests whose last pass is oldest, on two labs for about that time

@@ -447,7 +447,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_scenario_is_a_long_test_unless_every_run_has_it() {
+    fn each_scenario_is_a_long_test_unless_ci_runs_it() {
         let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
         let missing = scenarios()
             .map(|scenario| scenario.name)

@@ -13,6 +13,8 @@ use crate::tree::{self, list};
 use crate::{package, stage, venv};
 
 const NAME: &str = "sddc.pve";
+/// The Python tests that download and run Prometheus' programs.
+const ALERT_TESTS: [&str; 2] = ["tests/unit/test_alerts.py", "tests/unit/test_alertmanager.py"];
 
 /// Role variables: declared, prefixed, with agreeing defaults.
 pub fn roles(project: &Project) -> Result<()> {
@@ -65,11 +67,24 @@ pub fn lint(project: &Project) -> Result<()> {
     ansible_lint().arg("molecule").run()
 }
 
-/// The unit tests of the action plugin.
+/// The unit tests of the plugins and templates.
 pub fn action(project: &Project) -> Result<()> {
+    pytest(
+        project,
+        ALERT_TESTS.map(|file| format!("--ignore={file}")).into_iter().chain(["tests/unit".to_owned()]),
+    )
+}
+
+/// The tests of the alert rules and their routes.
+pub fn alerts(project: &Project) -> Result<()> {
+    pytest(project, ALERT_TESTS.map(str::to_owned))
+}
+
+fn pytest(project: &Project, args: impl IntoIterator<Item = String>) -> Result<()> {
     prepare(project)?;
     program(project, "python")
-        .args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/unit"])
+        .args(["-m", "pytest", "-q", "-p", "no:cacheprovider"])
+        .args(args)
         .env("PYTHONPATH", project.collections())
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .dir(project.staged())

@@ -87,14 +87,15 @@ pub const LAYERS: &[Layer] = &[
     staged("action", "the plugins", collection::action).by_default(),
     staged("reference", "the pages of modules, variables and checks are current", reference::is_fresh)
         .by_default(),
-    on_nodes("playbooks", "the playbooks that form and maintain a cluster, on three nodes", |project| {
-        proof::become_it(project, &["acceptance", "playbooks"])
-    })
-    .by_default(),
+    on_nodes("playbooks", "site.yml and check.yml on three nodes", |project| scenario(project, "playbooks"))
+        .by_default(),
+    on_nodes("playbooks-three", "the playbooks that maintain a cluster, on three nodes", |project| {
+        scenario(project, "playbooks-three")
+    }),
     on_nodes("playbooks-pair", "the other playbooks, on two nodes", |project| {
-        proof::become_it(project, &["acceptance", "playbooks-pair"])
-    })
-    .by_default(),
+        scenario(project, "playbooks-pair")
+    }),
+    staged("alerts", "alert rules and routes under Debian's promtool and Alertmanager", collection::alerts),
     tool("fmt", "Rust is formatted", fmt),
     tool("tidy", "invariants of ARCHITECTURE.md", |project| tidy::run(project, &[])),
     cargo("clippy", "no warning in any target", clippy),
@@ -141,6 +142,10 @@ pub const LAYERS: &[Layer] = &[
         proof::become_it(project, &["layer", "soak"])
     }),
 ];
+
+fn scenario(project: &Project, name: &str) -> Result<()> {
+    proof::become_it(project, &["acceptance", name])
+}
 
 fn fmt(project: &Project) -> Result<()> {
     component("rustfmt", "fmt")?;

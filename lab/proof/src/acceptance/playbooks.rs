@@ -1,5 +1,6 @@
-//! Runs each playbook at least once, as part of every test run. There are two scenarios, so that two labs share the work. This file
-//! owns the order of the stops. A stop runs one playbook once and verifies its effect; reruns, refusals and faults are long tests.
+//! Runs each playbook at least once in every run of CI. The README's test command has the first scenario, and two labs share the
+//! others. This file owns the order of the stops. A stop runs one playbook once and verifies its effect; reruns, refusals and faults
+//! are long tests.
 
 mod controller;
 mod pair;
@@ -19,13 +20,18 @@ use crate::lab::Node;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "playbooks",
-        what: "the playbooks that form and maintain a cluster, on three nodes",
-        run: |scene| tour(scene, THREE_NODES),
+        what: "site.yml forms a cluster of three nodes, and check.yml finds it healthy",
+        run: |scene| tour(scene, &scene.fresh(3)?, CORE),
+    },
+    Scenario {
+        name: "playbooks-three",
+        what: "the playbooks that maintain a cluster, on three nodes",
+        run: |scene| tour(scene, &scene.formed(3)?, THREE_NODES),
     },
     Scenario {
         name: "playbooks-pair",
         what: "the other playbooks, on two nodes and a host outside of their cluster",
-        run: |scene| tour(scene, TWO_NODES),
+        run: |scene| tour(scene, &scene.fresh(3)?, TWO_NODES),
     },
 ];
 
@@ -33,9 +39,10 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 type Stop = (&'static str, fn(&Visit<'_>) -> Result<()>);
 
 /// Each stop finds the nodes as the one before left them.
+const CORE: &[Stop] = &[("site", three::site), ("check", three::check)];
+
+/// These begin with a formed cluster.
 const THREE_NODES: &[Stop] = &[
-    ("site", three::site),
-    ("check", three::check),
     ("report", three::report),
     ("token", three::token),
     ("audit", three::audit),
@@ -50,6 +57,7 @@ const THREE_NODES: &[Stop] = &[
     ("restore", three::restore),
     ("reinstate", three::reinstate),
     ("remove", three::remove),
+    ("cluster_admin", pair::cluster_admin),
     ("inventory", controller::inventory),
     ("scenario", controller::scenario),
     ("library", controller::library),
@@ -63,7 +71,6 @@ const TWO_NODES: &[Stop] = &[
     ("update", pair::update),
     ("monitoring", pair::monitoring),
     ("provision", pair::provision),
-    ("cluster_admin", pair::cluster_admin),
     ("shutdown", pair::shutdown),
     ("start", pair::start),
     ("network", pair::network),
@@ -111,8 +118,7 @@ impl<'a> Visit<'a> {
     }
 }
 
-fn tour(scene: &Scene<'_>, stops: &[Stop]) -> Result<()> {
-    let nodes = scene.fresh(3)?;
+fn tour(scene: &Scene<'_>, nodes: &[Node], stops: &[Stop]) -> Result<()> {
     for &(playbook, judge) in stops {
         let (start, visit) =
             (Instant::now(), Visit { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
@@ -146,7 +152,7 @@ mod tests {
         let playbooks: BTreeSet<String> =
             files.filter_map(|file| file.strip_suffix(".yml").map(str::to_owned)).collect();
         let mut played: BTreeSet<String> =
-            THREE_NODES.iter().chain(TWO_NODES).map(|(name, _)| (*name).to_owned()).collect();
+            CORE.iter().chain(THREE_NODES).chain(TWO_NODES).map(|(name, _)| (*name).to_owned()).collect();
         let import = format!("import_playbook: {IMPORTED}.yml");
         if played
             .iter()
