@@ -56,7 +56,13 @@ pub fn shadowing<'a>(shared: &'a str, own: &str) -> Vec<KeyLine<'a>> {
     found
 }
 
-fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
+/// The key of a line in base64, whatever its options and comment. Unlike [`lines`], this includes `cert-authority` lines, since
+/// the holder of such a key can sign a certificate for root.
+pub fn key_of(line: &str) -> Option<&str> {
+    options_and_key(line.trim()).map(|(_, key)| key)
+}
+
+fn options_and_key(text: &str) -> Option<(&str, &str)> {
     if text.starts_with('#') {
         return None;
     }
@@ -66,6 +72,11 @@ fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
     };
     let mut words = rest.split_whitespace();
     let key = words.next().filter(|word| is_algorithm(word)).and_then(|_| words.next())?;
+    Some((options, key))
+}
+
+fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
+    let (options, key) = options_and_key(text)?;
     let (mut command, mut left) = (None, options);
     while !left.is_empty() {
         let (option, others) = split_unquoted(left, b",");
@@ -85,7 +96,7 @@ fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
 }
 
 fn is_algorithm(text: &str) -> bool {
-    ["ssh-", "ecdsa-", "sk-"].iter().any(|beginning| text.starts_with(beginning))
+    ["ssh-", "ecdsa-", "sk-", "rsa-sha2-"].iter().any(|beginning| text.starts_with(beginning))
 }
 
 /// What stands before and behind the first of these bytes that no quotation marks surround.

@@ -34,6 +34,7 @@ pub mod pvesh;
 pub mod pvesm;
 pub mod quorumtool;
 pub mod restarts;
+pub mod root_access;
 pub mod services;
 pub mod ssh_keys;
 pub mod sshd;

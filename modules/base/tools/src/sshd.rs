@@ -26,6 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Settings {
     /// AuthorizedKeysFile.
     pub key_files: Vec<String>,
+    /// AuthorizedKeysCommand, if one is set.
+    pub key_command: Option<String>,
     /// PermitRootLogin.
     pub root_login: String,
     /// Port, of which there may be several.
@@ -71,6 +73,9 @@ pub fn parse(text: &str) -> Settings {
         match line.split_once(' ') {
             Some(("authorizedkeysfile", files)) => {
                 settings.key_files = files.split_whitespace().map(str::to_owned).collect();
+            }
+            Some(("authorizedkeyscommand", command)) => {
+                settings.key_command = Some(command.trim().to_owned()).filter(|command| command != "none");
             }
             Some(("permitrootlogin", value)) => value.trim().clone_into(&mut settings.root_login),
             Some(("port", value)) => settings.ports.extend(value.trim().parse::<u16>()),

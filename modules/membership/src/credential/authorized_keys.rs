@@ -10,6 +10,7 @@ use formats::root_keys::{self, KeyLine, SHARED, TOKEN_MARK, is_of_node, token_id
 use host::{Deadline, FileMode, Node};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
+use tools::root_access::{self, Revocation};
 use tools::sshd;
 
 use super::registry::Registered;
@@ -122,6 +123,24 @@ pub fn listed(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Removes every line of a node's own key.
 pub fn forget_node(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
     forget(node, |line| is_of_node(line, name), deadline)
+}
+
+/// Removes these public keys (base64) from the cluster's file and from this node's own files, then reports what still authorises
+/// them here. Quorum is needed only if a file in /etc/pve has one of them. `sources` are the addresses of the keys' holder, if known.
+pub fn revoke(
+    node: &Node,
+    keys: &[String],
+    sources: &[String],
+    deadline: Deadline,
+) -> anyhow::Result<Revocation> {
+    let is_revoked = |line: &str| root_access::authorises(line, keys);
+    let is_shared = node.pmxcfs().read(SHARED)?.unwrap_or_default().lines().any(is_revoked);
+    if is_shared {
+        forget(node, is_revoked, deadline)?;
+    }
+    let mut revocation = root_access::revoke(node, keys, sources)?;
+    revocation.changed.extend(is_shared.then(|| SHARED.to_owned()));
+    Ok(revocation)
 }
 
 /// Removes the lines for which this is true.

@@ -1,0 +1,268 @@
+//! Finds and revokes public keys in every file that authorises root's logins on this node (sshd_config(5), `AuthorizedKeysFile`).
+//! Keys are compared by their base64 text, so options and comments make no difference. The cluster's shared file is read here, but
+//! never written: that needs a cluster lock.
+
+use std::collections::BTreeSet;
+use std::path::{Component, Path, PathBuf};
+
+use formats::root_keys::{self, SHARED};
+use host::Node;
+
+use crate::sshd;
+
+/// Proxmox VE merges this file into the shared one on the next `pvecm updatecerts` (PVE/Cluster/Setup.pm, `ssh_merge_keys`).
+const PENDING_MERGE: &str = "/root/.ssh/authorized_keys.org";
+/// As many links as Linux follows (path_resolution(7)).
+const MAX_LINKS: usize = 40;
+
+/// The files that authorise root's logins on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyFiles {
+    /// Their paths with links resolved, the shared file included. Some may not exist.
+    pub paths: BTreeSet<String>,
+    /// Why sshd may accept further keys, a sentence each.
+    pub unverified: BTreeSet<String>,
+}
+
+/// The result of [`revoke`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Revocation {
+    /// Files from which a key was removed.
+    pub changed: Vec<String>,
+    /// Files that still authorise one of the keys, each with the reason.
+    pub remaining: Vec<String>,
+    /// See [`KeyFiles::unverified`].
+    pub unverified: Vec<String>,
+}
+
+/// Whether a line of such a file authorises one of these keys.
+pub fn authorises(line: &str, keys: &[String]) -> bool {
+    root_keys::key_of(line).is_some_and(|key| keys.iter().any(|other| other == key))
+}
+
+/// Lists the files. `Match` blocks are evaluated for logins from this node's own address and from each of `sources`. The default
+/// files always count, since a later join or change of sshd's configuration activates them.
+pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
+    let mut files = KeyFiles::default();
+    let mut patterns =
+        BTreeSet::from([SHARED, sshd::AUTHORIZED_KEYS, sshd::OWN_KEYS, PENDING_MERGE].map(str::to_owned));
+    let own = sshd::own_address(node);
+    for source in BTreeSet::from_iter(sources.iter().chain([&own])) {
+        match sshd::settings(node, source, &own) {
+            Ok(Some(settings)) => {
+                let named = settings.key_files.iter().filter(|file| *file != "none");
+                patterns.extend(named.map(|file| expand_tokens(file)));
+                let command = settings.key_command.iter();
+                files.unverified.extend(
+                    command.map(|command| {
+                        format!("sshd also accepts keys from AuthorizedKeysCommand {command}")
+                    }),
+                );
+            }
+            Ok(None) => {}
+            Err(error) => files.unverified.extend([format!("{error:#}")]),
+        }
+    }
+    for pattern in &patterns {
+        files.paths.extend(expand_wildcards(node, pattern)?.iter().map(|path| resolve_links(node, path)));
+    }
+    Ok(files)
+}
+
+impl KeyFiles {
+    /// The files that authorise one of these keys. Changes nothing.
+    pub fn authorising(&self, node: &Node, keys: &[String]) -> anyhow::Result<Vec<String>> {
+        let mut found = Vec::new();
+        for path in &self.paths {
+            let content = read(node, path)?;
+            if String::from_utf8_lossy(&content).lines().any(|line| authorises(line, keys)) {
+                found.push(path.clone());
+            }
+        }
+        Ok(found)
+    }
+
+    /// The keys that these files have in the form in which Proxmox VE shares a node's key: no options, and the comment `root@NAME`.
+    pub fn keys_of_node(&self, node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
+        let mut keys = BTreeSet::new();
+        for path in &self.paths {
+            let content = read(node, path)?;
+            let text = String::from_utf8_lossy(&content);
+            let lines = text.lines().filter(|line| root_keys::is_of_node(line, name));
+            keys.extend(lines.filter_map(root_keys::key_of).map(str::to_owned));
+        }
+        Ok(Vec::from_iter(keys))
+    }
+}
+
+/// Removes every line of these keys from the files other than the shared one, then reads all files again. A file that cannot be
+/// written is reported, and does not keep the others from being cleaned.
+pub fn revoke(node: &Node, keys: &[String], sources: &[String]) -> anyhow::Result<Revocation> {
+    let files = key_files(node, sources)?;
+    let mut revocation =
+        Revocation { unverified: Vec::from_iter(files.unverified.clone()), ..Revocation::default() };
+    let mut failed = Vec::new();
+    for path in files.authorising(node, keys)?.into_iter().filter(|path| path != SHARED) {
+        // Other lines may be in any encoding, and stay as they are.
+        let content = read(node, &path)?;
+        let lines = content.split_inclusive(|byte| *byte == b'\n');
+        let kept = lines.filter(|line| !authorises(&String::from_utf8_lossy(line), keys));
+        match node.rewrite(&path, &Vec::from_iter(kept.flatten().copied())) {
+            Ok(_) => revocation.changed.push(path),
+            Err(error) => failed.push((path, error)),
+        }
+    }
+    for path in files.authorising(node, keys)? {
+        revocation.remaining.push(match failed.iter().find(|(other, _)| *other == path) {
+            Some((_, error)) => format!("{path} ({})", error.root_cause()),
+            None => path,
+        });
+    }
+    Ok(revocation)
+}
+
+fn read(node: &Node, path: &str) -> anyhow::Result<Vec<u8>> {
+    let content = match path.starts_with("/etc/pve/") {
+        true => node.pmxcfs().read_bytes(path)?,
+        false if node.path(path).is_file() => node.read_bytes(path)?,
+        false => None,
+    };
+    Ok(content.unwrap_or_default())
+}
+
+/// The absolute path of an `AuthorizedKeysFile` for root (sshd_config(5), TOKENS).
+fn expand_tokens(file: &str) -> String {
+    let expand = |part: &str| part.replace("%h", "/root").replace("%u", "root").replace("%U", "0");
+    let path = Vec::from_iter(file.split("%%").map(expand)).join("%");
+    if path.starts_with('/') { path } else { format!("/root/{path}") }
+}
+
+/// The paths that a pattern matches. Since OpenSSH 10.0, `AuthorizedKeysFile` may have the wildcards of glob(7).
+fn expand_wildcards(node: &Node, pattern: &str) -> anyhow::Result<Vec<String>> {
+    let mut paths = vec![String::new()];
+    for part in pattern.split('/').filter(|part| !part.is_empty()) {
+        let wildcard = wildcard(part);
+        let mut longer = Vec::new();
+        for parent in &paths {
+            let Some(wildcard) = &wildcard else {
+                longer.push(format!("{parent}/{part}"));
+                continue;
+            };
+            let names = node.list(&format!("{parent}/"))?.into_iter();
+            let visible = names.filter(|name| part.starts_with('.') || !name.starts_with('.'));
+            longer.extend(
+                visible.filter(|name| wildcard.is_match(name)).map(|name| format!("{parent}/{name}")),
+            );
+        }
+        paths = longer;
+    }
+    Ok(paths)
+}
+
+/// One component of a path as a regular expression; `None` if it is literal.
+fn wildcard(part: &str) -> Option<regex::Regex> {
+    if !part.contains(['*', '?', '[']) {
+        return None;
+    }
+    let translated = part.replace("[!", "[^");
+    let translated = translated.chars().map(|letter| match letter {
+        '*' => ".*".to_owned(),
+        '?' => ".".to_owned(),
+        '[' | ']' | '^' | '-' => letter.to_string(),
+        _ => regex::escape(&letter.to_string()),
+    });
+    regex::Regex::new(&format!("^{}$", String::from_iter(translated))).ok()
+}
+
+/// The file that a path leads to, so that rewriting it does not replace a link. Absolute targets are below the node's root.
+fn resolve_links(node: &Node, path: &str) -> String {
+    let mut path = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        let Ok(target) = std::fs::read_link(node.path(&path)) else { break };
+        let mut resolved = PathBuf::new();
+        for component in Path::new(&path).with_file_name("").join(target).components() {
+            match component {
+                Component::ParentDir => drop(resolved.pop()),
+                other => resolved.push(other),
+            }
+        }
+        path = resolved.to_string_lossy().into_owned();
+    }
+    node.resolved(&path).unwrap_or(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use fake::Fake;
+    use host::Output;
+
+    use super::*;
+
+    const ADMIN: &str = "ssh-ed25519 AAAAadmin admin@desk\n";
+
+    fn with_sshd(settings: &'static str) -> Fake {
+        let fake = Fake::standalone("pve2", "10.88.0.12");
+        fake.write(SHARED, ADMIN);
+        fake.on(move |_, cmd| {
+            let output = Output { code: Some(0), stdout: settings.to_owned(), stderr: String::new() };
+            (cmd.program == "sshd").then_some(Ok(output))
+        });
+        fake
+    }
+
+    fn revoked(fake: &Fake) -> Revocation {
+        revoke(&fake.node(), &["AAAAgone".to_owned()], &[]).unwrap()
+    }
+
+    #[test]
+    fn a_key_is_revoked_in_every_file_whatever_its_options_and_comment() {
+        let fake =
+            with_sshd("authorizedkeysfile .ssh/authorized_keys /etc/ssh/keys/%u %h/.ssh/keys.d/*.pub\n");
+        let files = [
+            ("/etc/ssh/keys/root", "cert-authority ssh-rsa AAAAgone"),
+            (sshd::AUTHORIZED_KEYS, "ssh-rsa AAAAgone root@pve4"),
+            (PENDING_MERGE, "  ssh-rsa\tAAAAgone\r"),
+            (sshd::OWN_KEYS, "from=\"10.0.0.4\",command=\"a b\" ssh-rsa AAAAgone backup"),
+            ("/root/.ssh/keys.d/old.pub", "rsa-sha2-512 AAAAgone old"),
+        ];
+        let kept = format!("# ssh-rsa AAAAgone\n{ADMIN}ssh-rsa AAAAgone2 AAAAgone\n");
+        for (path, line) in files {
+            fake.write(path, format!("{line}\n{kept}{line}"));
+        }
+        let changed = Vec::from(files.map(|(path, _)| path.to_owned()));
+        assert_eq!(revoked(&fake), Revocation { changed, ..Revocation::default() });
+        for (path, _) in files {
+            assert_eq!(fake.machine().read(path), kept, "{path}");
+        }
+        assert_eq!(revoked(&fake), Revocation::default());
+    }
+
+    #[test]
+    fn links_stay_and_the_shared_file_is_only_reported() {
+        let fake = with_sshd("authorizedkeysfile .ssh/authorized_keys .ssh/authorized_keys2\n");
+        fake.write(SHARED, "ssh-rsa AAAAgone root@pve4\n");
+        fake.write("/root/keys", "ssh-rsa AAAAgone copy\n");
+        fake.write("/root/.ssh/config", "");
+        symlink(SHARED, fake.path(sshd::AUTHORIZED_KEYS)).unwrap();
+        symlink("../keys", fake.path(sshd::OWN_KEYS)).unwrap();
+        let node = fake.node();
+        assert_eq!(key_files(&node, &[]).unwrap().keys_of_node(&node, "pve4").unwrap(), ["AAAAgone"]);
+        let revocation = revoked(&fake);
+        assert_eq!(
+            (revocation.changed, revocation.remaining),
+            (vec!["/root/keys".into()], vec![SHARED.into()])
+        );
+        assert!(fake.path(sshd::AUTHORIZED_KEYS).is_symlink() && fake.path(sshd::OWN_KEYS).is_symlink());
+    }
+
+    #[test]
+    fn a_key_command_is_reported_as_unverified() {
+        assert_eq!(revoked(&with_sshd("authorizedkeyscommand none\n")), Revocation::default());
+        assert_eq!(
+            revoked(&with_sshd("authorizedkeyscommand /usr/bin/keys %u\n")).unverified,
+            ["sshd also accepts keys from AuthorizedKeysCommand /usr/bin/keys %u"]
+        );
+    }
+}
