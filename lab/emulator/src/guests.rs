@@ -170,6 +170,14 @@ pub fn switch(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result
         ha::config::set(host, &guest.sid(), &Params::from([("state".to_owned(), state.to_owned())]))?;
         return Ok(format!("Requesting HA {word} for {title}\n"));
     }
+    let is_checked = !is_set(params, "skiplock") && (verb == "start" || is_running(host, guest.id));
+    let is_tolerated = |lock: &&str| verb != "shutdown" && ["suspended", "mounted"].contains(lock);
+    if let Some(lock) = guest.value("lock").filter(|lock| is_checked && !is_tolerated(lock)) {
+        return Err(ApiError::die(format!(
+            "{} is locked ({lock})\n",
+            if guest.is_container { "CT" } else { "VM" }
+        )));
+    }
     match (verb, is_running(host, guest.id)) {
         ("start", true) => return Err(ApiError::die(format!("{title} already running\n"))),
         ("start", false) => start(host, guest)?,
@@ -263,9 +271,23 @@ pub fn stop(host: &Host, id: u32) {
     let _ = fs::remove_file(mark(host, &host.nodename(), id));
 }
 
-/// After a boot: those that are to start with their node do, but for what high availability starts.
+/// Removes a guest's lock.
+pub fn unlock(host: &Host, guest: &mut Guest) -> std::io::Result<()> {
+    let Some(lock) = guest.value("lock") else { return Ok(()) };
+    guest.config = guest.config.replacen(&format!("lock: {lock}\n"), "", 1);
+    host.write(
+        &host.node_file(&format!("{}/{}.conf", guest.directory(), guest.id)),
+        guest.config.as_bytes(),
+        0o640,
+    )
+}
+
+/// After a boot: backup locks are removed, and the guests with `onboot` start, except for those of high availability.
 pub fn boot(host: &Host) {
-    for guest in [false, true].into_iter().flat_map(|is_container| of_node(host, is_container)) {
+    for mut guest in [false, true].into_iter().flat_map(|is_container| of_node(host, is_container)) {
+        if guest.value("lock") == Some("backup") {
+            let _ = unlock(host, &mut guest);
+        }
         if guest.value("onboot") == Some("1") && !ha::is_managed(host, &guest.sid()) {
             let _ = start(host, &guest);
         }

@@ -24,3 +24,21 @@ typed 'pvesr list'; says 901-0
 typed 'pvesr delete JOB' JOB=901-0; grep -q remove_job /etc/pve/replication.cfg
 typed 'pvesr delete JOB --force' JOB=901-0; [ "$(grep -c 901-0 /etc/pve/replication.cfg)" = 0 ]
 : >/etc/pve/replication.cfg
+
+printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
+typed 'pvesr enable {}' {}=901-0; [ "$(grep -c 'disable' /etc/pve/replication.cfg)" = 0 ]
+typed 'pvesr delete {}' {}=901-0; grep -q remove_job /etc/pve/replication.cfg
+: >/etc/pve/replication.cfg
+mkdir -p /etc/pve/nodes/other/lxc
+typed 'mv /etc/pve/nodes/{}/{}/{}.conf /etc/pve/nodes/{}/{}/' {}="$(hostname)" {}=lxc {}=901 {}=other {}=lxc
+grep -q '"901": { "node": "other"' /etc/pve/.vmlist
+mv /etc/pve/nodes/other/lxc/901.conf /etc/pve/lxc/; rm -r /etc/pve/nodes/other
+
+qm set 900 --lock snapshot; pct set 901 --lock snapshot
+typed 'qm unlock {}' {}=900
+typed 'pct unlock {}' {}=901; [ "$(cat /etc/pve/qemu-server/900.conf /etc/pve/lxc/901.conf | grep -c ^lock)" = 0 ]
+
+pvesh create /cluster/sdn/zones --zone typed --type simple; pvesh create /cluster/sdn/vnets --vnet typed1 --zone typed
+typed 'pvesh set /cluster/sdn'; await 'ip link show typed1'
+rm /etc/network/interfaces.d/sdn; ifreload -a
+typed 'pvesh set /nodes/{}/network' {}="$(hostname)"; ip link show typed1

@@ -76,7 +76,8 @@ fn a_shutdown_on_battery_reports_unknown_members_and_powers_this_node_off_in_tim
             (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
         });
         let mut lines = Vec::new();
-        shutdown::on_battery(&fake.node(), Some("60"), |line| lines.push(line)).unwrap();
+        let ended = shutdown::on_battery(&fake.node(), Some("60"), |line| lines.push(line));
+        assert!(failure(ended).contains("the shutdown is incomplete"));
         assert!(lines[..2].concat().contains("the other members are unknown"), "{lines:?}");
         assert_eq!(lines.last().unwrap(), "power the nodes off: pve1");
         assert!(fake.machine().clock < Duration::from_secs(15));

@@ -9,7 +9,7 @@ argument_specs:
       pve_shutdown_timeout:
         type: int
         default: 600
-        description: Seconds until the nodes are off, at least 60. A guest that has not shut down a minute before that is stopped.
+        description: Seconds until the nodes are off, at least 60. A guest that has not shut down a minute before that is stopped by force.
       pve_shutdown_force:
         type: bool
         default: false

@@ -9,11 +9,11 @@ argument_specs:
       pve_start_timeout:
         type: int
         default: 600
-        description: Seconds to wait for the nodes to answer, and again for quorum and for Ceph.
+        description: Seconds to wait for the nodes to answer, again for quorum, and again for Ceph and the storages.
       pve_start_skip:
         type: raw
         default: []
-        description: Ids of guests that stay off, separated by commas or in a list. High availability starts its own all the same.
+        description: Ids of guests that stay off, separated by commas or in a list. Their HA resources get the state C(stopped).
       pve_validate_timeout:
         type: int
         default: 60

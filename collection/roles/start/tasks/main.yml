@@ -14,7 +14,24 @@
   vars:
     __pve_may_be_off: true
 
-- name: Start the guests when the cluster and Ceph are there
+# Members wait for each other to keep the startup order, so all must have begun, whatever the number of forks.
+- name: Begin to start the guests
+  sddc.pve.pve_start:
+    cluster_name: "{{ cluster_name }}"
+    skip: "{{ [pve_start_skip] | flatten | map('string') }}"
+    wait: false
+    timeout: "{{ pve_start_timeout }}"
+    audit: "{{ pve_audit }}"
+  when: __pve_info.info is defined and not ansible_check_mode
+  register: __pve_starting
+
+- name: Show what is starting
+  ansible.builtin.debug:
+    msg: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_starting.msg')).values() | list }}"
+  run_once: true
+  when: not ansible_check_mode
+
+- name: Wait until the guests run
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"
     skip: "{{ [pve_start_skip] | flatten | map('string') }}"

@@ -1,4 +1,5 @@
-//! `qm` and `pct`: list, config, status, start, shutdown, stop, suspend, resume, migrate, and the features of a container.
+//! `qm` and `pct`: list, config, status, start, shutdown, stop, suspend, resume, unlock, migrate, and the features of a container.
+//! Also `lxc-stop`.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +34,15 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
         }
         Err(error) => print_error(&error, &format!("{program} {} <vmid> [OPTIONS]", words[0])),
     }
+}
+
+/// `lxc-stop -n ID`, which knows nothing of Proxmox VE's locks. It exits with 2 if the container does not run (lxc-stop(1)).
+pub fn lxc_stop(host: &Host, args: &[String]) -> Status {
+    let id = args.iter().skip_while(|word| *word != "-n").nth(1).and_then(|id| id.parse().ok());
+    let Some(id) = id.filter(|id| guests::is_running(host, *id)) else { return 2 };
+    host.delays.take(Step::GuestShutdown);
+    guests::stop(host, id);
+    0
 }
 
 /// Returns what is printed.
@@ -71,6 +81,7 @@ fn act(host: &Host, guest: &Guest, verb: &str, words: &[&str]) -> Result<String,
             )
             .map(|()| String::new())
         }
+        ("unlock", _) => Ok(guests::unlock(host, &mut guest.clone()).map(|()| String::new())?),
         ("set", [_, features]) => set_features(host, guest, features).map(|()| String::new()),
         ("set", _) => Err(ApiError::die("no options specified\n")),
         _ => {
@@ -78,9 +89,10 @@ fn act(host: &Host, guest: &Guest, verb: &str, words: &[&str]) -> Result<String,
                 .iter()
                 .flat_map(|word| word.split('='))
                 .skip_while(|word| word.trim_start_matches('-') != "timeout");
-            let timeout: Params =
+            let mut params: Params =
                 after.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
-            guests::switch(host, guest, verb, &timeout)
+            params.extend(has("skiplock").then(|| ("skiplock".to_owned(), "1".to_owned())));
+            guests::switch(host, guest, verb, &params)
         }
     }
 }

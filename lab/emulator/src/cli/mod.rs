@@ -56,6 +56,7 @@ pub fn run(name: &str, args: &[String]) -> ExitCode {
         "pveversion" => ExitCode::from(pveversion::run(&host, args)),
         "pvesm" => ExitCode::from(pvesm_status::run(&host)),
         "qm" | "pct" => ExitCode::from(guests::run(&host, name, args)),
+        "lxc-stop" => ExitCode::from(guests::lxc_stop(&host, args)),
         "ha-manager" => ExitCode::from(ha_manager::run(&host, args)),
         // What systemd runs of both daemons, and of pve-guests at a boot.
         "pve-ha-crm" => ha::daemon::run(&host),

@@ -79,6 +79,10 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Output> {
             Some(printed(String::new()))
         }
         ("qm" | "pct", [verb, rest @ ..]) => Some(guest(machine, cmd.program == "pct", verb, rest)),
+        ("lxc-stop", ["-n", vmid, "--nokill", ..]) => {
+            machine.guests.running.retain(|running| running.to_string() != *vmid);
+            Some(printed(String::new()))
+        }
         ("ssh", [.., "qm" | "pct", "status", vmid]) => {
             let is_off = machine.guests.homebound.iter().any(|one| one.to_string() == *vmid);
             let is_paused = machine.guests.paused.contains(&vmid.parse().ok()?);
@@ -132,7 +136,27 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
     let vmid: u32 = words.first().and_then(|id| id.parse().ok()).unwrap_or_default();
     let is_running = machine.guests.running.contains(&vmid);
     let refused = |text: &str| Output { code: Some(255), stdout: String::new(), stderr: text.to_owned() };
+    let directory = if is_container { "lxc" } else { "qemu-server" };
+    let file = format!("/etc/pve/nodes/{}/{directory}/{vmid}.conf", machine.hostname);
+    let config = machine.read(&file);
+    let mut settings = config.lines().take_while(|line| !line.starts_with('['));
+    let lock =
+        settings.find_map(|line| line.strip_prefix("lock: ")).filter(|_| !words.contains(&"--skiplock"));
     match verb {
+        "unlock" => {
+            machine.write(&file, config.replacen(&format!("lock: {}\n", lock.unwrap_or_default()), "", 1));
+            printed(String::new())
+        }
+        // A backup runs a stopped VM in a paused state, and a start resumes it (PVE/QemuServer.pm, `vm_start`).
+        "start" | "resume" if is_running && (verb == "resume" || lock == Some("backup")) => {
+            machine.guests.paused.retain(|paused| *paused != vmid);
+            printed(String::new())
+        }
+        "start" | "shutdown" | "stop" if lock.is_some_and(|lock| lock != "suspended") => refused(&format!(
+            "{} is locked ({})\n",
+            if is_container { "CT" } else { "VM" },
+            lock.unwrap_or_default()
+        )),
         "list" => {
             let row = |vmid: &u32| match is_container {
                 true => format!("{vmid}        running                 ct{vmid}\n"),
@@ -162,7 +186,7 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
             }
         }
         "shutdown" if machine.guests.paused.contains(&vmid) => refused("VM is paused - cannot shutdown\n"),
-        "shutdown" => {
+        "shutdown" | "stop" => {
             machine.guests.running.retain(|running| *running != vmid);
             printed(String::new())
         }

@@ -53,7 +53,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         ("certutil" | "corosync-qdevice-net-certutil" | "corosync-qnetd-certutil", args) => {
             super::qdevice::run(machine, cmd.program.as_str(), args)
         }
-        ("qm" | "pct" | "ha-manager", _) => super::guests::run(machine, cmd)
+        ("qm" | "pct" | "lxc-stop" | "ha-manager", _) => super::guests::run(machine, cmd)
             .map_or_else(|| Err(RunError::NotFound { program: cmd.program.clone() }), Ok),
         ("ssh", [.., "status" | "resume", _] | [.., "migrate", _, _]) => super::guests::run(machine, cmd)
             .map_or_else(|| Err(RunError::NotFound { program: cmd.program.clone() }), Ok),

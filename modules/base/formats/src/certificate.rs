@@ -39,6 +39,13 @@ pub fn lacks_key_usage(pem: &str) -> anyhow::Result<bool> {
     Ok(certificate.key_usage()?.is_none())
 }
 
+/// Whether two PEM certificates are for the same public key, as those before and after a renewal are.
+pub fn have_same_key(one: &str, other: &str) -> anyhow::Result<bool> {
+    let key = |der: &[u8]| Some(X509Certificate::from_der(der).ok()?.1.public_key().raw.to_vec());
+    let (one, other) = (first_of_pem(one)?, first_of_pem(other)?);
+    Ok(one == other || key(&one).is_some_and(|found| key(&other) == Some(found)))
+}
+
 /// SHA-256 of any bytes, in hexadecimal.
 pub fn digest(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()

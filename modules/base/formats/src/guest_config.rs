@@ -78,9 +78,14 @@ impl Startup {
         Self { order, up: number("up").unwrap_or(0), down: number("down") }
     }
 
+    /// Guests without an order start last, and shut down first.
+    pub fn order(self) -> u64 {
+        self.order.unwrap_or(u64::MAX)
+    }
+
     /// Guests start by rising rank, and stop by falling rank (PVE/API2/Nodes.pm, `startall` and `stopall`).
     pub fn rank(self, vmid: u32) -> (u64, u32) {
-        (self.order.unwrap_or(u64::MAX), vmid)
+        (self.order(), vmid)
     }
 }
 

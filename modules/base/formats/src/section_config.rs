@@ -12,6 +12,20 @@ pub struct Section<'t> {
     pub text: &'t str,
 }
 
+/// A file as text that [`encode`] turns back into the same bytes, whatever its encoding: Proxmox VE writes some comments in Latin-1.
+/// Only lines of white space change, to empty ones, since they end a section too.
+pub fn decode(bytes: &[u8]) -> String {
+    let lines = bytes
+        .split(|byte| *byte == b'\n')
+        .map(|line| if line.trim_ascii().is_empty() { &[][..] } else { line });
+    Vec::from_iter(lines).join(&b'\n').into_iter().map(char::from).collect()
+}
+
+/// The bytes of a text from [`decode`].
+pub fn encode(text: &str) -> Vec<u8> {
+    text.chars().map(|letter| u8::try_from(letter).unwrap_or(b'?')).collect()
+}
+
 /// The sections of a file.
 pub fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
     text.split("\n\n").filter_map(Section::read)

@@ -181,6 +181,28 @@ pub fn shut_down(node: &Node, kind: Kind, vmid: u32, patience: Duration) -> anyh
     Ok(node.run(&Cmd::new(kind.program(), args, patience + ASK))?)
 }
 
+/// The same for a guest with a lock. `pct shutdown` can't skip one, so the program that it calls is used (PVE/LXC.pm, `vm_stop`).
+pub fn shut_down_locked(node: &Node, kind: Kind, vmid: u32, patience: Duration) -> anyhow::Result<Output> {
+    let (vmid, seconds) = (vmid.to_string(), patience.as_secs().max(1).to_string());
+    let cmd = match kind {
+        Kind::Qemu => {
+            Cmd::new("qm", ["shutdown", &vmid, "--timeout", &seconds, "--skiplock", "1"], patience + ASK)
+        }
+        Kind::Lxc => Cmd::new("lxc-stop", ["-n", &vmid, "--nokill", "--timeout", &seconds], patience + ASK),
+    };
+    Ok(node.run(&cmd)?)
+}
+
+/// Resumes a paused virtual machine, even if it has a lock.
+pub fn resume(node: &Node, vmid: u32) -> anyhow::Result<Output> {
+    Ok(node.run(&Cmd::new("qm", ["resume", &vmid.to_string(), "--skiplock", "1"], ASK))?)
+}
+
+/// Removes a guest's lock.
+pub fn unlock(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()> {
+    node.run_ok(&Cmd::new(kind.program(), ["unlock", &vmid.to_string()], ASK)).map(drop)
+}
+
 /// Takes a guest's power away. A lock does not prevent it.
 pub fn stop(node: &Node, kind: Kind, vmid: u32, is_locked: bool) -> anyhow::Result<Output> {
     let vmid = vmid.to_string();

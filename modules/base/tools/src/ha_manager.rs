@@ -86,6 +86,11 @@ pub fn set_maintenance(node: &Node, name: &str, is_on: bool, timeout: Duration) 
     Ok(())
 }
 
+/// Changes a resource's configuration, as in `["--state", "stopped"]`.
+pub fn set(node: &Node, sid: &str, options: &[&str], timeout: Duration) -> anyhow::Result<()> {
+    node.run_ok(&Cmd::new("ha-manager", [&["set", sid], options].concat(), timeout)).map(drop)
+}
+
 fn parse(text: &str) -> Status {
     let mut status = Status::default();
     for line in text.lines() {

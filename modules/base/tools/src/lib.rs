@@ -35,6 +35,7 @@ pub mod pvesm;
 pub mod quorumtool;
 pub mod restarts;
 pub mod root_access;
+pub mod sdn;
 pub mod services;
 pub mod ssh_keys;
 pub mod sshd;

@@ -7,6 +7,7 @@ use formats::finding::Finding;
 use host::Deadline;
 use observe::clocks;
 use operation::cluster_lock::{self, ClusterLock};
+use servicing::outage::{self, Hold};
 use tools::services::OF_A_MEMBER;
 use tools::time_sync;
 
@@ -76,12 +77,48 @@ pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match servicing::outage::is_holding(subject.node) {
+    let node = subject.node;
+    let left = Vec::from_iter(
+        Hold::load(node)?.unwrap_or_default().guests.iter().map(|guest| guest.vmid.to_string()),
+    );
+    let hint = "sddc.pve.start starts them, as does the end of sddc.pve.reinstate";
+    if outage::is_holding(node) {
+        return Finding::failed("the guests and scheduled jobs of this node are held", hint);
+    }
+    if !left.is_empty() {
+        let hint = "sddc.pve.start tries again, and shows the reason; pve_start_skip leaves a guest off";
+        return Finding::failed(format!("these guests did not start: {}", left.join(", ")), hint);
+    }
+    if node.exists(outage::restored::HELD_JOBS) {
+        return Finding::failed(
+            "HA and the scheduled jobs are held back since the restore",
+            "run sddc.pve.start on all members",
+        );
+    }
+    let waiting = node.list(outage::failback::HELD)?;
+    if !waiting.is_empty() {
+        let hint = format!(
+            "finish sddc.pve.reinstate. If the node does not come back, switch failback on, and remove {}",
+            outage::failback::HELD
+        );
+        return Finding::failed(
+            format!("failback is off for HA resources that wait for {}", waiting.join(", ")),
+            hint,
+        );
+    }
+    Finding::passed("guests start with this node")
+}
+
+pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let own = &subject.facts.node;
+    match tools::sdn::is_outdated(subject.node)? {
         true => Finding::failed(
-            "the guests of this node are held",
-            "sddc.pve.start starts them, as does the end of sddc.pve.reinstate",
+            "this node has not loaded the applied SDN configuration, so guests on VNets may not start here",
+            format!(
+                "run \"pvesh set /nodes/{own}/network\". That also applies this node's pending network changes, but none of SDN"
+            ),
         ),
-        false => Finding::passed("guests start with this node"),
+        false => Finding::passed("no applied SDN configuration is missing here"),
     }
 }
 

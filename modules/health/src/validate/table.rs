@@ -74,8 +74,13 @@ pub(super) const CHECKS: &[Check<Look>] = &[
     ),
     Check::warning(
         "guests-released",
-        "No shutdown, restore or reinstatement keeps this node's guests from starting at a boot.",
+        "No shutdown, restore or reinstatement holds guests, scheduled jobs or HA back, and no guest failed to start after one.",
         system::guests_released,
+    ),
+    Check::warning(
+        "sdn-loaded",
+        "The node has loaded the SDN configuration that is applied in the cluster.",
+        system::sdn_loaded,
     ),
     Check::error("time-synchronised", "The clock is synchronised.", system::time_synchronised),
     Check::error(

@@ -109,7 +109,7 @@ pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
 }
 
 /// Those of the guests that high availability manages, and the others.
-pub(crate) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
+pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
     if guests.is_empty() || !has_ha(node)? {
         return Ok((Vec::new(), guests));
     }

@@ -38,10 +38,10 @@ use departure::leave;
 pub use destination::RELEASE_FORECAST;
 pub use facts::{Facts, Guest};
 pub use homeward::plan_return;
+pub(crate) use look::running;
 pub use look::{ensure_empty, guests_of, is_done, look, out_of_service};
-pub(crate) use look::{running, split_by_ha};
 pub use plan::{Plan, plan};
-pub(crate) use power::{SHUTDOWN, start_all};
+pub(crate) use power::SHUTDOWN;
 pub use record::{Moved, Record, Stopped, all as in_maintenance};
 
 /// The mark that holds the request.

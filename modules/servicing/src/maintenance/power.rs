@@ -73,7 +73,7 @@ fn shut_down(node: &Node, own: &str, stop: &Stopped, patience: Duration) -> anyh
 }
 
 /// Starts guests, and returns those that did not start, each with the reason: none of them keeps another one off.
-pub(crate) fn start_all(
+pub(super) fn start_all(
     run: &mut Run<'_>,
     own: &str,
     guests: &[Stopped],

@@ -12,7 +12,7 @@ use tools::{guests, pvesh, pvesm};
 use crate::maintenance::Stopped;
 
 /// Each storage whose server is gone takes some seconds.
-const STORAGES: Duration = Duration::from_secs(120);
+pub(super) const STORAGES: Duration = Duration::from_secs(120);
 
 #[derive(Deserialize)]
 struct Listed {

@@ -1,5 +1,6 @@
 //! Keeps a node from starting guests at its boot, and remembers on the node's own disk which are to start instead. Proxmox VE starts all
-//! with `onboot` as soon as there is quorum, whether or not they ran before and their disks are there.
+//! with `onboot` as soon as there is quorum, whether or not they ran before and their disks are there. The scheduler is held back
+//! with the guests, as Proxmox VE orders it after them: a backup job would get in the way of their start.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +13,14 @@ use tools::services;
 use super::TOOL_TIMEOUT;
 use crate::maintenance::Stopped;
 
-const PATH: &str = "/var/lib/sddc-pve/held.json";
+pub(super) const PATH: &str = "/var/lib/sddc-pve/held.json";
 const DROP_INS: &str = "/etc/systemd/system/pve-guests.service.d";
 const DROP_IN: &str = "/etc/systemd/system/pve-guests.service.d/sddc-pve-held.conf";
 /// The unit must become active all the same: it is the one that shuts guests down with the node, and can't be started by hand.
 const NO_START: &str = "# sddc.pve.start starts the guests, and removes this file.\n[Service]\nExecStartPre=\nExecStart=\nExecStart=/bin/true\n";
+
+const SCHEDULER: &str = "pvescheduler";
+const LRM: &str = "pve-ha-lrm";
 
 /// What is still to be started on this node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
@@ -41,6 +45,31 @@ pub fn is_holding(node: &Node) -> bool {
     node.exists(DROP_IN)
 }
 
+/// On a node that is about to join, also keeps its LRM from starting HA guests until the release.
+pub fn hold_services(node: &Node) -> anyhow::Result<()> {
+    hold_service(node, LRM)?;
+    services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
+    services::systemctl(node, &["stop", LRM, SCHEDULER], 4 * TOOL_TIMEOUT)
+}
+
+/// Keeps new jobs from starting, and ends the running ones.
+pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
+    services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)
+}
+
+fn drop_in_of(unit: &str) -> String {
+    format!("/etc/systemd/system/{unit}.service.d/sddc-pve-held.conf")
+}
+
+/// The condition ends with the hold on the guests, whichever release of this collection ends that.
+fn hold_service(node: &Node, unit: &str) -> anyhow::Result<()> {
+    let text = format!(
+        "# sddc.pve.start starts this service, and removes this file.\n[Unit]\nConditionPathExists=!{DROP_IN}\n"
+    );
+    node.create_public_dir(&format!("/etc/systemd/system/{unit}.service.d"))?;
+    node.write(&drop_in_of(unit), text.as_bytes(), FileMode::Public).map(drop)
+}
+
 impl Hold {
     /// That of this node.
     pub fn load(node: &Node) -> anyhow::Result<Option<Self>> {
@@ -59,6 +88,7 @@ impl Hold {
         self.save(node)?;
         node.create_public_dir(DROP_INS)?;
         node.write(DROP_IN, NO_START.as_bytes(), FileMode::Public)?;
+        hold_service(node, SCHEDULER)?;
         services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)
     }
 
@@ -70,7 +100,14 @@ impl Hold {
 
     /// Lets the next boot start guests as usual, and remembers only these, which have not started.
     pub(super) fn release(node: &Node, left: Vec<Stopped>) -> anyhow::Result<()> {
-        if node.remove(DROP_IN)? {
+        let mut has_changed = node.remove(DROP_IN)?;
+        for unit in [SCHEDULER, LRM].into_iter().filter(|unit| node.exists(&drop_in_of(unit))) {
+            if services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {
+                services::systemctl(node, &["start", unit], 4 * TOOL_TIMEOUT)?;
+            }
+            has_changed |= node.remove(&drop_in_of(unit))?;
+        }
+        if has_changed {
             services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
         }
         match left.is_empty() {

@@ -8,11 +8,12 @@ use anyhow::{Context, bail};
 use formats::ceph::parse_global;
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::{Cmd, Deadline, Node, Progress};
-use tools::{ceph, mounts, names, pmxcfs, services, tasks};
+use tools::{ceph, guests, mounts, names, pmxcfs, services, tasks};
 
-use super::hold::Hold;
+use super::hold::{self, Hold};
+use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
-use super::stopping::stop_all;
+use super::stopping::Stopping;
 use super::{LOOK, TOOL_TIMEOUT};
 use crate::maintenance::{Stopped, running};
 
@@ -20,6 +21,8 @@ use crate::maintenance::{Stopped, running};
 pub const COMMAND: &str = "__shutdown";
 /// Who holds it has yet to report what the shutdown did.
 pub const REPORTING: &str = "/run/sddc-pve/shutdown.lock";
+/// Begins the line of an answer that lists the startup orders of the running guests.
+pub(super) const ORDERS: &str = "startup orders:";
 const OFF: &str = "sddc-pve-power-off.service";
 /// For that report.
 const LAST_WORDS: Duration = Duration::from_secs(10);
@@ -32,6 +35,22 @@ pub fn act(node: &Node, words: &[String]) -> anyhow::Result<String> {
         [part] if part == "ready" => end_start(node)?,
         [part, seconds, osds] if part == "guests" => {
             return stop_guests(node, number(osds)?, after(seconds)?);
+        }
+        [part, osds] if part == "record" => {
+            let own = names::own_name(node)?;
+            let mut notes = record_guests(node, &own, number(osds)?)?;
+            let orders = Stopping::new(node, &own, Deadline::after(node, TOOL_TIMEOUT)).orders()?;
+            notes.push(orders.iter().fold(ORDERS.to_owned(), |line, order| format!("{line} {order}")));
+            return Ok(notes.join("\n"));
+        }
+        [part, order, limit, seconds] if part == "order" => {
+            let own = names::own_name(node)?;
+            let mut stopping = Stopping::new(node, &own, after(seconds)?);
+            stopping.shut_down_order(number(order)?, after(limit)?)?;
+            return Ok(stopping.notes.join("\n"));
+        }
+        [part, age] if part == "status" => {
+            return Ok(serde_json::to_string(&Status::own(node, number(age)?)?)?);
         }
         [part, rest @ ..] if part == "off" => begin_power_off(node, rest)?,
         [part, seconds, first] if part == "last" => power_off(node, first, after(seconds)?)?,
@@ -50,11 +69,22 @@ pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(Vec::from_iter(found))
 }
 
+/// A line for each running guest with a lock that would keep it from starting again.
+pub fn locked_guests(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
+    let mut lines = Vec::new();
+    for (vmid, kind) in running(node, own)? {
+        let lock = guests::config(node, own, kind, vmid)?.lock.filter(|lock| lock != "backup");
+        let title = Stopped { vmid, kind }.title();
+        lines.extend(lock.map(|lock| {
+            format!("{title} on {own} is locked ({lock}). It is shut down like the others, but does not start again until it is unlocked")
+        }));
+    }
+    Ok(lines)
+}
+
 /// The power may fail again while the cluster starts.
 fn end_start(node: &Node) -> anyhow::Result<()> {
-    if AT_BOOT.is_due(node) {
-        AT_BOOT.stop(node)?;
-    }
+    AT_BOOT.stop(node)?;
     let is_starting = operation::unended(node)?.is_some_and(|journal| journal.kind == start::KIND);
     if is_starting
         && services::query(node, &["sddc-pve-operation"], TOOL_TIMEOUT)?.values().any(|unit| unit.is_active())
@@ -66,21 +96,29 @@ fn end_start(node: &Node) -> anyhow::Result<()> {
 
 fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<String> {
     let own = names::own_name(node)?;
-    let mut notes = Vec::new();
+    let mut stopping = Stopping::new(node, &own, deadline);
+    stopping.notes = record_guests(node, &own, osds)?;
+    stopping.shut_down_all()?;
+    unmount_ceph(node)?;
+    Ok(stopping.notes.join("\n"))
+}
+
+/// Ends scheduled jobs, and records the guests that run. Returns what the user should know.
+fn record_guests(node: &Node, own: &str, osds: u64) -> anyhow::Result<Vec<String>> {
+    let mut notes = Vec::from_iter(
+        hold::stop_scheduler(node).err().map(|error| format!("the scheduler was not stopped: {error:#}")),
+    );
     // As pve-guests.service does first: a backup locks its guest, and may have started one that was off.
     if tasks::running(node)?.iter().any(tasks::Task::is_backup) {
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
         notes.push("a backup was stopped".to_owned());
     }
-    let now = Vec::from_iter(running(node, &own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
+    let now = Vec::from_iter(running(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
     // A full disk must not leave guests running until the power goes.
     if let Err(error) = remember(node, &now, osds) {
         notes.push(format!("the guests that run were not noted, so those with onboot will start: {error:#}"));
     }
-    let forced = stop_all(node, &own, &now, deadline)?;
-    notes.extend(forced.iter().map(|guest| format!("{guest} did not shut down in time, and was stopped")));
-    unmount_ceph(node)?;
-    Ok(notes.join("\n"))
+    Ok(notes)
 }
 
 fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
@@ -90,6 +128,7 @@ fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
     // The record of the guests must not depend on this. Without the list, the start waits for all configured nodes.
     hold.members.extend(online(node).unwrap_or_else(|_| configured(node)));
     hold.osds = hold.osds.max(osds);
+    Attempt::forget(node)?;
     // In this order no boot finds guests held and nobody to start them.
     AT_BOOT.set_for_boot(node)?;
     hold.place(node)
@@ -132,7 +171,7 @@ fn begin_power_off(node: &Node, words: &[String]) -> anyhow::Result<()> {
 fn power_off(node: &Node, first: &str, deadline: Deadline) -> anyhow::Result<()> {
     let _ = operation::until_gone(node, operation::UNIT, Deadline::after(node, LAST_WORDS));
     let _ = node.lock(REPORTING, Deadline::after(node, LAST_WORDS));
-    let _ = deadline.wait(node, "the nodes without a monitor to go", LOOK, || {
+    let _ = deadline.wait(node, "other nodes to power off first", LOOK, || {
         let is_on =
             first != "-" && online(node)?.iter().any(|name| first.split(',').any(|other| other == name));
         Ok(if is_on { Progress::Pending(first.to_owned()) } else { Progress::Done(()) })

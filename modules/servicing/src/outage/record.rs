@@ -1,12 +1,11 @@
-//! What a shutdown has changed for the whole cluster, and its undoing by the first node that has started its guests.
+//! What a shutdown has changed for the whole cluster, and its undoing by the last node that starts HA guests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::section_config;
 use ha::disarm;
-use host::paths::{HELD_HA, OUTAGE};
+use host::paths::OUTAGE;
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use serde::{Deserialize, Serialize};
@@ -70,20 +69,4 @@ impl Outage {
         }
         node.remove(OUTAGE).map(drop)
     }
-}
-
-/// Gives high availability the resources and rules of a restored cluster. What somebody has configured since stays.
-pub(super) fn release_ha(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    // Proxmox VE's own (PVE/HA/Config.pm, `lock_ha_domain`).
-    let _lock = ClusterLock::take(node, "domain-ha", deadline)?;
-    // Rules first, so that no guest starts where it must not.
-    for (name, path) in [("rules.cfg", ha::RULES), ("resources.cfg", ha::RESOURCES)] {
-        let Some(held) = node.pmxcfs().read(&format!("{HELD_HA}/{name}"))? else { continue };
-        let present = node.pmxcfs().read(path)?.unwrap_or_default();
-        let text =
-            section_config::sections(&present).fold(held, |text, new| section_config::put(&text, new.text));
-        node.create_private_dir("/etc/pve/ha")?;
-        node.write(path, text.as_bytes(), FileMode::Private)?;
-    }
-    node.remove_tree(HELD_HA).map(drop).with_context(|| format!("cannot remove {HELD_HA:?}"))
 }

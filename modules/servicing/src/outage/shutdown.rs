@@ -1,7 +1,7 @@
 //! The leader's part of a shutdown. Until guests are touched a failure ends it, and all is as before. From then on the power is about to
 //! go and the controller may be off, so a failure is a warning. Each step may be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -18,6 +18,7 @@ use tools::{ceph, member_ssh, names};
 use super::TOOL_TIMEOUT;
 use super::member::{self, online};
 use super::record::Outage;
+use super::stopping::share;
 
 /// The program's word for a shutdown by a UPS's daemon; seconds may follow.
 pub const COMMAND: &str = "shutdown";
@@ -116,6 +117,8 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut say: impl FnMut(String
         seconds.with_context(|| format!("usage: pve {COMMAND} [SECONDS], with {SHORTEST} or more"))?;
     names::is_root(node)?;
     let mut all = Shutdown::new(node, Deadline::after(node, Duration::from_secs(seconds)))?;
+    all.is_on_battery = true;
+    let mut is_complete = all.members_error.is_none();
     // The name is only for the audit trail.
     let conf = observe::shared_conf(node).ok().flatten().unwrap_or_default();
     let cluster = conf.cluster_name().unwrap_or_default().to_owned();
@@ -128,10 +131,18 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut say: impl FnMut(String
     all.notes.extend(
         operation::audit::append(node, entry).err().map(|error| operation::audit::not_audited(&error)),
     );
-    for (name, step) in BEFORE_GUESTS.iter().chain(&TO_THE_END) {
-        say(format!("{name}: {}", step(&mut all).unwrap_or_else(|error| format!("failed: {error:#}"))));
+    // The steps after them make up for a failure of the first ones.
+    let first = BEFORE_GUESTS.iter().map(|step| (step, false));
+    for ((name, step), is_needed) in first.chain(TO_THE_END.iter().map(|step| (step, true))) {
+        let ended = step(&mut all);
+        is_complete &= ended.is_ok() || !is_needed;
+        say(format!("{name}: {}", ended.unwrap_or_else(|error| format!("failed: {error:#}"))));
         all.notes.drain(..).for_each(&mut say);
     }
+    ensure!(
+        is_complete,
+        "the shutdown is incomplete, so nodes or guests may still be running: see the steps that failed"
+    );
     Ok(())
 }
 
@@ -147,6 +158,8 @@ struct Shutdown<'n> {
     deadline: Deadline,
     /// Until when guests may run.
     for_guests: Deadline,
+    /// A UPS cuts the power of all nodes soon after this one has halted, so this one goes last.
+    is_on_battery: bool,
     notes: Vec<String>,
 }
 
@@ -171,6 +184,7 @@ impl<'n> Shutdown<'n> {
             unprepared: Vec::new(),
             deadline,
             for_guests,
+            is_on_battery: false,
             notes: Vec::new(),
         })
     }
@@ -243,14 +257,19 @@ impl<'n> Shutdown<'n> {
         let node = self.node;
         // Of a Ceph that does not answer, the start awaits no number.
         let osds = ceph::osds_up(node).unwrap_or(0);
+        // Proxmox VE shuts their guests down with the node, which has all the time for that.
+        let mut failed = self.on_each(|all, name| match all.is_prepared(name) {
+            true => Ok(String::new()),
+            false => all.ssh(name, &["systemctl", "poweroff"], TOOL_TIMEOUT),
+        });
+        self.shut_down_by_order(osds);
         let left = self.for_guests.left(node);
         let words = ["guests".to_owned(), left.as_secs().to_string(), osds.to_string()];
         let limit = left + self.deadline.left(node).saturating_sub(left) / 2;
-        let failed = self.on_each(|all, name| match all.unprepared.iter().any(|other| other == name) {
-            // Proxmox VE shuts them down with the node, which has all the time for that.
-            true => all.ssh(name, &["systemctl", "poweroff"], TOOL_TIMEOUT),
-            false => all.ask(name, &words, limit),
-        });
+        failed.extend(self.on_each(|all, name| match all.is_prepared(name) {
+            true => all.ask(name, &words, limit),
+            false => Ok(String::new()),
+        }));
         let is_empty = |name: &String| {
             self.members.contains_key(name) && !failed.contains_key(name) && !self.unprepared.contains(name)
         };
@@ -258,6 +277,53 @@ impl<'n> Shutdown<'n> {
             Outage::change(node, |outage| outage.unwatched.retain(|name| !is_empty(name)))?;
         }
         self.names(&failed)
+    }
+
+    fn is_prepared(&self, name: &str) -> bool {
+        self.unprepared.iter().all(|other| other != name)
+    }
+
+    /// Leads all members through the startup orders together. Whatever fails here, each member then shuts its own guests down in order.
+    fn shut_down_by_order(&mut self, osds: u64) {
+        let node = self.node;
+        if self.members.keys().filter(|name| self.is_prepared(name)).count() < 2 {
+            return;
+        }
+        let (words, limit) =
+            (["record".to_owned(), osds.to_string()], (2 * TOOL_TIMEOUT).min(self.for_guests.left(node) / 4));
+        let mut failed = self.on_each(|all, name| {
+            if all.is_prepared(name) { all.ask(name, &words, limit) } else { Ok(String::new()) }
+        });
+        let mut orders: BTreeMap<u64, BTreeSet<String>> = BTreeMap::new();
+        self.notes.retain(|note| {
+            let Some((name, list)) = note.split_once(&format!(": {}", member::ORDERS)) else { return true };
+            for order in list.split_whitespace().filter_map(|word| word.parse().ok()) {
+                orders.entry(order).or_default().insert(name.to_owned());
+            }
+            false
+        });
+        // A member with an older program would have no time left for its own guests.
+        if failed.is_empty() && orders.len() > 1 {
+            for (later, (order, names)) in orders.iter().enumerate().rev() {
+                let left = self.for_guests.left(node);
+                let limit = share(left, later);
+                let words = [
+                    "order".to_owned(),
+                    order.to_string(),
+                    limit.as_secs().to_string(),
+                    left.as_secs().to_string(),
+                ];
+                let asked = Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
+                failed.extend(self.on_each(|all, name| match asked.iter().any(|other| other == name) {
+                    true => all.ask(name, &words, limit + TOOL_TIMEOUT / 2),
+                    false => Ok(String::new()),
+                }));
+            }
+        }
+        let notes = failed.iter().map(|(name, why)| {
+            format!("the startup order was not kept across the nodes, because of {name}: {why}")
+        });
+        self.notes.extend(notes);
     }
 
     fn set_noout(&mut self) -> anyhow::Result<String> {
@@ -285,22 +351,25 @@ impl<'n> Shutdown<'n> {
 
     fn power_off(&mut self) -> anyhow::Result<String> {
         let last = self.with_monitor().unwrap_or_default();
-        let first =
-            Vec::from_iter(self.members.keys().filter(|name| !last.contains(name)).map(String::as_str))
-                .join(",");
-        let seconds = (self.deadline.left(self.node) / 2).as_secs().to_string();
-        // No node has the name "-".
+        let left = self.deadline.left(self.node);
         let words = |name: &str| {
-            let waits = last.iter().any(|other| other == name) && !first.is_empty();
-            ["off", &seconds, if waits { &first } else { "-" }].map(str::to_owned)
+            let is_very_last = |name: &str| self.is_on_battery && name == self.own;
+            let goes_before = |other: &&String| match is_very_last(name) {
+                true => *other != name,
+                false => last.iter().any(|one| one == name) && !last.contains(other) && !is_very_last(other),
+            };
+            let first = Vec::from_iter(self.members.keys().filter(goes_before).map(String::as_str)).join(",");
+            let limit = if is_very_last(name) { left * 3 / 4 } else { left / 2 };
+            // No node has the name "-".
+            ["off", &limit.as_secs().to_string(), if first.is_empty() { "-" } else { &first }]
+                .map(str::to_owned)
         };
-        let mut failed = self.on_each(|all, name| {
-            match name == all.own || all.unprepared.iter().any(|other| other == name) {
-                true => Ok(String::new()),
-                false => all.ask(name, &words(name), TOOL_TIMEOUT / 2),
-            }
+        let words = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), words(name))));
+        let mut failed = self.on_each(|all, name| match name != all.own && all.is_prepared(name) {
+            true => all.ask(name, &words[name], TOOL_TIMEOUT / 2),
+            false => Ok(String::new()),
         });
-        let own = member::act(self.node, &words(&self.own));
+        let own = member::act(self.node, &words[&self.own]);
         failed.extend(own.err().map(|error| (self.own.clone(), format!("{error:#}"))));
         self.names(&failed)
     }

@@ -1,23 +1,26 @@
-//! A node's part of the start: it waits for the cluster and for Ceph, starts its guests, and gives the cluster its flags and high
-//! availability back unless another node has. What has not started stays on record for the next try.
+//! A node's part of the start: it waits for the cluster and for Ceph, and starts its guests. The last node that starts HA guests also
+//! ends the outage, or releases a restored cluster. A guest that has not started stays on record for the next attempt.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use host::paths::{HELD_HA, OUTAGE, RUNTIME_DIR};
+use formats::storages;
+use host::paths::{OUTAGE, RUNTIME_DIR};
 use host::{Deadline, Node, Progress};
 use operation::audit::Entry;
 use operation::{Deferred, Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::guests::{self, Kind};
-use tools::{ceph, names, services};
+use tools::{ceph, names, pvesm, sdn, services};
 
+use super::disks::STORAGES;
 use super::hold::Hold;
 use super::member::online;
-use super::record::{Outage, release_ha};
-use super::{TOOL_TIMEOUT, disks};
-use crate::maintenance::{Stopped, split_by_ha, start_all};
+use super::progress::Status;
+use super::record::Outage;
+use super::{TOOL_TIMEOUT, failback, resources, restored, starting};
 
 /// The program's word for the start at a boot.
 pub const COMMAND: &str = "__start";
@@ -33,8 +36,8 @@ pub(super) const AT_BOOT: Deferred = Deferred {
 };
 /// The unit and a module may come at the same moment.
 const LOCK: &str = "/run/sddc-pve/start.lock";
-/// For members and OSDs that are missing: servers differ by minutes in how long they boot.
-const PATIENCE: Duration = Duration::from_secs(600);
+/// For missing members and OSDs, and again for storages: servers differ by minutes in how long they boot.
+pub(super) const PATIENCE: Duration = Duration::from_secs(600);
 /// For so long a guest is tried again, whose storage may come later than the nodes.
 const TRYING: Duration = Duration::from_secs(3600);
 const AGAIN: Duration = Duration::from_secs(60);
@@ -50,10 +53,10 @@ pub struct Request {
     pub cluster_name: String,
     /// This node's name.
     pub own: String,
-    /// The user has asked for it, so what waits for the user starts too.
-    pub is_asked: bool,
-    /// Guests that stay off.
-    pub skip: Vec<u32>,
+    /// How long to wait for the guests' storages.
+    pub patience: Duration,
+    /// No further attempt follows by itself, so HA is not kept waiting any longer.
+    pub is_last: bool,
 }
 
 /// What a start is about.
@@ -78,102 +81,179 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let node = run.node;
         let hold = Hold::load(node)?.unwrap_or_default();
-        let wanted = run.step("choose the guests", |run| {
-            // A shutdown that was given up may have stopped it.
-            services::systemctl(node, &["start", "--no-block", "pvestatd"], TOOL_TIMEOUT)?;
-            observe::wait_until_writable(node, run.deadline.within(node, PATIENCE))?;
-            Outage::note_start(node, &self.own, run.deadline)?;
-            let (wanted, lost) = self.choose(node)?;
-            lost.into_iter().for_each(|line| run.warn(line));
-            Ok((wanted, String::new()))
-        })?;
-        let failed = start_all(run, &self.own, &wanted)?;
-        let left = Vec::from_iter(failed.iter().map(|(guest, _)| guest.clone()));
-        run.step("release the node", |_| {
-            match hold.awaits_user && !self.is_asked {
+        run.step("prepare the node", |run| self.prepare(run).map(|()| ((), String::new())))?;
+        let failures = starting::start_all(run, &self.own, &hold.guests, self.patience)?;
+        let left = Vec::from_iter(failures.iter().map(|(guest, _)| guest.clone()));
+        run.step("release the node", |run| {
+            for guest in left.iter().filter(|_| self.is_last) {
+                if resources::keep_off(node, guest)? {
+                    run.warn(format!(
+                        "the HA resource {} has the state stopped now, until you start it",
+                        guest.kind.sid(guest.vmid)
+                    ));
+                }
+            }
+            match hold.awaits_user {
                 true => Hold { guests: left.clone(), ..hold.clone() }.save(node),
-                false => Hold::release(node, left.clone()),
+                false => failback::release(node, &self.own).and_then(|()| Hold::release(node, left.clone())),
             }
             .map(|()| ((), String::new()))
         })?;
-        if node.pmxcfs().exists(OUTAGE)? {
-            run.step("arm high availability, and clear Ceph's flag", |run| {
-                // High availability would give up the guests that can't start.
-                if let Some(why) = unavailable(node) {
-                    bail!("{why}: run sddc.pve.start again when \"ceph -s\" shows them active");
-                }
-                Outage::end(node, run.deadline).map(|()| ((), String::new()))
-            })?;
+        let released = run.step("release the cluster", |run| {
+            self.release_cluster(run).map(|waiting| (waiting, String::new()))
+        });
+        if !failures.is_empty() {
+            let reasons = Vec::from_iter(
+                failures.iter().map(|(guest, why)| format!("{} is not running: {why}", guest.title())),
+            );
+            released
+                .unwrap_or_else(|error| Some(format!("{error:#}")))
+                .into_iter()
+                .for_each(|note| run.warn(note));
+            bail!(
+                "{}. Remove the cause and run sddc.pve.start again, or leave them off: pve_start_skip={}",
+                reasons.join("; "),
+                Vec::from_iter(left.iter().map(|guest| guest.vmid.to_string())).join(",")
+            );
         }
-        if self.is_asked && node.pmxcfs().exists(HELD_HA)? {
-            run.step("give high availability its guests", |run| {
-                release_ha(node, run.deadline).map(|()| ((), String::new()))
-            })?;
-        }
-        let reasons = Vec::from_iter(failed.iter().map(|(guest, why)| format!("{}: {why}", guest.title())));
-        ensure!(
-            failed.is_empty(),
-            "{}. Remove the cause and run sddc.pve.start again, or leave them off: pve_start_skip={}",
-            reasons.join("; "),
-            Vec::from_iter(left.iter().map(|guest| guest.vmid.to_string())).join(",")
-        );
+        let waiting = released?;
         AT_BOOT.clear(node)?;
-        Ok(json!({ "started": Vec::from_iter(wanted.iter().map(|guest| guest.vmid)) }))
+        Ok(
+            json!({ "started": Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), "waiting": waiting }),
+        )
     }
 }
 
 impl Request {
-    /// Whether there is anything to do.
-    pub fn is_due(&self, node: &Node) -> anyhow::Result<bool> {
-        let is_held = Hold::load(node)?.is_some_and(|hold| self.is_asked || !hold.awaits_user);
-        Ok(is_held || AT_BOOT.is_due(node) || node.exists(OUTAGE) || self.is_asked && node.exists(HELD_HA))
+    fn prepare(&self, run: &mut Run<'_>) -> anyhow::Result<()> {
+        let node = run.node;
+        // A shutdown that was given up may have stopped it.
+        services::systemctl(node, &["start", "--no-block", "pvestatd"], TOOL_TIMEOUT)?;
+        observe::wait_until_writable(node, run.deadline.within(node, PATIENCE))?;
+        Outage::note_start(node, &self.own, run.deadline)?;
+        // Guests that need no VNet start all the same.
+        if let Err(error) = sdn::is_outdated(node).and_then(|is_outdated| Ok(is_outdated && sdn::load(node)?))
+        {
+            run.warn(format!("{error:#}"));
+        }
+        starting::remove_backup_locks(run, &self.own)
     }
 
-    /// The guests to start, and a line for each that has lost a disk.
-    pub fn choose(&self, node: &Node) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
-        let hold = Hold::load(node)?.unwrap_or_default();
-        let (mut wanted, mut notes) = (hold.guests, Vec::new());
-        if hold.awaits_user && self.is_asked {
-            let here = observe::all_guests(node)?.remove(&self.own).unwrap_or_default();
-            let here = Vec::from_iter(
-                here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) }),
-            );
-            let lost = disks::lost(node, &self.own, &here)?;
-            notes.extend(
-                lost.iter().map(|(guest, why)| format!("{} on {} stays off: {why}", guest.title(), self.own)),
-            );
-            let held = node.pmxcfs().read(&format!("{HELD_HA}/resources.cfg"))?.unwrap_or_default();
-            // High availability decides of its own guests, whatever `onboot` says.
-            for guest in split_by_ha(node, here)?.1 {
-                let is_of_ha = formats::section_config::find(&held, &guest.vmid.to_string()).is_some();
-                let is_whole = lost.iter().all(|(other, _)| *other != guest);
-                let is_on_boot = guests::config(node, &self.own, guest.kind, guest.vmid)?.is_on_boot;
-                if is_on_boot && is_whole && !is_of_ha && !wanted.contains(&guest) {
-                    wanted.push(guest);
+    /// Ends an outage and releases a restored cluster, unless HA would then give up guests that can't start yet. Returns what is left
+    /// to other members. Each of them gets here after it has released itself, so the last one finds nothing to wait for.
+    fn release_cluster(&self, run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
+        let node = run.node;
+        let (is_outage, is_restored) = (node.pmxcfs().exists(OUTAGE)?, restored::is_held(node)?);
+        if !is_outage && !is_restored {
+            return Ok(None);
+        }
+        let (of_ha, members) = (resources::in_state(node, |state| state == "started")?, online(node)?);
+        let (mut unstarted, mut unasked, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+        for name in members.iter().filter(|_| is_restored || !of_ha.is_empty()) {
+            match if *name == self.own {
+                Status::own(node, 0)
+            } else {
+                Status::of(node, name, Duration::ZERO)
+            } {
+                Ok(status) if status.guests.iter().any(|vmid| of_ha.contains(vmid)) => {
+                    unstarted.push(name.as_str())
+                }
+                Ok(status) => unasked.extend(status.awaits_user.then_some(name.as_str())),
+                Err(error) => {
+                    unknown.push(format!("{name} does not report whether its guests have started: {error:#}"))
                 }
             }
         }
-        wanted.retain(|guest| !self.skip.contains(&guest.vmid));
-        Ok((wanted, notes))
+        let what = if is_restored { "HA and the scheduled jobs stay held back" } else { "HA stays disarmed" };
+        if !unstarted.is_empty() {
+            return Ok(Some(format!(
+                "{what} until the HA guests of {} run or are skipped",
+                unstarted.join(", ")
+            )));
+        }
+        if !self.is_last {
+            unknown.extend(missing_storage(node, &self.own, &members, &of_ha)?);
+            ensure!(
+                unknown.is_empty(),
+                "{what}, because {}. Remove the cause and run sddc.pve.start again",
+                unknown.join("; ")
+            );
+        }
+        if is_outage {
+            if let Some(why) = unavailable(node) {
+                bail!("{why}: run sddc.pve.start again when \"ceph -s\" shows them active");
+            }
+            Outage::end(node, run.deadline)?;
+        }
+        match (is_restored, unasked.is_empty()) {
+            (true, false) => {
+                Ok(Some(format!("{what} until sddc.pve.start has run on {}", unasked.join(", "))))
+            }
+            (true, true) => restored::release(node).map(|()| None),
+            (false, _) => Ok(None),
+        }
     }
+}
 
-    /// Waits for quorum, and then until all is there that was there before the shutdown. Returns what is still missing after that time.
-    pub fn await_cluster(
-        &self,
-        node: &Node,
-        for_quorum: Duration,
-        patience: Duration,
-    ) -> anyhow::Result<Vec<String>> {
-        Deadline::after(node, for_quorum).wait(node, "this node to be ready for guests", LOOK, || {
-            Ok(not_ready(node)?.map_or(Progress::Done(()), |why| Progress::Pending(why.to_owned())))
-        })?;
-        let deadline = Deadline::after(node, patience);
-        deadline.wait(node, "the cluster", LOOK, || {
-            let missing = if self.is_due(node)? { missing(node)? } else { Vec::new() };
-            let is_over = missing.is_empty() || deadline.is_over(node);
-            Ok(if is_over { Progress::Done(missing) } else { Progress::Pending(missing.join("; ")) })
-        })
+/// HA recovers the guests of offline members as soon as it is armed. Returns why their shared storage is not ready for that.
+fn missing_storage(
+    node: &Node,
+    own: &str,
+    online: &[String],
+    of_ha: &BTreeSet<u32>,
+) -> anyhow::Result<Vec<String>> {
+    let (conf, mut needed) = (observe::shared_conf(node)?.unwrap_or_default(), BTreeSet::new());
+    for (name, all) in observe::all_guests(node)?
+        .iter()
+        .filter(|(name, _)| !online.contains(name) && conf.node(name).is_some())
+    {
+        for guest in all.iter().filter(|guest| of_ha.contains(&guest.vmid)) {
+            needed.extend(guests::config(node, name, Kind::of(&guest.kind), guest.vmid)?.storages);
+        }
     }
+    let shared = storages::shared(&observe::storage_list(node)?, own);
+    needed.retain(|storage| shared.contains(storage));
+    if !needed.is_empty() {
+        let active = pvesm::active(node, STORAGES)?;
+        needed.retain(|storage| !active.contains_key(storage));
+    }
+    Ok(needed
+        .iter()
+        .map(|storage| format!("storage {storage}, which HA guests of an offline node need, is not active"))
+        .collect())
+}
+
+/// Whether this node has anything to start or to release. What is held after a new installation counts only if the user asks.
+pub fn is_due(node: &Node, is_asked: bool) -> anyhow::Result<bool> {
+    let is_held = Hold::load(node)?.is_some_and(|hold| is_asked || !hold.awaits_user);
+    let is_restored = is_asked && node.is_pmxcfs_mounted() && restored::is_held(node)?;
+    Ok(is_held || AT_BOOT.is_due(node) || node.exists(OUTAGE) || is_restored)
+}
+
+/// Waits until this node has quorum and has booted.
+pub fn await_node(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+    deadline.wait(node, "this node to be ready for guests", LOOK, || {
+        Ok(not_ready(node)?.map_or(Progress::Done(()), |why| Progress::Pending(why.to_owned())))
+    })
+}
+
+/// Waits for the members and OSDs that were there before the shutdown. Returns what is still missing at the deadline.
+pub fn await_cluster(node: &Node, deadline: Deadline) -> anyhow::Result<Vec<String>> {
+    deadline.wait(node, "the cluster", LOOK, || {
+        let missing = missing(node)?;
+        let is_over = missing.is_empty() || deadline.is_over(node);
+        Ok(if is_over { Progress::Done(missing) } else { Progress::Pending(missing.join("; ")) })
+    })
+}
+
+/// Whether the unit is starting this node's guests.
+pub fn is_unit_running(node: &Node) -> anyhow::Result<bool> {
+    Ok(services::query(node, &[AT_BOOT.unit], TOOL_TIMEOUT)?[AT_BOOT.unit].is_active())
+}
+
+/// Lets the unit start the guests, if it is installed.
+pub fn start_unit(node: &Node) -> anyhow::Result<()> {
+    if AT_BOOT.is_due(node) { AT_BOOT.start(node) } else { Ok(()) }
 }
 
 /// Lets one at a time start this node's guests.
@@ -184,24 +264,38 @@ pub fn lock(node: &Node) -> anyhow::Result<host::Lock> {
 
 /// What the unit runs. It fails, and is started again, as long as there is no quorum.
 pub fn at_boot(node: &Node) -> anyhow::Result<String> {
-    let mut request = Request { own: names::own_name(node)?, ..Request::default() };
-    let missing = request.await_cluster(node, PATIENCE, PATIENCE)?;
-    let conf = observe::shared_conf(node)?.unwrap_or_default();
-    conf.cluster_name().unwrap_or_default().clone_into(&mut request.cluster_name);
-    let tried = Deadline::after(node, TRYING).wait(node, "the guests to start", AGAIN, || {
+    await_node(node, Deadline::after(node, PATIENCE))?;
+    let mut lines = await_cluster(node, Deadline::after(node, PATIENCE))?;
+    let cluster_name =
+        observe::shared_conf(node)?.unwrap_or_default().cluster_name().unwrap_or_default().to_owned();
+    let (own, for_storages, trying) =
+        (names::own_name(node)?, Deadline::after(node, PATIENCE), Deadline::after(node, TRYING));
+    // Its own deadline leaves room for the last attempt.
+    let end = Deadline::after(node, TRYING + 2 * WORK).wait(node, "the guests to start", AGAIN, || {
         let _lock = lock(node)?;
-        let started = operation::settle_earlier(node, KIND, &request.target(), WORK, false).and_then(|_| {
-            if request.is_due(node)? {
-                operation::perform(node, request.clone(), WORK)?;
-            }
-            Ok(())
+        let (patience, is_last) = (for_storages.left(node), trying.is_over(node));
+        let request = Request { cluster_name: cluster_name.clone(), own: own.clone(), patience, is_last };
+        let attempt = operation::settle_earlier(node, KIND, &request.target(), WORK, false).and_then(|_| {
+            Ok(if is_due(node, false)? {
+                operation::perform(node, request, WORK)?.warnings
+            } else {
+                Vec::new()
+            })
         });
-        Ok(started.map_or_else(|error| Progress::Pending(format!("{error:#}")), Progress::Done))
+        Ok(match attempt {
+            Ok(warnings) => Progress::Done([warnings, vec!["the guests are started".to_owned()]].concat()),
+            Err(error) if is_last => {
+                let warnings =
+                    error.downcast_ref::<operation::Failed>().map(|failed| failed.journal.warnings.clone());
+                Progress::Done([warnings.unwrap_or_default(), vec![format!("{error:#}")]].concat())
+            }
+            Err(error) => Progress::Pending(format!("{error:#}")),
+        })
     });
     // A guest that nobody has missed by now must not start at some later boot.
     AT_BOOT.clear(node)?;
-    let end = tried.map_or_else(|error| format!("{error:#}"), |()| "the guests are started".to_owned());
-    Ok([missing, vec![end]].concat().join("; "))
+    lines.extend(end.unwrap_or_else(|error| vec![format!("{error:#}")]));
+    Ok(lines.join("; "))
 }
 
 /// Until pve-guests.service has had its turn in this boot, releasing the node would let it start all guests with `onboot`.
@@ -216,7 +310,8 @@ fn not_ready(node: &Node) -> anyhow::Result<Option<&'static str>> {
 }
 
 fn missing(node: &Node) -> anyhow::Result<Vec<String>> {
-    let (hold, up) = (Hold::load(node)?.unwrap_or_default(), online(node)?);
+    let Some(hold) = Hold::load(node)? else { return Ok(Vec::new()) };
+    let up = online(node)?;
     let mut missing = Vec::from_iter(
         hold.members.iter().filter(|name| !up.contains(name)).map(|name| format!("{name} is not online")),
     );

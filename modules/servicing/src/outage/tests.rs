@@ -1,7 +1,13 @@
 //! A member of three goes down and comes up again. The others answer over ssh, as far as they are asked.
 
+mod coming_up;
+mod going_down;
+mod releasing;
+
+use std::sync::{Arc, OnceLock};
+
 use fake::calling::{called, fields, invocation, tree};
-use fake::forming::killed_at;
+use fake::forming::{checked, killed_at};
 use fake::{Fake, golden};
 use host::Output;
 use host::paths::{HELD_HA, OUTAGE};
@@ -11,6 +17,8 @@ use super::*;
 use crate::modules::{pve_shutdown, pve_start};
 
 const STATUS: &str = "/etc/pve/ha/manager_status";
+const VM_100: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
+const CT_101: &str = "/etc/pve/nodes/pve1/lxc/101.conf";
 const CEPH: &str = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10";
 
 fn ended(code: i32, stdout: &str) -> Option<Result<Output, host::RunError>> {
@@ -33,7 +41,17 @@ fn member() -> Fake {
     machine.guests.running = vec![100, 101];
     drop(machine);
     fake.on(|machine, cmd| match (cmd.program.as_str(), cmd.args.get(1).map(String::as_str)) {
+        ("ssh", _) if cmd.line().contains(" qm status ") => None,
         ("ssh" | "systemd-run", _) => ended(0, ""),
+        ("ha-manager", Some("vm:100")) => {
+            machine.write(ha::RESOURCES, format!("vm: 100\n\tstate {}\n", cmd.args[3]));
+            match cmd.args[3].as_str() {
+                "disabled" => machine.write(STATUS, "{}"),
+                "started" if machine.guests.homebound.is_empty() => machine.guests.running.push(100),
+                _ => {}
+            }
+            ended(0, "")
+        }
         ("ha-manager", Some("disarm-ha")) => {
             machine.write(STATUS, r#"{"disarm": {"mode": "ignore", "state": "disarmed"}}"#);
             ended(0, "")
@@ -181,20 +199,6 @@ fn a_member_without_the_program_ends_a_shutdown_but_not_one_on_battery() {
 }
 
 #[test]
-fn a_guest_that_does_not_shut_down_is_stopped_and_named() {
-    let fake = member();
-    fake.machine().guests.paused.push(100);
-    fake.on(|machine, cmd| {
-        (cmd.line() == "qm stop 100").then(|| machine.guests.running.clear())?;
-        ended(0, "")
-    });
-    assert_eq!(
-        shut_down(&fake, false)["warnings"],
-        json!(["pve1: VM 100 did not shut down in time, and was stopped"])
-    );
-}
-
-#[test]
 fn a_shutdown_that_was_killed_is_finished_by_the_next_and_never_by_a_start() {
     for is_repeated in [true, false] {
         let fake = member();
@@ -265,7 +269,7 @@ fn after_a_restore_only_the_user_starts_guests_and_not_those_without_their_disks
         result["warnings"],
         json!(["VM 102 on pve1 stays off: vm-102-disk-0.raw is not on storage local"])
     );
-    assert!(running(&fake) == [100] && !is_holding(&fake.node()) && !fake.path(HELD_HA).exists());
+    assert!(running(&fake) == [100, 101] && !is_holding(&fake.node()) && !fake.path(HELD_HA).exists());
     assert_eq!(fake.machine().read(ha::RESOURCES), "ct: 101\n\tstate started\n");
 }
 

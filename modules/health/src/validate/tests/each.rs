@@ -57,6 +57,9 @@ const CASES: &[Case] = &[
         fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAA root@pve9\n");
     }),
     Case("guests-released", |fake, _| servicing::outage::Hold::default().place(&fake.node()).unwrap()),
+    Case("sdn-loaded", |fake, _| {
+        fake.write(tools::sdn::APPLIED, r#"{"version": 2, "vnets": {"ids": {"vn1": {}}}}"#)
+    }),
     Case("time-synchronised", |fake, _| fake.machine().synchronised = Some(false)),
     Case("clocks-agree", |fake, _| fake.date_of_peer("10.88.0.12", "Sun, 22 Nov 2026 14:50:00 GMT")),
     Case("replicated", |fake, _| fake.write("/etc/pve/priv/sddc-pve-seen/pve3", "of yesterday\n")),

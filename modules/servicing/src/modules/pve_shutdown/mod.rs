@@ -46,17 +46,18 @@ fn get_ready(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome
     let own = names::own_name(node)?;
     let obstacles = if args.force { Vec::new() } else { member::obstacles(node)? };
     ensure!(obstacles.is_empty(), "on {own} {}: wait for that; {FORCE}", obstacles.join(", and "));
+    // A forced shutdown goes on whatever can't be read.
+    let locked = member::locked_guests(node, &own)
+        .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
+    let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if is_check {
         let guests = Vec::from_iter(running(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()));
         let guests = if guests.is_empty() { "no guest".to_owned() } else { guests.join(", ") };
-        return Ok(Outcome::unchanged(format!("{own} runs {guests}")));
+        return Ok(outcome(format!("{own} runs {guests}")));
     }
     // The same copy that every operation leaves there, which is no change of the node.
     let program = operation::install(node)?;
-    Ok(Outcome::unchanged(format!(
-        "{own} is ready; \"{program} {}\" shuts the cluster down",
-        shutdown::COMMAND
-    )))
+    Ok(outcome(format!("{own} is ready; \"{program} {}\" shuts the cluster down", shutdown::COMMAND)))
 }
 
 fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

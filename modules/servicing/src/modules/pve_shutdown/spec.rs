@@ -20,7 +20,7 @@ pub struct Args {
     pub force: bool,
     #[option(like = AUDIT)]
     pub audit: Audit,
-    /// Seconds until the nodes are off. A guest that has not shut down a minute before that is stopped.
+    /// Seconds until the nodes are off. A guest that has not shut down a minute before that is stopped by force.
     #[option(default = 600, range = 60..=86400)]
     pub timeout: u64,
 }

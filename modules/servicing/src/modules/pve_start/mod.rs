@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::{Context, ensure};
-use host::Node;
+use host::{Deadline, Node};
 use shell::commas;
 use shell::operating::Session;
-use tools::names;
+use shell::steps::Steps;
+use tools::{names, sdn};
 
+use crate::outage::selection::Selection;
 use crate::outage::start::{self, Request, WORK};
 use spec::Args;
 
@@ -21,36 +23,77 @@ pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::is_root(node)?;
     let id = |word: &String| word.parse().with_context(|| format!("{word:?} is not the id of a guest"));
-    let skip = commas::split(&args.skip).iter().map(id).collect::<anyhow::Result<_>>()?;
-    let own = names::own_name(node)?;
-    let request = Request { cluster_name: args.cluster_name, own: own.clone(), is_asked: true, skip };
-    let patience = Duration::from_secs(args.timeout);
-    let waits = !is_check && request.is_due(node)?;
-    let missing = if waits { request.await_cluster(node, patience, patience)? } else { Vec::new() };
-    ensure_cluster(node, &request.cluster_name)?;
-    let _lock = waits.then(|| start::lock(node)).transpose()?;
+    let skip = commas::split(&args.skip).iter().map(id).collect::<anyhow::Result<Vec<u32>>>()?;
+    let (own, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
+    let acts = !is_check && start::is_due(node, true)?;
+    if acts {
+        start::await_node(node, Deadline::after(node, timeout))?;
+    }
+    ensure_cluster(node, &args.cluster_name)?;
+    if !args.wait && !is_check {
+        let mut steps = Steps::start(node);
+        let ended = begin(node, &args, &own, &skip, &mut steps)
+            .map(|outcome| outcome.with("started", [0; 0]).with("attached", false));
+        return steps.close(node, ended);
+    }
+    let deadline = Deadline::after(node, timeout);
+    let missing = if acts { start::await_cluster(node, deadline)? } else { Vec::new() };
+    let _lock = acts.then(|| start::lock(node)).transpose()?;
     let mut session = Session::begin(node, WORK.as_secs(), is_check, start::KIND, start::target)?;
     session.audit = args.audit;
     session.warnings.extend(missing.iter().map(|what| format!("{own} has not waited any longer: {what}")));
-    if !request.is_due(node)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("{own} holds no guest back"));
+    if !start::is_due(node, true)? {
+        let outcome =
+            session.outcome(session.attached.is_some(), format!("{own} has no guest left to start"));
         return Ok(outcome.with("started", [0; 0]));
     }
-    let list = |ids: &[u32]| match ids {
-        [] => "no guest".to_owned(),
-        ids => Vec::from_iter(ids.iter().map(u32::to_string)).join(", "),
-    };
+    let selection = session.look("choose the guests", |node| Selection::of(node, &own, &skip))?;
+    session.warnings.extend(selection.notes.iter().cloned());
     if is_check {
-        let (wanted, lost) = session.look("choose the guests", |node| request.choose(node))?;
-        session.warnings.extend(lost);
-        let ids = Vec::from_iter(wanted.iter().map(|guest| guest.vmid));
-        return Ok(session
-            .outcome(true, format!("{own} would start {}", list(&ids)))
-            .with("started", [0; 0]));
+        let sdn = if sdn::is_outdated(node)? { "reload its network for SDN, and " } else { "" };
+        let msg = format!("{own} would {sdn}start {}", list(selection.guests.iter().map(|guest| guest.vmid)));
+        return Ok(session.outcome(true, msg).with("started", [0; 0]));
     }
-    let started: Vec<u32> =
-        serde_json::from_value(session.perform(request)?["started"].take()).unwrap_or_default();
-    Ok(session.outcome(true, format!("{own} has started {}", list(&started))).with("started", started))
+    args.audit
+        .ensure_writable(node)
+        .and_then(|()| selection.apply(node))
+        .map_err(|error| session.failure(error))?;
+    let request = Request {
+        cluster_name: args.cluster_name,
+        own: own.clone(),
+        patience: deadline.left(node),
+        is_last: false,
+    };
+    let mut result = session.perform(request)?;
+    let started: Vec<u32> = serde_json::from_value(result["started"].take()).unwrap_or_default();
+    let waiting = result["waiting"].as_str().map(|text| format!("; {text}")).unwrap_or_default();
+    let msg = format!("{own} has started {}{waiting}", list(started.iter().copied()));
+    Ok(session.outcome(true, msg).with("started", started))
+}
+
+/// Chooses the guests, and leaves their start to the node's own unit.
+fn begin(node: &Node, args: &Args, own: &str, skip: &[u32], steps: &mut Steps) -> anyhow::Result<Outcome> {
+    if !start::is_due(node, true)? {
+        return Ok(Outcome::unchanged(format!("{own} has no guest left to start")));
+    }
+    if start::is_unit_running(node)? {
+        return Ok(Outcome::unchanged(format!("{own} is starting its guests")));
+    }
+    let _lock = start::lock(node)?;
+    args.audit.ensure_writable(node)?;
+    let selection = steps.attempt(node, "choose the guests", || Selection::of(node, own, skip))?;
+    steps.warnings.extend(selection.notes.iter().cloned());
+    selection.apply(node)?;
+    start::start_unit(node)?;
+    Ok(Outcome::changed(format!(
+        "{own} is starting {}",
+        list(selection.guests.iter().map(|guest| guest.vmid))
+    )))
+}
+
+fn list(ids: impl Iterator<Item = u32>) -> String {
+    let ids = Vec::from_iter(ids.map(|vmid| vmid.to_string()));
+    if ids.is_empty() { "no guest".to_owned() } else { ids.join(", ") }
 }
 
 fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {

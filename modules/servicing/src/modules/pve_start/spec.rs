@@ -14,12 +14,16 @@ use shell::vocabulary::{
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Ids of guests that stay off. High availability starts its own guests all the same.
+    /// Ids of guests that stay off. Their HA resources get the state C(stopped).
     #[option(default = [])]
     pub skip: Vec<String>,
+    /// With V(false), the node starts its guests in the background. Run that on all members first if there are more of them than
+    /// Ansible has forks, since members wait for each other to keep the startup order.
+    #[option(default = true)]
+    pub wait: bool,
     #[option(like = AUDIT)]
     pub audit: Audit,
-    /// Seconds to wait for quorum, and then for members and OSDs. Without quorum it fails; without the others it goes on.
+    /// Seconds to wait for quorum, and then for members, OSDs and storages. Without quorum it fails; without the others it goes on.
     #[option(default = 600, range = SECONDS)]
     pub timeout: u64,
 }
@@ -46,6 +50,7 @@ const TABLE: Spec = Spec {
     ],
     notes: &[
         "Run it on every member. A node that holds no guests is left as it is.",
+        "It fails unless all of the guests run in the end. HA is armed only when no member has an HA guest left to start.",
         "After a shutdown each node does the same by itself at its boot; the module then only waits for that.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_shutdown", "Shuts the cluster down.")],
@@ -58,6 +63,7 @@ const TABLE: Spec = Spec {
         &[
             "After a shutdown, starts the guests that ran before, clears Ceph's flag C(noout), and arms high availability.",
             "After a restore or a new installation, starts the guests with C(onboot), and names those that lack a disk.",
+            "After a restore, also releases HA, the scheduled jobs, and each replication job whose target has no newer copy.",
         ],
     )
 };

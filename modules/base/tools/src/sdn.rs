@@ -1,0 +1,112 @@
+//! Software-defined networking (SDN) on this node. The applied configuration is cluster-wide, but each node generates its own
+//! interfaces from it, and only when its network is reloaded (pve-manager `PVE/API2/Network.pm`). A join does not reload it.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use formats::interfaces::{Interfaces, family};
+use host::{Cmd, Node};
+use serde_json::Value;
+
+use super::{names, network, pvesh};
+
+/// The applied configuration. The other files in that directory may have pending changes.
+pub const APPLIED: &str = "/etc/pve/sdn/.running-config";
+/// What this node has generated from it.
+pub const GENERATED: &str = "/etc/network/interfaces.d/sdn";
+const INTERFACES: &str = "/etc/network/interfaces";
+const PENDING: &str = "/etc/network/interfaces.new";
+const RELOAD: Duration = Duration::from_secs(180);
+
+/// The applied configuration, unless it defines no network.
+fn applied(node: &Node) -> anyhow::Result<Option<Value>> {
+    let text = node.pmxcfs().read(APPLIED)?.unwrap_or_default();
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    let config: Value =
+        serde_json::from_str(&text).with_context(|| format!("{APPLIED} is not valid JSON"))?;
+    Ok((has_any(&config, "vnets") || needs_frr(&config)).then_some(config))
+}
+
+fn has_any(config: &Value, kind: &str) -> bool {
+    config[kind]["ids"].as_object().is_some_and(|ids| !ids.is_empty())
+}
+
+fn needs_frr(config: &Value) -> bool {
+    has_any(config, "controllers") || has_any(config, "fabrics")
+}
+
+/// Whether the cluster has an applied configuration that this node has not loaded (pve-network `PVE/Network/SDN/Zones.pm`, `status`).
+pub fn is_outdated(node: &Node) -> anyhow::Result<bool> {
+    let Some(config) = applied(node)? else { return Ok(false) };
+    let wanted = format!("#version:{}", config["version"].to_string().trim_matches('"'));
+    Ok(node.read(GENERATED)?.unwrap_or_default().lines().next() != Some(&wanted))
+}
+
+/// Loads the applied configuration on this node only, so that no pending SDN change takes effect. Returns whether there is one.
+pub fn load(node: &Node) -> anyhow::Result<bool> {
+    let Some(config) = applied(node)? else { return Ok(false) };
+    let own = names::own_name(node)?;
+    reload(node, &own, needs_frr(&config)).map(|()| true).map_err(|error| {
+        anyhow::anyhow!(
+            "{own} has not loaded the cluster's SDN configuration, so guests on VNets can't start there: {error:#}. After \
+             correcting that, run \"pvesh set /nodes/{own}/network\""
+        )
+    })
+}
+
+fn reload(node: &Node, own: &str, needs_frr: bool) -> anyhow::Result<()> {
+    ensure_safe(node)?;
+    let path = format!("/nodes/{own}/network");
+    let mut args = vec!["set", &path];
+    // Releases without this parameter always regenerate FRR's configuration; the first ones with it do so only on request.
+    let has_parameter = || {
+        anyhow::Ok(
+            node.read("/usr/share/perl5/PVE/API2/Network.pm")?
+                .is_some_and(|code| code.contains("regenerate-frr")),
+        )
+    };
+    if needs_frr && has_parameter()? {
+        args.extend(["--regenerate-frr", "1"]);
+    }
+    let output = node.run(&Cmd::new("pvesh", args, RELOAD))?;
+    ensure!(
+        output.is_success() && !is_outdated(node)?,
+        "the network reload failed: {}",
+        pvesh::reason(&output)
+    );
+    Ok(())
+}
+
+/// A reload also applies every other difference between the node's files and its running network.
+fn ensure_safe(node: &Node) -> anyhow::Result<()> {
+    ensure!(!node.exists(PENDING), "a reload would also apply the pending changes in {PENDING}");
+    let file = Interfaces::parse(&node.read(INTERFACES)?.unwrap_or_default())?;
+    let includes = |pattern: &String| {
+        let pattern = pattern.trim_start_matches("/etc/network/");
+        ["interfaces.d/*", "interfaces.d/sdn"].contains(&pattern)
+    };
+    ensure!(
+        file.sources().iter().any(includes),
+        "{INTERFACES} lacks the line \"source /etc/network/interfaces.d/*\""
+    );
+    for own in network::addresses(node, RELOAD)? {
+        let (Ok(address), Some(interface)) = (own.address.parse::<IpAddr>(), file.all.get(&own.interface))
+        else {
+            continue;
+        };
+        // The kernel assigns link-local and SLAAC addresses, both with a prefix of 64 bits.
+        let is_automatic = interface.methods[family(address)].is_some()
+            || address.is_ipv6() && own.prefix == 64 && interface.addresses[family(address)].is_empty()
+            || matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+        if !is_automatic && file.owner(address).is_none() {
+            bail!(
+                "a reload would remove the address {address} from {}, because it is not in {INTERFACES}",
+                own.interface
+            );
+        }
+    }
+    Ok(())
+}

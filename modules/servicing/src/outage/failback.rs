@@ -1,0 +1,99 @@
+//! Keeps HA from moving guests back to a reinstalled node before it has its storage and networks. HA's maintenance mode can only be
+//! enabled for a node that is online already, so `failback` is switched off for the resources that would move, until the node is released.
+
+use std::collections::BTreeSet;
+
+use formats::ha_config::{self, Section};
+use host::{Deadline, FileMode, Node};
+use operation::cluster_lock::ClusterLock;
+use tools::ha_manager;
+
+use super::TOOL_TIMEOUT;
+use super::member::online;
+
+/// Has a file for each node, with the resources that wait for it, a line each.
+pub const HELD: &str = "/etc/pve/priv/sddc-pve/held-failback";
+
+/// The resources that HA would move as soon as a node is online.
+#[derive(Debug, Default)]
+pub struct Returning {
+    /// Those that can be held back.
+    pub held: BTreeSet<String>,
+    /// Those in an HA group, whose own setting `nofailback` decides.
+    pub in_groups: Vec<String>,
+}
+
+/// Finds them for one node. Changes nothing.
+pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
+    let (config, guests, mut found) =
+        (ha::Config::read(node)?, observe::all_guests(node)?, Returning::default());
+    if config.resources.is_empty() {
+        return Ok(found);
+    }
+    let (rules, online, held) = (config.placement(), online(node)?, held_except(node, "")?);
+    let up = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
+    for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
+        let sid = resource.sid();
+        let is_at = |host: &&str| {
+            guests.get(*host).is_some_and(|all| all.iter().any(|guest| guest.vmid.to_string() == resource.id))
+        };
+        let preferred = ha_config::choice(&rules, &sid, &up);
+        if !preferred.contains(&name) || preferred.iter().any(is_at) {
+            continue;
+        }
+        let is_off = |section: &Section| section.value("nofailback").is_some_and(|word| word != "0");
+        match resource.value("group") {
+            Some(id) if config.groups.iter().any(|group| group.id == id && is_off(group)) => {}
+            Some(_) => found.in_groups.push(sid),
+            None if resource.value("failback") == Some("0") && !held.contains(&sid) => {}
+            None => _ = found.held.insert(sid),
+        }
+    }
+    Ok(found)
+}
+
+/// Switches `failback` off for these resources until [`release`].
+pub fn hold(node: &Node, name: &str, resources: &BTreeSet<String>) -> anyhow::Result<()> {
+    if resources.is_empty() {
+        return Ok(());
+    }
+    let all = Vec::from_iter(held_for(node, name)?.union(resources).cloned());
+    node.create_private_dir(HELD)?;
+    node.write(&format!("{HELD}/{name}"), (all.join("\n") + "\n").as_bytes(), FileMode::Private)?;
+    resources.iter().try_for_each(|sid| ha_manager::set(node, sid, &["--failback", "0"], TOOL_TIMEOUT))
+}
+
+/// Switches it on again, unless a resource also waits for another node.
+pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
+    let own = held_for(node, name)?;
+    if own.is_empty() {
+        return Ok(());
+    }
+    let _lock = ClusterLock::take(node, "sddc-pve-failback", Deadline::after(node, 5 * TOOL_TIMEOUT))?;
+    let others = held_except(node, name)?;
+    for sid in ha::Config::read(node)?.resources.iter().map(Section::sid) {
+        if own.contains(&sid) && !others.contains(&sid) {
+            ha_manager::set(node, &sid, &["--delete", "failback"], TOOL_TIMEOUT)?;
+        }
+    }
+    node.remove(&format!("{HELD}/{name}")).map(drop)
+}
+
+/// The resources that wait for a node.
+pub fn held_for(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
+    Ok(node
+        .pmxcfs()
+        .read(&format!("{HELD}/{name}"))?
+        .unwrap_or_default()
+        .lines()
+        .map(str::to_owned)
+        .collect())
+}
+
+fn held_except(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
+    let mut all = BTreeSet::new();
+    for other in node.pmxcfs().list(HELD)?.iter().filter(|other| *other != name) {
+        all.extend(held_for(node, other)?);
+    }
+    Ok(all)
+}

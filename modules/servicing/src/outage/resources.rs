@@ -1,0 +1,84 @@
+//! The HA resources of guests during a shutdown or start, whether they are configured or still held back after a restore.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::bail;
+use formats::ha_config::Section;
+use host::{Deadline, Node, Progress};
+use tools::ha_manager;
+use tools::lrm::Manager;
+
+use super::{LOOK, TOOL_TIMEOUT, restored};
+use crate::maintenance::Stopped;
+
+/// The HA manager acts every ten seconds.
+const MANAGER_ROUNDS: Duration = Duration::from_secs(60);
+
+/// The guests that `qm` and `pct` hand over to HA at present (PVE/HA/Config.pm, `vm_is_ha_managed`).
+pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
+    let manager = Manager::read(node)?;
+    if manager.is_disarmed() && !manager.is_frozen() {
+        return Ok(BTreeSet::new());
+    }
+    Ok(ids(&ha::Config::read(node)?.resources, |state| state != "ignored"))
+}
+
+/// The guests whose request state matches.
+pub(super) fn in_state(node: &Node, matches: impl Fn(&str) -> bool) -> anyhow::Result<BTreeSet<u32>> {
+    let mut all = ha::Config::read(node)?.resources;
+    let held = Vec::from_iter(
+        restored::resources(node)?.into_iter().filter(|held| all.iter().all(|live| live.id != held.id)),
+    );
+    all.extend(held);
+    Ok(ids(&all, matches))
+}
+
+fn ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
+    resources
+        .iter()
+        .filter(|resource| matches(resource.state()))
+        .filter_map(|resource| resource.id.parse().ok())
+        .collect()
+}
+
+/// Sets a guest's request state to `stopped` if HA would start it. Returns whether it did. Starting the guest sets it back.
+pub(super) fn keep_off(node: &Node, guest: &Stopped) -> anyhow::Result<bool> {
+    let is_started = in_state(node, |state| state == "started")?.contains(&guest.vmid);
+    if is_started {
+        request(node, guest, "stopped")?;
+    }
+    Ok(is_started)
+}
+
+/// Sets a guest's request state.
+pub(super) fn request(node: &Node, guest: &Stopped, state: &str) -> anyhow::Result<()> {
+    let sid = guest.kind.sid(guest.vmid);
+    if ha::Config::read(node)?.resources.iter().all(|resource| resource.sid() != sid) {
+        return restored::set_state(node, guest.vmid, state);
+    }
+    // Only `disabled` leads out of the error state (ha-manager(1), "Error Recovery").
+    let is_in_error = || anyhow::Ok(Manager::read(node)?.state_of(&sid) == Some("error"));
+    if is_in_error()? {
+        ha_manager::set(node, &sid, &["--state", "disabled"], TOOL_TIMEOUT)?;
+        if state == "stopped" {
+            return Ok(());
+        }
+        if Manager::read(node)?.is_disarmed() {
+            bail!("{sid} is in HA's error state, which it can't leave while HA is disarmed");
+        }
+        Deadline::after(node, MANAGER_ROUNDS).wait(
+            node,
+            &format!("{sid} to leave the error state"),
+            LOOK,
+            || {
+                Ok(if is_in_error()? {
+                    Progress::Pending("the HA manager has not acted".to_owned())
+                } else {
+                    Progress::Done(())
+                })
+            },
+        )?;
+    }
+    ha_manager::set(node, &sid, &["--state", state], TOOL_TIMEOUT)
+}

@@ -1,0 +1,132 @@
+//! Which guests of this node start when the user asks for it: those that ran before a shutdown, or after a new installation those that
+//! start at boot or by HA and have their disks.
+
+use std::collections::BTreeSet;
+
+use formats::replication::Job;
+use host::Node;
+use tools::guests::{self, Kind};
+
+use super::hold::Hold;
+use super::replicas::{self, Verdict};
+use super::restored::{self, HELD_REPLICATION};
+use super::start::AT_BOOT;
+use super::{disks, resources};
+use crate::maintenance::Stopped;
+
+/// The decision.
+#[derive(Debug, Default)]
+pub struct Selection {
+    /// The guests to start.
+    pub guests: Vec<Stopped>,
+    /// Why others stay off, a line each.
+    pub notes: Vec<String>,
+    /// Guests that HA must not start either.
+    kept_off: Vec<Stopped>,
+    /// Replication jobs that a restore has disabled, and whether to enable each.
+    jobs: Vec<(Job, bool)>,
+}
+
+impl Selection {
+    /// Decides, and changes nothing.
+    pub fn of(node: &Node, own: &str, skip: &[u32]) -> anyhow::Result<Self> {
+        let hold = Hold::load(node)?.unwrap_or_default();
+        let mut selection = Self { guests: hold.guests, ..Self::default() };
+        if hold.awaits_user {
+            selection.add_after_installation(node, own)?;
+        }
+        let (skipped, guests): (Vec<_>, _) =
+            selection.guests.drain(..).partition(|guest| skip.contains(&guest.vmid));
+        selection.guests = guests;
+        selection.kept_off.extend(skipped);
+        let of_ha = resources::in_state(node, |state| state == "started")?;
+        selection.kept_off.retain(|guest| of_ha.contains(&guest.vmid));
+        for guest in &selection.kept_off {
+            selection.notes.push(format!(
+                "the HA resource {} gets the state stopped, until you start it",
+                guest.kind.sid(guest.vmid)
+            ));
+        }
+        Ok(selection)
+    }
+
+    fn add_after_installation(&mut self, node: &Node, own: &str) -> anyhow::Result<()> {
+        let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
+        let here = Vec::from_iter(
+            here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) }),
+        );
+        let mut unfit = self.compare_replicas(node, own, &here)?;
+        for (guest, why) in disks::lost(node, own, &here)? {
+            self.notes.push(format!("{} on {own} stays off: {why}", guest.title()));
+            unfit.insert(guest.vmid);
+        }
+        // HA's request state overrides `onboot`. Resources that are in force are left to HA, which may know another copy.
+        let (of_ha, managed) =
+            (resources::in_state(node, |state| state != "ignored")?, resources::managed(node)?);
+        let started = resources::in_state(node, |state| state == "started")?;
+        for guest in here.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
+            let is_wanted = match of_ha.contains(&guest.vmid) {
+                true => started.contains(&guest.vmid),
+                false => guests::config(node, own, guest.kind, guest.vmid)?.is_on_boot,
+            };
+            if unfit.contains(&guest.vmid) {
+                self.kept_off.push(guest);
+            } else if is_wanted && !self.guests.contains(&guest) {
+                self.guests.push(guest);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the guests whose newer disks are on another node.
+    fn compare_replicas(
+        &mut self,
+        node: &Node,
+        own: &str,
+        here: &[Stopped],
+    ) -> anyhow::Result<BTreeSet<u32>> {
+        let verdicts = replicas::compare(node, &Vec::from_iter(here.iter().map(|guest| guest.vmid)))?;
+        let outdated = BTreeSet::from_iter(
+            verdicts
+                .iter()
+                .filter(|(_, verdict)| *verdict == Verdict::TargetIsNewer)
+                .map(|(job, _)| job.vmid),
+        );
+        for (job, verdict) in verdicts {
+            let Some(guest) = here.iter().find(|guest| guest.vmid == job.vmid) else { continue };
+            let (title, directory, Job { id, vmid, target, .. }) =
+                (guest.title(), guest.kind.directory(), &job);
+            self.notes.extend(match &verdict {
+                Verdict::Safe => None,
+                Verdict::TargetIsNewer => Some(format!(
+                    "{title} on {own} stays off, and job {id} disabled: {target} has a newer copy of its disks. To use that copy, run \
+                     \"mv /etc/pve/nodes/{own}/{directory}/{vmid}.conf /etc/pve/nodes/{target}/{directory}/\", then \"pvesr enable {id}\""
+                )),
+                Verdict::Unknown(why) => Some(format!(
+                    "replication job {id} of {title} stays disabled: {why}. Once you are sure that {target} has no newer copy, which \
+                     the job would overwrite, run \"pvesr enable {id}\""
+                )),
+            });
+            self.jobs.push((job, verdict == Verdict::Safe));
+        }
+        Ok(outdated)
+    }
+
+    /// Records the decision, so that the node starts these guests by itself from now on. It can be repeated.
+    pub fn apply(&self, node: &Node) -> anyhow::Result<()> {
+        let Some(hold) = Hold::load(node)? else { return Ok(()) };
+        for guest in &self.kept_off {
+            resources::keep_off(node, guest)?;
+        }
+        for (job, _) in self.jobs.iter().filter(|(_, is_safe)| *is_safe) {
+            restored::enable_replication(node, &job.id)?;
+        }
+        if hold.awaits_user {
+            AT_BOOT.set_for_boot(node)?;
+        }
+        Hold { guests: self.guests.clone(), awaits_user: false, archive: None, ..hold }.save(node)?;
+        self.jobs
+            .iter()
+            .try_for_each(|(job, _)| node.remove(&format!("{HELD_REPLICATION}/{}", job.id)).map(drop))
+    }
+}

@@ -1,0 +1,223 @@
+//! Starts this node's guests by ascending startup order, in step with the other members, and verifies that they run. A guest whose
+//! storage is late delays the later orders for a limited time. A guest that fails keeps no other one off.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use formats::guest_config::GuestConfig;
+use host::deadline::Expired;
+use host::{Deadline, Node, Progress};
+use operation::Run;
+use operation::journal::unix_seconds;
+use tools::guests::{self, Kind};
+use tools::lrm::Manager;
+use tools::pvesm;
+
+use super::disks::STORAGES;
+use super::progress::{Attempt, Others};
+use super::{LOOK, TOOL_TIMEOUT, resources};
+use crate::maintenance::{Stopped, running};
+
+/// vzdump holds it while it runs (pve-manager `PVE/VZDump.pm`).
+const VZDUMP_LOCK: &str = "/run/vzdump.lock";
+/// For a guest to be listed as running. An idle LRM first has to get its lock, which can take two minutes after a reset.
+const STARTING: Duration = Duration::from_secs(180);
+const STORAGE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Guests that do not run, each with the reason.
+pub(super) type Failures = Vec<(Stopped, String)>;
+
+/// Removes left-over backup locks unless a backup runs, as Proxmox VE does at boot (PVE/API2/Nodes.pm, `remove_locks_on_startup`).
+pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Result<()> {
+    let node = run.node;
+    let locked = || {
+        let mut found = Vec::new();
+        for guest in observe::all_guests(node)?.remove(own).unwrap_or_default() {
+            let guest = Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) };
+            let lock = guests::config(node, own, guest.kind, guest.vmid)?.lock;
+            found.extend((lock.as_deref() == Some("backup")).then_some(guest));
+        }
+        anyhow::Ok(found)
+    };
+    if locked()?.is_empty() {
+        return Ok(());
+    }
+    let _vzdump = match node.lock(VZDUMP_LOCK, Deadline::after(node, Duration::from_secs(10))) {
+        Err(error) if error.is::<Expired>() => return Ok(()),
+        lock => lock?,
+    };
+    for guest in locked()? {
+        run.warn(match guests::unlock(node, guest.kind, guest.vmid) {
+            Ok(()) => format!("a left-over backup lock was removed from {}", guest.title()),
+            Err(error) => format!("{} keeps a left-over backup lock: {error:#}", guest.title()),
+        });
+    }
+    Ok(())
+}
+
+/// Makes one attempt for all guests. It waits up to `patience` for their storages.
+pub(super) fn start_all(
+    run: &mut Run<'_>,
+    own: &str,
+    all: &[Stopped],
+    patience: Duration,
+) -> anyhow::Result<Failures> {
+    let node = run.node;
+    if all.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut orders: BTreeMap<u64, BTreeMap<u32, (&Stopped, GuestConfig)>> = BTreeMap::new();
+    for guest in all {
+        let config = guests::config(node, own, guest.kind, guest.vmid)?;
+        orders.entry(config.startup.order()).or_default().insert(guest.vmid, (guest, config));
+    }
+    let (mut attempt, mut others, mut failures) =
+        (Attempt::default(), Others::find(node, own)?, Failures::new());
+    attempt.save(node)?;
+    let mut storages = Storages { active: BTreeSet::new(), deadline: Deadline::after(node, patience) };
+    for (order, mut group) in orders {
+        if others.before(order).is_some() {
+            let notes = run.step("wait for lower startup orders on other nodes", |run| {
+                Ok((run.unhurried(|run, _| others.await_turn(node, order, run.deadline))?, String::new()))
+            })?;
+            notes.into_iter().for_each(|note| run.warn(note));
+        }
+        while let Some((guest, config)) =
+            storages.next_ready(node, &group)?.and_then(|vmid| group.remove(&vmid))
+        {
+            let started = run.step(&format!("start {}", guest.title()), |run| {
+                await_delay(run, attempt.delay.1)?;
+                start(run, own, guest).map(|is_new| (is_new, String::new()))
+            });
+            match started {
+                Ok(true) => attempt.delay = (order, unix_seconds(node) + config.startup.up),
+                Ok(false) => {}
+                Err(error) if node.is_terminating() => return Err(error),
+                Err(error) => failures.push((guest.clone(), format!("{error:#}"))),
+            }
+            attempt.done.insert(guest.vmid);
+            attempt.save(node)?;
+        }
+    }
+    let (here, now) = (observe::guests(node, own)?, running(node, own)?);
+    let has_stopped =
+        |guest: &&Stopped| here.contains(&guest.vmid) && !now.contains(&(guest.vmid, guest.kind));
+    let stopped = Vec::from_iter(
+        all.iter().filter(has_stopped).filter(|guest| failures.iter().all(|(other, _)| other != *guest)),
+    );
+    failures.extend(
+        stopped.into_iter().map(|guest| (guest.clone(), "it has stopped again after its start".to_owned())),
+    );
+    Attempt { ended: Some(unix_seconds(node)), ..attempt }.save(node)?;
+    Ok(failures)
+}
+
+/// Which storages are known to be active, and how long the others are waited for.
+struct Storages {
+    active: BTreeSet<String>,
+    deadline: Deadline,
+}
+
+impl Storages {
+    /// The first guest whose storages are active. After the deadline it is the first of all, so that its start gives the reason.
+    fn next_ready(
+        &mut self,
+        node: &Node,
+        group: &BTreeMap<u32, (&Stopped, GuestConfig)>,
+    ) -> anyhow::Result<Option<u32>> {
+        let (first, deadline) = (group.keys().next().copied(), self.deadline);
+        let ready = |active: &BTreeSet<String>| {
+            let mut ready = group.iter().filter(|(_, (_, config))| {
+                config.volumes.iter().all(|volume| active.contains(&volume.storage))
+            });
+            ready.next().map(|(vmid, _)| *vmid)
+        };
+        if ready(&self.active) == first || deadline.is_over(node) {
+            return Ok(first);
+        }
+        deadline.wait(node, "the guests' storages", STORAGE_INTERVAL, || {
+            // If one storage makes the query hang, the guests on the others must not wait for it.
+            let Ok(active) = pvesm::active(node, STORAGES) else {
+                self.deadline = Deadline::after(node, Duration::ZERO);
+                return Ok(Progress::Done(first));
+            };
+            self.active = active.into_keys().collect();
+            Ok(match ready(&self.active).or(first.filter(|_| deadline.is_over(node))) {
+                None => Progress::Pending(String::new()),
+                next => Progress::Done(next),
+            })
+        })
+    }
+}
+
+fn await_delay(run: &mut Run<'_>, until: u64) -> anyhow::Result<()> {
+    let node = run.node;
+    let delay = Deadline::after(node, Duration::from_secs(until.saturating_sub(unix_seconds(node))));
+    if delay.is_over(node) {
+        return Ok(());
+    }
+    run.unhurried(|_, _| {
+        delay.wait(node, "the startup delay of the previous guest", LOOK, || {
+            Ok(if delay.is_over(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
+        })
+    })
+}
+
+/// Starts a guest, and waits until it runs. Returns false if there was nothing to start.
+fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
+    let (node, Stopped { vmid, kind }) = (run.node, guest);
+    let Some(host) = host_of(node, guest)? else {
+        run.warn(format!("{} ran before, and no longer exists", guest.title()));
+        return Ok(false);
+    };
+    let lock = guests::config(node, &host, *kind, *vmid)?.lock;
+    // A backup runs a stopped VM in a paused state, and stops it afterwards unless a start has resumed it (PVE/QemuServer.pm, `vm_start`).
+    let is_for_backup = host == own
+        && lock.as_deref() == Some("backup")
+        && guests::paused(node, TOOL_TIMEOUT)?.contains(vmid);
+    let (is_running, is_managed) =
+        (!is_for_backup && runs(node, own, guest)?, resources::managed(node)?.contains(vmid));
+    if !is_running && !is_managed {
+        ensure!(host == own, "it has moved to {host}, and is off there");
+        let output = guests::start(node, *kind, *vmid, run.deadline.left(node))?;
+        if !output.is_success() && !runs(node, own, guest)? {
+            let unlock = match (&lock, kind) {
+                (None, _) => String::new(),
+                (_, Kind::Qemu) => format!(" (if no task holds the lock, run \"qm unlock {vmid}\" on {own})"),
+                (_, Kind::Lxc) => format!(" (if no task holds the lock, run \"pct unlock {vmid}\" on {own})"),
+            };
+            bail!("{}{unlock}", output.tail().replace('\n', " | "));
+        }
+    }
+    // HA would also stop a running guest whose request state says so.
+    if !is_running && is_managed || resources::in_state(node, |state| state == "stopped")?.contains(vmid) {
+        resources::request(node, guest, "started")?;
+    }
+    if is_running {
+        return Ok(false);
+    }
+    run.deadline.within(node, STARTING).wait(node, "it to run", LOOK, || {
+        if runs(node, own, guest)? {
+            return Ok(Progress::Done(true));
+        }
+        let is_given_up = is_managed && Manager::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
+        ensure!(!is_given_up, "HA has failed to start it: see \"journalctl -u pve-ha-lrm\" on its node");
+        Ok(Progress::Pending("it is off".to_owned()))
+    })
+}
+
+fn host_of(node: &Node, guest: &Stopped) -> anyhow::Result<Option<String>> {
+    let is_it =
+        |other: &formats::facts::Guest| other.vmid == guest.vmid && Kind::of(&other.kind) == guest.kind;
+    Ok(observe::all_guests(node)?.into_iter().find(|(_, all)| all.iter().any(is_it)).map(|(name, _)| name))
+}
+
+/// Whether it runs on the node that has it now. HA may have moved it.
+fn runs(node: &Node, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
+    Ok(match host_of(node, guest)? {
+        Some(host) if host == own => guests::running(node, guest.kind, TOOL_TIMEOUT)?.contains(&guest.vmid),
+        Some(host) => guests::state_on(node, &host, guest.kind, guest.vmid)? != "stopped",
+        None => false,
+    })
+}

@@ -1,0 +1,249 @@
+//! Guests start in their order across all nodes, HA waits for them, and success means that they run.
+
+use super::*;
+
+/// pve2 gives this status until this many seconds have passed, and has nothing to start afterwards.
+fn pve2_reports(fake: &Fake, status: &'static str, seconds: u64) {
+    fake.on(move |machine, cmd| {
+        let is_asked = cmd.line().contains("10.88.0.12") && cmd.line().contains("__shutdown status");
+        ended(0, status).filter(|_| is_asked && machine.clock.as_secs() < seconds)
+    });
+}
+
+/// The time at which a command is first run, once it has been.
+fn time_of(fake: &Fake, line: &'static str) -> Arc<OnceLock<u64>> {
+    let time = Arc::new(OnceLock::new());
+    let seen = time.clone();
+    fake.on(move |machine, cmd| {
+        if cmd.line() == line {
+            seen.get_or_init(|| machine.clock.as_secs());
+        }
+        None
+    });
+    time
+}
+
+/// The storage of VM 100 is there after this many seconds.
+fn late_storage(fake: &Fake, seconds: u64) {
+    fake.on(move |machine, cmd| match (cmd.line().as_str(), machine.clock.as_secs() >= seconds) {
+        ("pvesm status", true) => ended(0, "local dir active 9 9 9 1%\n"),
+        ("pvesm status", false) => ended(0, "local dir inactive 0 0 0 0%\n"),
+        ("qm start 100", false) => ended(255, "storage 'local' is not online"),
+        _ => None,
+    });
+}
+
+/// After a shutdown; HA manages VM 100.
+fn off_with_ha() -> Fake {
+    let fake = member();
+    with_ha(&fake);
+    fake.write(ha::RESOURCES, "vm: 100\n\tstate started\n");
+    shut_down(&fake, false);
+    fake
+}
+
+fn is_armed(fake: &Fake) -> bool {
+    !fake.machine().read(STATUS).contains("disarm")
+}
+
+#[test]
+fn a_guest_waits_for_lower_orders_on_other_nodes() {
+    let fake = member();
+    fake.write(CT_101, "startup: order=5\n");
+    fake.machine().put_guest(200, "qemu", "pve2", "startup: order=3\n");
+    shut_down(&fake, false);
+    pve2_reports(&fake, r#"{"awaits_user":false,"is_starting":true,"next_order":3}"#, 400);
+    let (first, second) = (time_of(&fake, "qm start 100"), time_of(&fake, "pct start 101"));
+    let result = start(&fake, &[]);
+    assert!(
+        first.get() < Some(&10) && second.get() >= Some(&400) && !result.contains_key("warnings"),
+        "{second:?} {result:?}"
+    );
+}
+
+#[test]
+fn a_member_that_is_not_starting_delays_the_others_only_briefly() {
+    let fake = member();
+    fake.machine().put_guest(200, "qemu", "pve2", "startup: order=0\n");
+    shut_down(&fake, false);
+    pve2_reports(&fake, r#"{"awaits_user":false,"is_starting":false,"next_order":0}"#, 9999);
+    let result = start(&fake, &[]);
+    assert!(running(&fake) == [100, 101] && (120..130).contains(&fake.machine().clock.as_secs()));
+    assert!(
+        result["warnings"].to_string().contains("on pve2, because its start is not running"),
+        "{result:?}"
+    );
+}
+
+#[test]
+fn a_member_reports_its_next_order_until_the_startup_delay_is_over() {
+    let fake = member();
+    let next = || {
+        let answer = member::act(&fake.node(), &["status".to_owned(), "0".to_owned()]).unwrap();
+        serde_json::from_str::<Value>(&answer).unwrap()["next_order"].clone()
+    };
+    fake.write(CT_101, "startup: order=2,up=30\n");
+    shut_down(&fake, false);
+    assert_eq!(next(), 1);
+    start(&fake, &[]);
+    assert_eq!(next(), 2);
+    fake.node().sleep(Duration::from_secs(30));
+    assert_eq!(next(), Value::Null);
+}
+
+#[test]
+fn ha_and_later_orders_wait_for_a_late_storage() {
+    for seconds in [300, 1500] {
+        let fake = off_with_ha();
+        late_storage(&fake, seconds);
+        let (later, armed) =
+            (time_of(&fake, "pct start 101"), time_of(&fake, "ha-manager crm-command arm-ha"));
+        assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests are started");
+        assert!(armed.get() >= Some(&seconds) && running(&fake).len() == 2, "{armed:?}");
+        assert!((seconds.min(600)..620).contains(later.get().unwrap()), "{later:?}");
+    }
+}
+
+#[test]
+fn ha_waits_for_the_ha_guests_of_other_members() {
+    let fake = member();
+    with_ha(&fake);
+    fake.machine().put_guest(103, "qemu", "pve2", "");
+    shut_down(&fake, false);
+    pve2_reports(&fake, r#"{"awaits_user":false,"guests":[103]}"#, 100);
+    let result = start(&fake, &[]);
+    assert_eq!(
+        result["msg"],
+        "pve1 has started 100, 101; HA stays disarmed until the HA guests of pve2 run or are skipped"
+    );
+    assert!(!is_armed(&fake));
+    fake.node().sleep(Duration::from_secs(100));
+    start(&fake, &[]);
+    assert!(is_armed(&fake));
+}
+
+#[test]
+fn ha_waits_for_the_storage_of_an_offline_members_guests() {
+    let fake = member();
+    with_ha(&fake);
+    fake.write("/etc/pve/storage.cfg", "nfs: nas\n\tserver 10.0.0.9\n");
+    fake.write("/etc/pve/nodes/pve3/qemu-server/103.conf", "scsi0: nas:103/vm-103-disk-0.raw\n");
+    shut_down(&fake, false);
+    fake.machine().online = Some(["pve2".to_owned()].into());
+    fake.answer("pvesm status", 0, "local dir active 9 9 9 1%\n");
+    assert!(
+        start(&fake, &[])["msg"].to_string().contains("storage nas, which HA guests") && !is_armed(&fake)
+    );
+}
+
+#[test]
+fn after_an_hour_ha_is_armed_without_the_guest_and_a_later_start_brings_it_back() {
+    let fake = off_with_ha();
+    late_storage(&fake, 5000);
+    assert!(start::at_boot(&fake.node()).unwrap().contains("vm:100 has the state stopped now"));
+    assert_in_order(&fake, &["set vm:100 --state stopped", " arm-ha"]);
+    fake.node().sleep(Duration::from_secs(2000));
+    assert_eq!(start(&fake, &[])["started"], json!([100]));
+    assert_eq!(
+        (running(&fake), fake.machine().read(ha::RESOURCES)),
+        (vec![101, 100], "vm: 100\n\tstate started\n".into())
+    );
+}
+
+#[test]
+fn a_skipped_ha_guest_stays_off() {
+    let fake = off_with_ha();
+    assert_eq!(start(&fake, &["100"])["started"], json!([101]));
+    assert_in_order(&fake, &["set vm:100 --state stopped", " arm-ha"]);
+}
+
+#[test]
+fn a_guest_that_ha_has_moved_and_given_up_is_not_reported_as_started() {
+    let fake = off_with_ha();
+    fake.write(STATUS, r#"{"service_status": {"vm:100": {"node": "pve2", "state": "error"}}}"#);
+    fake.machine().put_guest(100, "qemu", "pve2", "");
+    fake.machine().guests.homebound.push(100);
+    assert!(start(&fake, &[])["msg"].to_string().contains("VM 100 is not running"));
+    assert_in_order(&fake, &["set vm:100 --state disabled", "set vm:100 --state started"]);
+    fake.machine().guests.homebound.clear();
+    assert_eq!(start(&fake, &[])["started"], json!([100]));
+}
+
+#[test]
+fn a_guest_that_stops_again_fails_the_start() {
+    let fake = member();
+    shut_down(&fake, false);
+    fake.on(|machine, cmd| {
+        machine.guests.running.retain(|vmid| *vmid != 100 || cmd.line() != "pct start 101");
+        None
+    });
+    assert!(start(&fake, &[])["msg"].to_string().contains("VM 100 is not running: it has stopped again"));
+}
+
+#[test]
+fn a_backup_lock_is_removed_unless_a_backup_runs_whose_paused_vm_is_then_resumed() {
+    for is_backup_running in [false, true] {
+        let fake = member();
+        shut_down(&fake, false);
+        fake.write(VM_100, "lock: backup\nmemory: 64\n");
+        let node = fake.node();
+        let _vzdump = is_backup_running.then(|| {
+            fake.machine().guests.running.push(100);
+            fake.machine().guests.paused.push(100);
+            node.lock("/run/vzdump.lock", host::Deadline::after(&node, Duration::ZERO)).unwrap()
+        });
+        assert_eq!(start(&fake, &[])["started"], json!([100, 101]));
+        assert!(fake.machine().guests.paused.is_empty());
+        assert_eq!(fake.machine().read(VM_100).contains("lock"), is_backup_running);
+    }
+}
+
+#[test]
+fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_change_more() {
+    const FILE: &str =
+        "iface vmbr0 inet static\n\taddress 10.88.0.11/24\nsource /etc/network/interfaces.d/*\n";
+    let moved = FILE.replace(".11", ".99");
+    for (path, text, obstacle) in [
+        ("interfaces", FILE, None),
+        ("interfaces.new", FILE, Some("pending changes")),
+        ("interfaces", "iface lo inet loopback\n", Some("lacks the line")),
+        ("interfaces", &moved, Some("would remove the address 10.88.0.11")),
+    ] {
+        let fake = member();
+        shut_down(&fake, false);
+        fake.write("/etc/pve/sdn/.running-config", r#"{"version": 7, "vnets": {"ids": {"vn1": {}}}}"#);
+        fake.write(&format!("/etc/network/{path}"), text);
+        fake.answer(
+            "ip -json address",
+            0,
+            r#"[{"ifname": "vmbr0", "addr_info": [{"local": "10.88.0.11", "prefixlen": 24}]}]"#,
+        );
+        fake.on(|machine, cmd| {
+            (cmd.line() == "pvesh set /nodes/pve1/network")
+                .then(|| machine.write("/etc/network/interfaces.d/sdn", "#version:7\n"))?;
+            ended(0, "")
+        });
+        let result = start(&fake, &[]);
+        match obstacle {
+            None => assert_in_order(&fake, &["/nodes/pve1/network", "start 100"]),
+            Some(words) => {
+                assert!(result["warnings"].to_string().contains(words), "{words}: {result:?}");
+                assert!(!fake.path("/etc/network/interfaces.d/sdn").exists());
+            }
+        }
+    }
+}
+
+#[test]
+fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
+    let fake = member();
+    shut_down(&fake, false);
+    let args = json!({"cluster_name": "oracle", "skip": ["101"], "wait": false});
+    assert_eq!(
+        fields(called(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))["msg"],
+        "pve1 is starting 100"
+    );
+    assert!(running(&fake).is_empty() && fake.machine().is_active("sddc-pve-start.service"));
+    start::at_boot(&fake.node()).unwrap();
+    assert_eq!(running(&fake), [100]);
+}

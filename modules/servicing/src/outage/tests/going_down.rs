@@ -1,0 +1,131 @@
+//! Guests get every chance to shut down cleanly, in their order across all nodes.
+
+use super::*;
+
+/// VM 100 is off this many seconds after it was first asked.
+fn slow_vm(fake: &Fake, seconds: u64) {
+    let mut off = None;
+    fake.on(move |machine, cmd| {
+        let is_asked = cmd.line().starts_with("qm shutdown 100 ");
+        if is_asked {
+            let off = *off.get_or_insert(machine.clock + Duration::from_secs(seconds));
+            machine.clock =
+                off.min(machine.clock + Duration::from_secs(cmd.args[3].parse().unwrap())).max(machine.clock);
+        }
+        let is_off = off.is_some_and(|off| machine.clock >= off);
+        machine.guests.running.retain(|vmid| *vmid != 100 || !is_off);
+        ended(if is_off { 0 } else { 255 }, "").filter(|_| is_asked)
+    });
+}
+
+fn was_forced(fake: &Fake) -> bool {
+    fake.calls().iter().any(|line| line.starts_with("qm stop") || line.starts_with("pct stop"))
+}
+
+#[test]
+fn locked_guests_are_reported_beforehand_and_shut_down_cleanly() {
+    let fake = member();
+    fake.write(VM_100, "lock: snapshot-delete\n");
+    fake.write(CT_101, "lock: snapshot\n");
+    let args = json!({"cluster_name": "oracle", "state": "ready"});
+    let ready = fields(called(
+        pve_shutdown::run,
+        &fake.node(),
+        &checked(invocation(&pve_shutdown::MODULE, args), true),
+    ));
+    let result = shut_down(&fake, false);
+    assert!(
+        running(&fake).is_empty() && !was_forced(&fake) && !result.contains_key("warnings"),
+        "{result:?}"
+    );
+    assert!(
+        ready["warnings"].to_string().contains("VM 100 on pve1 is locked (snapshot-delete)"),
+        "{ready:?}"
+    );
+
+    let failure = start(&fake, &[])["msg"].to_string();
+    assert!(failure.contains("qm unlock 100") && failure.contains("pct unlock 101"), "{failure}");
+}
+
+#[test]
+fn a_paused_vm_is_resumed_and_shut_down() {
+    let fake = member();
+    fake.machine().guests.paused.push(100);
+    let result = shut_down(&fake, false);
+    assert_eq!(
+        result["warnings"],
+        json!(["pve1: VM 100 was paused, and was resumed so that it could shut down"])
+    );
+    assert!(running(&fake).is_empty() && !was_forced(&fake));
+}
+
+#[test]
+fn many_orders_do_not_cut_a_slow_guest_short() {
+    let fake = member();
+    fake.write(VM_100, "");
+    for order in 1..=10 {
+        fake.machine().put_guest(200 + order, "lxc", "pve1", &format!("startup: order={order}\n"));
+    }
+    slow_vm(&fake, 100);
+    shutdown::on_battery(&fake.node(), Some("300"), drop).unwrap();
+    assert!(running(&fake).is_empty() && !was_forced(&fake), "{:#?}", fake.calls());
+}
+
+#[test]
+fn force_is_used_only_at_the_deadline_and_its_cause_is_reported() {
+    let (slow, refusing) = (member(), member());
+    slow_vm(&slow, 9999);
+    refusing.on(|_, cmd| ended(255, "hookscript error").filter(|_| cmd.line().starts_with("qm shutdown")));
+    for (fake, cause) in
+        [(slow, "did not shut down in time"), (refusing, "refused to shut down (hookscript error)")]
+    {
+        let warnings = shut_down(&fake, false)["warnings"].clone();
+        assert!(running(&fake).is_empty() && (535..560).contains(&fake.machine().clock.as_secs()), "{cause}");
+        assert_eq!(
+            warnings,
+            json!([format!("pve1: VM 100 {cause}, and was stopped by force at the deadline")])
+        );
+    }
+}
+
+#[test]
+fn the_scheduler_stops_before_the_guests_and_starts_after_them() {
+    let fake = member();
+    shut_down(&fake, false);
+    assert!(!fake.machine().is_active("pvescheduler.service"));
+    let condition = "ConditionPathExists=!/etc/systemd/system/pve-guests.service.d/sddc-pve-held.conf";
+    assert!(
+        fake.machine()
+            .read("/etc/systemd/system/pvescheduler.service.d/sddc-pve-held.conf")
+            .contains(condition)
+    );
+    start(&fake, &[]);
+    assert_in_order(
+        &fake,
+        &["--no-block pvescheduler", "shutdown 101 --timeout 180", "start 101", "start pvescheduler"],
+    );
+}
+
+#[test]
+fn guests_shut_down_in_their_order_across_nodes() {
+    let fake = member();
+    fake.write(CT_101, "startup: order=9\n");
+    fake.on(|_, cmd| {
+        ended(0, "startup orders: 5")
+            .filter(|_| cmd.line().contains("10.88.0.12") && cmd.line().contains(" record "))
+    });
+    shut_down(&fake, false);
+    assert_in_order(
+        &fake,
+        &["shutdown 101 --timeout 180", "__shutdown order 5 520 540", "shutdown 100 --timeout 180"],
+    );
+}
+
+#[test]
+fn on_battery_the_leader_powers_off_last() {
+    let fake = member();
+    with_ceph(&fake, "");
+    fake.write("/etc/pve/ceph.conf", "[global]\n\n[mon.pve2]\n");
+    shutdown::on_battery(&fake.node(), None, drop).unwrap();
+    assert_in_order(&fake, &["__shutdown off 150 pve3", "__shutdown off 150 -", "last 225 pve2,pve3"]);
+}

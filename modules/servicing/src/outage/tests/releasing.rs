@@ -1,0 +1,95 @@
+//! A restored cluster is released only as far as that is safe.
+
+use super::*;
+
+const HELD: &str = "/etc/pve/priv/sddc-pve";
+const REPLICATION: &str = "/etc/pve/replication.cfg";
+const DISABLED: &str = "local: 100-0\n\ttarget pve2\n\tdisable 1\n\n";
+const COPY: &str = "tank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
+
+/// pve1 after a restore. HA is to manage VM 100, which is replicated to pve2. VM 102 has lost its disk.
+fn restored(zfs_on_pve2: String) -> Fake {
+    let fake = member();
+    fake.machine().guests.running.clear();
+    Hold { awaits_user: true, ..Hold::default() }.place(&fake.node()).unwrap();
+    fake.write(&format!("{HELD_HA}/resources.cfg"), "vm: 100\n\nvm: 102\n\tstate started\n");
+    fake.write(&format!("{HELD}/held-jobs/jobs.cfg"), b"vzdump: nightly\n\tcomment n\xe4chtlich\n");
+    fake.write(&format!("{HELD}/held-jobs/vzdump.cron"), "PATH=/bin\n0 2 * * * root vzdump --all\n");
+    fake.write(&format!("{HELD}/held-replication/100-0"), "");
+    fake.write(REPLICATION, DISABLED);
+    fake.write("/etc/pve/storage.cfg", "zfspool: local\n\tpool tank\n");
+    fake.answer("pvesm status", 0, "local zfspool active 9 9 9 1%\n");
+    let content = r#"[{"volid": "local:100/vm-100-disk-0.raw"}]"#;
+    fake.answer("pvesh get /nodes/pve1/storage/local/content --output-format json", 0, content);
+    fake.on(move |_, cmd| match cmd.program.as_str() {
+        "zfs" => ended(0, COPY),
+        _ => ended(if zfs_on_pve2 == "no zfs" { 127 } else { 0 }, &zfs_on_pve2)
+            .filter(|_| cmd.line().contains(" zfs list ")),
+    });
+    fake
+}
+
+#[test]
+fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
+    let (newer, unknown) = (Some("pve2 has a newer copy"), Some("100-0 of VM 100 stays disabled"));
+    for (there, warning) in [
+        (format!("{COPY}tank/vm-1000-disk-0\t9\nbackup/vm-100-disk-0\t9\n"), None),
+        (COPY.replace("\t0", "\t4096"), newer),
+        (format!("{COPY}tank/vm-100-disk-0@before-upgrade\t0\n"), newer),
+        (format!("{COPY}tank/vm-100-disk-1\t0\n"), newer),
+        (String::new(), unknown),
+        ("no zfs".to_owned(), unknown),
+    ] {
+        let fake = restored(there.clone());
+        let warnings = start(&fake, &[])["warnings"].to_string();
+        assert!(
+            warning.map_or(!warnings.contains("100-0"), |words| warnings.contains(words)),
+            "{there}: {warnings}"
+        );
+        assert_eq!(fake.machine().read(REPLICATION) == DISABLED, warning.is_some(), "{there}");
+        assert_eq!(running(&fake).is_empty(), warning == newer, "{there}");
+        let is_stopped = fake.machine().read(ha::RESOURCES).starts_with("vm: 100\n\tstate stopped");
+        assert_eq!(is_stopped, warning == newer, "{there}");
+    }
+}
+
+#[test]
+fn jobs_and_ha_are_released_with_the_last_member_and_keep_what_was_added_since() {
+    let fake = restored(COPY.to_owned());
+    fake.write("/etc/pve/jobs.cfg", "vzdump: added\n\tall 1\n");
+    let mut is_first = true;
+    fake.on(move |_, cmd| {
+        let is_asked = cmd.line().contains("10.88.0.13") && cmd.line().contains("__shutdown status");
+        ended(0, r#"{"awaits_user":true}"#).filter(|_| is_asked && std::mem::take(&mut is_first))
+    });
+    assert!(
+        start(&fake, &[])["msg"].to_string().contains("stay held back until sddc.pve.start has run on pve3")
+    );
+    assert!(
+        !fake.path(ha::RESOURCES).exists() && !fake.machine().read("/etc/pve/vzdump.cron").contains("--all")
+    );
+
+    start(&fake, &[]);
+    assert_eq!(fake.machine().read(ha::RESOURCES), "vm: 100\n\nvm: 102\n\tstate stopped\n\n");
+    let jobs = std::fs::read(fake.path("/etc/pve/jobs.cfg")).unwrap();
+    assert_eq!(jobs, b"vzdump: nightly\n\tcomment n\xe4chtlich\n\nvzdump: added\n\tall 1\n\n");
+    assert!(fake.machine().read("/etc/pve/vzdump.cron").contains("root vzdump --all"));
+    assert_eq!(start(&fake, &[])["changed"], false);
+}
+
+#[test]
+fn a_release_that_is_killed_anywhere_never_starts_the_older_copy() {
+    for number in 1.. {
+        let fake = restored(COPY.replace("\t0", "\t4096"));
+        let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
+        let has_ended = killed_at(&fake, number, |node| called(pve_start::run, node, &call)).is_some();
+        let result = start(&fake, &[]);
+        assert!(result.contains_key("changed") && running(&fake).is_empty(), "at {number}: {result:?}");
+        assert_eq!(fake.machine().read(REPLICATION), DISABLED, "at {number}");
+        assert_eq!(fake.machine().read(ha::RESOURCES).matches("state stopped").count(), 2, "at {number}");
+        if has_ended {
+            assert!(number > 5, "{number}");
+            break;
+        }
+    }
+}
