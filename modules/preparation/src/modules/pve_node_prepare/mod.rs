@@ -41,6 +41,11 @@ fn look_and_supply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -
         None => Ok(None),
     };
     let opening = steps.attempt(node, "look at the open ports", look_at_ports)?;
+    if opening.as_ref().is_some_and(|opening| opening.is_postponed) {
+        steps
+            .warnings
+            .push("the datacenter firewall's rules are updated only once this node has quorum".to_owned());
+    }
     let is_closed = opening.as_ref().is_some_and(Opening::is_needed);
     let supplied = describe(&lack, is_closed);
     let mut outcome = Outcome::new(!supplied.is_empty(), sentence(&supplied, is_check));

@@ -67,6 +67,8 @@ pub struct Opening {
     way: Way,
     is_loaded: bool,
     is_stuck: bool,
+    /// `cluster.fw` needs a change, and is read-only until the node has quorum.
+    pub is_postponed: bool,
 }
 
 /// Who filters.
@@ -107,7 +109,14 @@ pub fn look(node: &Node, ports: &Ports, sources: &[String], timeout: Duration) -
             chain::is_loaded(&live, &rules) && node.exists(ENABLED)
         }
     };
-    Ok(Opening { changes, rules, way, is_loaded, is_stuck })
+    // Nodes that join to bring quorum back get through meanwhile: pve-firewall allows corosync between the listed nodes by itself.
+    let is_postponed = changes.iter().any(|change| change.path == pve_firewall::PATH)
+        && tools::pmxcfs::members_if_mounted(node)?
+            .is_some_and(|members| members.is_quorate() == Some(false));
+    if is_postponed {
+        return Ok(Opening { changes: Vec::new(), rules, way, is_loaded: true, is_stuck, is_postponed });
+    }
+    Ok(Opening { changes, rules, way, is_loaded, is_stuck, is_postponed })
 }
 
 impl Opening {

@@ -256,3 +256,17 @@ fn without_quorum_the_configuration_of_pve_firewall_stays_and_the_reason_is_repo
     );
     assert_eq!(fake.machine().read(pve_firewall::PATH), "[OPTIONS]\nenable: 1\n");
 }
+
+#[test]
+fn a_member_that_waits_for_others_to_bring_quorum_leaves_the_datacenter_firewall_for_later() {
+    let fake = Fake::member(
+        "pve1",
+        "10.88.0.11",
+        &fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"),
+    );
+    fake.write(pve_firewall::PATH, "[OPTIONS]\nenable: 1\n");
+    assert!(look(&fake.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    fake.machine().online = Some(["pve1".to_owned()].into());
+    fake.machine().start("pve-cluster.service");
+    assert!(!look(&fake.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
+}
