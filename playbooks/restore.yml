@@ -24,6 +24,6 @@
   tasks:
     - name: Show the next step
       ansible.builtin.debug:
-        msg: No guest runs. When their disks are back, sddc.pve.start starts them
+        msg: No guest or scheduled job runs. When the disks are back, sddc.pve.start starts them
       run_once: true
       when: __pve_restored.members is defined and not ansible_check_mode

@@ -11,9 +11,9 @@ use anyhow::{Context, anyhow, ensure};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use formats::base64;
 use formats::corosync_conf::CorosyncConf;
-use formats::{base64, certificate};
-use host::{ExposeSecret, SecretString};
+use host::SecretString;
 use serde::{Deserialize, Serialize};
 use tar::{EntryType, Header};
 
@@ -30,7 +30,6 @@ const AUTHORITY: &str = "etc/pve/pve-root-ca.pem";
 const LARGEST: usize = 20 << 20;
 /// Unpacked: pmxcfs holds 128 MiB at most, and tar pads each file (pve-cluster `src/pmxcfs/memdb.h`).
 const LARGEST_CONTENT: u64 = if cfg!(test) { 1 << 20 } else { 256 << 20 };
-const SHORTEST_PASSWORD: usize = 12;
 /// scrypt's cost, as a power of two: what age itself takes. It needs 256 MiB for a second.
 const WORK: u8 = if cfg!(test) { 4 } else { 18 };
 /// A file that asks for more would take the memory of the guests.
@@ -53,6 +52,8 @@ pub struct Manifest {
     pub node: String,
     /// That member's version of pve-manager.
     pub pve_manager: String,
+    /// Whether it has the files whose names begin with a dot, which release 1.1.0 left out.
+    pub has_dot_files: bool,
 }
 
 /// An archive that is open. It holds the cluster's keys.
@@ -85,18 +86,19 @@ impl Manifest {
             created,
             node,
             pve_manager,
+            has_dot_files: true,
         }
     }
 }
 
-/// Refuses a password that would not protect the cluster's keys.
-pub fn ensure_strong(password: &SecretString) -> anyhow::Result<()> {
-    let length = password.expose_secret().chars().count();
-    ensure!(
-        length >= SHORTEST_PASSWORD,
-        "the archive's password needs at least {SHORTEST_PASSWORD} characters"
-    );
-    Ok(())
+/// The password does not decrypt the file's header.
+#[derive(Debug)]
+struct WrongPassword;
+
+impl std::fmt::Display for WrongPassword {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the password does not open the archive, or its beginning is damaged")
+    }
 }
 
 impl Archive {
@@ -117,9 +119,36 @@ impl Archive {
         encrypt(&tar.into_inner()?.finish()?, password)
     }
 
-    /// Opens a file that comes in base64, as Ansible's `slurp` returns it.
-    pub fn open_encoded(content: &str, password: &SecretString) -> anyhow::Result<Self> {
-        Self::open(&base64::decode(content).context("the archive is not given in base64")?, password)
+    /// Opens a file that comes in base64, as Ansible's `slurp` returns it. Also returns a warning if only another form of the
+    /// password opens it.
+    pub fn open_encoded(content: &str, password: &SecretString) -> anyhow::Result<(Self, Option<String>)> {
+        let file = base64::decode(content).context("the archive is not given in base64")?;
+        let wrong = match Self::open(&file, password) {
+            Err(error) if error.is::<WrongPassword>() => error,
+            opened => return Ok((opened?, None)),
+        };
+        for (variant, how) in crate::password::variants(password) {
+            match Self::open(&file, &variant) {
+                Err(error) if error.is::<WrongPassword>() => {}
+                opened => {
+                    return Ok((
+                        opened?,
+                        Some(format!("the archive was encrypted with the given password {how}")),
+                    ));
+                }
+            }
+        }
+        Err(wrong)
+    }
+
+    /// What an archive of an earlier release lacks.
+    pub fn gaps(&self) -> Option<String> {
+        let has_sdn = !self.text("etc/pve/sdn/zones.cfg").trim().is_empty();
+        let sdn = ". That includes the applied SDN configuration: after a whole restore, review the pending SDN settings, then run \
+                   \"pvesh set /cluster/sdn\" before you start guests";
+        let gap =
+            "this archive was taken by sddc.pve 1.1.0, and lacks all files whose names begin with a dot";
+        (!self.manifest.has_dot_files).then(|| format!("{gap}{}", if has_sdn { sdn } else { "" }))
     }
 
     /// Opens a file, and proves that it is whole.
@@ -184,9 +213,9 @@ impl Archive {
         CorosyncConf::parse(&self.text(CONF)).context("the archive's corosync.conf can't be read")
     }
 
-    /// Fingerprint of the cluster's certificate authority.
-    pub fn authority(&self) -> anyhow::Result<String> {
-        certificate::fingerprint_of_pem(&self.text(AUTHORITY))
+    /// The certificate of the cluster's CA, in PEM.
+    pub fn authority(&self) -> String {
+        self.text(AUTHORITY)
     }
 
     /// All guests, by id.
@@ -240,9 +269,7 @@ fn decrypt(file: &[u8], password: &SecretString) -> anyhow::Result<Vec<u8>> {
     let opened = age::Decryptor::new_buffered(ArmoredReader::new(text.as_slice()))
         .and_then(|decryptor| decryptor.decrypt(std::iter::once(&identity as &dyn age::Identity)));
     let mut reader = opened.map_err(|error| match error {
-        DecryptError::DecryptionFailed => {
-            anyhow!("the password does not open the archive, or its beginning is damaged")
-        }
+        DecryptError::DecryptionFailed => anyhow!(WrongPassword),
         DecryptError::NoMatchingKeys => anyhow!("the file is encrypted for a key, not by a password"),
         DecryptError::ExcessiveWork { .. } => anyhow!("the file's encryption needs too much memory"),
         _ => anyhow!(DAMAGED),

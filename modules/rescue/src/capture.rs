@@ -16,9 +16,19 @@ use tools::{member_ssh, names, packages};
 
 use crate::archive::{self, Archive, CLUSTER, Entries, Manifest};
 
-/// Files that Proxmox VE writes every few seconds, and makes again.
-const FLEETING: [&str; 3] = ["lrm_status", "manager_status", "crm_commands"];
-const LOCKS: &str = "/etc/pve/priv/lock";
+/// What is not archived, apart from HA's status. pmxcfs generates the first six, which are not in its database (pve-cluster
+/// `src/pmxcfs/pmxcfs.c`); the others only mean something to running processes. docs/stored-formats.md has the same list.
+const LEFT_OUT: [&str; 9] = [
+    "/etc/pve/.clusterlog",
+    "/etc/pve/.debug",
+    "/etc/pve/.members",
+    "/etc/pve/.rrd",
+    "/etc/pve/.version",
+    "/etc/pve/.vmlist",
+    "/etc/pve/priv/lock",
+    "/etc/pve/sdn/.lock",
+    NONCES,
+];
 /// What helps to install a member as it was. Nothing of it is restored: another fstab would keep a new installation from booting.
 const OF_A_MEMBER: [&str; 16] = [
     "etc/hostname",
@@ -87,14 +97,15 @@ fn at_one_moment(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
     })
 }
 
-/// All that lasts in /etc/pve.
+/// Everything in /etc/pve that belongs into an archive.
 pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
     let (mut entries, mut directories) = (Entries::new(), vec![format!("/{CLUSTER}")]);
     while let Some(directory) = directories.pop() {
-        for name in node.pmxcfs().list(&directory)?.iter().filter(|name| !is_fleeting(name)) {
+        for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
             let place = node.path(&path);
-            if place.is_symlink() || [LOCKS, NONCES].contains(&path.as_str()) {
+            // pmxcfs stores no links: it generates the four that it shows.
+            if LEFT_OUT.contains(&path.as_str()) || is_ha_status(&path) || place.is_symlink() {
                 continue;
             }
             if place.is_dir() {
@@ -102,16 +113,28 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
                 directories.push(path);
             } else if let Some(content) = node.pmxcfs().read_bytes(&path)? {
                 entries.insert(path[1..].to_owned(), Some(content));
+            } else {
+                ensure!(
+                    !name.contains('\u{fffd}'),
+                    "{path:?} can't be archived, since its name is not valid UTF-8: rename it"
+                );
             }
         }
     }
     Ok(entries)
 }
 
-/// pmxcfs' own files and our drafts begin with a point, and Proxmox VE's drafts end with `.tmp.PID` (PVE/File.pm, `file_set_contents`).
-fn is_fleeting(name: &str) -> bool {
-    let is_draft = name.rsplit_once(".tmp.").is_some_and(|(_, pid)| pid.parse::<u32>().is_ok());
-    name.starts_with('.') || is_draft || FLEETING.contains(&name)
+/// HA rewrites these files every few seconds, through `NAME.tmp.PID` (PVE/File.pm, `file_set_contents`).
+fn is_ha_status(path: &str) -> bool {
+    let path = path
+        .rsplit_once(".tmp.")
+        .filter(|(_, pid)| pid.parse::<u32>().is_ok())
+        .map_or(path, |(path, _)| path);
+    matches!(
+        Vec::from_iter(path.split('/'))[..],
+        ["", "etc", "pve", "ha", "manager_status" | "crm_commands"]
+            | ["", "etc", "pve", "nodes", _, "lrm_status"]
+    )
 }
 
 fn files_of(node: &Node, name: &str) -> anyhow::Result<Entries> {

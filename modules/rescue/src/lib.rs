@@ -4,9 +4,12 @@
 
 pub mod archive;
 mod capture;
+mod identity;
 mod keys;
+mod locks;
 pub mod modules;
 mod parts;
+mod password;
 mod reinstate;
 mod restore;
 #[cfg(test)]

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use formats::section_config;
+use formats::certificate;
+use formats::section_config::{self, decode, encode};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use operation::journal::unix_seconds;
@@ -12,6 +13,7 @@ use tools::guests::{self, Kind};
 use tools::names;
 
 use crate::archive::{Archive, CLUSTER};
+use crate::{identity, locks};
 
 const REPLACED: &str = "/var/lib/sddc-pve/replaced";
 const STORAGES: &str = "storage.cfg";
@@ -37,22 +39,24 @@ pub struct Write {
     pub after: Vec<u8>,
 }
 
-/// What is to be written for these names: ids of guests, `storage:NAME`, and paths.
-pub fn plan(node: &Node, archive: &Archive, named: &[String]) -> anyhow::Result<Vec<Write>> {
-    let authority = node.read("/etc/pve/pve-root-ca.pem")?.unwrap_or_default();
+/// What is to be written for these names (ids of guests, `storage:NAME`, and paths), and what the user should know.
+pub fn plan(node: &Node, archive: &Archive, named: &[String]) -> anyhow::Result<(Vec<Write>, Vec<String>)> {
+    let authority = node.pmxcfs().read("/etc/pve/pve-root-ca.pem")?.unwrap_or_default();
     ensure!(
-        formats::certificate::fingerprint_of_pem(&authority)? == archive.authority()?,
+        certificate::have_same_key(&authority, &archive.authority())?,
         "the archive is of another cluster of this name, with another certificate authority: open it with age, and copy what you need"
     );
-    let mut plan = Plan { node, archive, writes: Vec::new() };
+    let mut plan = Plan { node, archive, writes: Vec::new(), notes: Vec::new() };
     for name in named {
-        match (name.parse(), name.strip_prefix("storage:")) {
+        // As HA names its resources.
+        let id = name.strip_prefix("vm:").or(name.strip_prefix("ct:")).unwrap_or(name);
+        match (id.parse(), name.strip_prefix("storage:")) {
             (Ok(vmid), _) => plan.guest(vmid)?,
             (_, Some(id)) => plan.storage(id)?,
             _ => plan.file(name.strip_prefix("/etc/pve/").unwrap_or(name))?,
         }
     }
-    Ok(plan.writes)
+    Ok((plan.writes, plan.notes))
 }
 
 /// Plans again under the lock of the storages' list, and writes. Returns the folder of what was replaced, if anything was.
@@ -64,7 +68,7 @@ pub fn apply(
 ) -> anyhow::Result<Option<String>> {
     // Proxmox VE's own (PVE/Cluster.pm, `cfs_lock_file`). All other files are replaced as a whole.
     let _lock = ClusterLock::take(node, "file-storage_cfg", deadline)?;
-    let (writes, copies) = (plan(node, archive, named)?, format!("{REPLACED}/{}", unix_seconds(node)));
+    let (writes, copies) = (plan(node, archive, named)?.0, format!("{REPLACED}/{}", unix_seconds(node)));
     let put = |path: String, content: &[u8]| {
         node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;
         node.write(&path, content, FileMode::Private).map(drop)
@@ -82,6 +86,7 @@ struct Plan<'a> {
     node: &'a Node,
     archive: &'a Archive,
     writes: Vec<Write>,
+    notes: Vec<String>,
 }
 
 impl<'a> Plan<'a> {
@@ -93,6 +98,11 @@ impl<'a> Plan<'a> {
     fn put(&mut self, path: String, after: &[u8]) -> anyhow::Result<bool> {
         let before = self.node.pmxcfs().read_bytes(&format!("/{CLUSTER}/{path}"))?;
         let differs = before.as_deref() != Some(after);
+        ensure!(
+            !(differs && before.is_some() && path.starts_with("priv/storage/") && path.ends_with(".enc")),
+            "/etc/pve/{path} is another encryption key than the archive's, and later backups can't be read without it: move it to a \
+             safe place outside of the cluster, and run this again"
+        );
         self.writes.retain(|write| write.path != path);
         self.writes.extend(differs.then(|| Write { path, before, after: after.to_vec() }));
         Ok(differs)
@@ -106,26 +116,34 @@ impl<'a> Plan<'a> {
             .guests()
             .remove(&vmid)
             .with_context(|| format!("the archive has no guest {vmid}"))?;
-        let present = observe::all_guests(node)?
-            .into_iter()
-            .find_map(|(name, all)| Some((name, Kind::of(&all.iter().find(|one| one.vmid == vmid)?.kind))));
+        let present = self.same_guest(vmid)?;
         let (own, is_member) = (
             names::own_name(node)?,
             observe::shared_conf(node)?.is_some_and(|conf| conf.node(guest.node).is_some()),
         );
         let home = match &present {
-            Some((_, kind)) if kind.directory() != guest.directory => {
-                bail!("{vmid} is a {} by now, and so another guest", kind.word())
-            }
             Some((name, _)) => name,
             None if is_member => guest.node,
             None => &own,
         };
         // Its rules first, so that it never runs without them.
         let rules = format!("firewall/{vmid}.fw");
-        self.stored(&rules).map(|content| self.put(rules, content)).transpose()?;
-        let differs = self.put(format!("nodes/{home}/{}/{vmid}.conf", guest.directory), guest.config)?;
+        match self.stored(&rules) {
+            Some(content) => _ = self.put(rules, content)?,
+            None if node.pmxcfs().exists(&format!("/{CLUSTER}/{rules}"))? => {
+                self.notes.push(format!(
+                    "/etc/pve/{rules} is not in the archive, and stays in force for guest {vmid}"
+                ));
+            }
+            None => {}
+        }
+        self.notes.extend(locks::warning(vmid, guest.directory, guest.config));
+        let config = locks::without_backup_lock(guest.config);
+        let differs = self.put(format!("nodes/{home}/{}/{vmid}.conf", guest.directory), &config)?;
         if let Some((name, kind)) = present.as_ref().filter(|_| differs) {
+            if let Some(lock) = guests::config(node, name, *kind, vmid)?.lock {
+                bail!("{} {vmid} is locked ({lock}): wait for its task to end, or unlock it", kind.word());
+            }
             let runs = match *name == own {
                 true => guests::running(node, *kind, Duration::from_secs(30))?.contains(&vmid),
                 false => guests::state_on(node, name, *kind, vmid)? != "stopped",
@@ -139,27 +157,70 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
+    /// The node and kind of the guest that has this id now. It is an error if that is not the guest of the archive.
+    fn same_guest(&self, vmid: u32) -> anyhow::Result<Option<(String, Kind)>> {
+        let find = |(name, all): (String, Vec<formats::facts::Guest>)| {
+            Some((name, Kind::of(&all.iter().find(|one| one.vmid == vmid)?.kind)))
+        };
+        let present = observe::all_guests(self.node)?.into_iter().find_map(find);
+        let Some(((name, kind), archived)) = present.clone().zip(self.archive.guests().remove(&vmid)) else {
+            return Ok(present);
+        };
+        ensure!(
+            kind.directory() == archived.directory,
+            "{vmid} is a {} by now, and so another guest",
+            kind.word()
+        );
+        let path = format!("/{CLUSTER}/nodes/{name}/{}/{vmid}.conf", kind.directory());
+        if let Some(why) =
+            identity::difference(archived.config, &self.node.pmxcfs().read_bytes(&path)?.unwrap_or_default())
+        {
+            bail!(
+                "the id {vmid} belongs to another guest by now: {why}. Restore the former guest from its backup under a free id. If it \
+                 is the same guest after all, move {path} out of /etc/pve, and run this again"
+            );
+        }
+        Ok(present)
+    }
+
     /// With its password or key (PVE/Storage: `priv/storage/ID.*`, `priv/ceph/ID.*`).
     fn storage(&mut self, id: &str) -> anyhow::Result<()> {
-        let stored = self.archive.text(&format!("{CLUSTER}/{STORAGES}"));
+        let stored = decode(self.stored(STORAGES).unwrap_or_default());
         let section = section_config::find(&stored, id)
             .with_context(|| format!("the archive has no storage {id:?}"))?;
-        for (path, content) in &self.archive.entries {
-            let path = path.strip_prefix("etc/pve/").unwrap_or_default();
-            let file = path.strip_prefix("priv/storage/").or(path.strip_prefix("priv/ceph/"));
-            let is_its = |file: &str| {
-                file.strip_prefix(id).is_some_and(|end| end == ".master.pem" || end.rfind('.') == Some(0))
-            };
-            if let Some(content) = content.as_deref().filter(|_| file.is_some_and(is_its)) {
-                self.put(path.to_owned(), content)?;
+        let is_its = |file: &str| {
+            file.strip_prefix(id).is_some_and(|end| end == ".master.pem" || end.rfind('.') == Some(0))
+        };
+        for directory in ["priv/storage", "priv/ceph"] {
+            for file in self
+                .node
+                .pmxcfs()
+                .list(&format!("/{CLUSTER}/{directory}"))?
+                .iter()
+                .filter(|file| is_its(file))
+            {
+                let path = format!("{directory}/{file}");
+                self.notes.extend(
+                    self.stored(&path)
+                        .is_none()
+                        .then(|| format!("/etc/pve/{path} is not in the archive, and stays in use")),
+                );
+            }
+            for (path, content) in &self.archive.entries {
+                let file = path.strip_prefix(&format!("{CLUSTER}/{directory}/")).filter(|file| is_its(file));
+                if let Some((file, content)) = file.zip(content.as_deref()) {
+                    self.put(format!("{directory}/{file}"), content)?;
+                }
             }
         }
         let present = match self.writes.iter().find(|write| write.path == STORAGES) {
-            Some(write) => String::from_utf8_lossy(&write.after).into_owned(),
-            None => self.node.pmxcfs().read(&format!("/{CLUSTER}/{STORAGES}"))?.unwrap_or_default(),
+            Some(write) => decode(&write.after),
+            None => {
+                decode(&self.node.pmxcfs().read_bytes(&format!("/{CLUSTER}/{STORAGES}"))?.unwrap_or_default())
+            }
         };
         if section_config::find(&present, id).is_none_or(|now| now.text.trim() != section.text.trim()) {
-            self.put(STORAGES.to_owned(), section_config::put(&present, section.text).as_bytes())?;
+            self.put(STORAGES.to_owned(), &encode(&section_config::put(&present, section.text)))?;
         }
         Ok(())
     }
@@ -177,6 +238,11 @@ impl<'a> Plan<'a> {
         let is_guest =
             path.starts_with("nodes/") && (path.contains("/qemu-server/") || path.contains("/lxc/"));
         ensure!(!is_guest, "name a guest by its id, not by the path {path}");
+        if let Some(Ok(vmid)) =
+            path.strip_prefix("firewall/").and_then(|file| file.strip_suffix(".fw")).map(str::parse)
+        {
+            self.same_guest(vmid)?;
+        }
         // Root's way in may have changed since.
         if path == "priv/authorized_keys" {
             bail!(

@@ -106,6 +106,21 @@ pub fn unfit(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32>) -> Ve
     faults.into_iter().map(|fault| format!("{}: {fault}", facts.node)).collect()
 }
 
+/// A warning if a freshly installed node has an older pve-manager than the cluster had.
+pub fn outdated(facts: &NodeFacts, wanted: &str) -> Option<String> {
+    let numbers = |version: &str| {
+        Vec::from_iter(version.split(['.', '-', '~', '+']).map_while(|word| word.parse::<u32>().ok()))
+    };
+    let own = &facts.version.as_ref()?.manager;
+    (numbers(own) < numbers(wanted)).then(|| {
+        format!(
+            "{} has Proxmox VE {own}, and the cluster had {wanted}. A VM with a newer machine version does not start there: update \
+             the node first",
+            facts.node
+        )
+    })
+}
+
 /// Why these nodes would wait for quorum in vain. Each waits within its task, so enough of them must be at it at once.
 pub fn no_quorum(standing: &Standing, joiners: &[String], forks: usize) -> Option<String> {
     match (0..=joiners.len()).find(|count| standing.once_joined(&joiners[..*count]).is_quorate) {

@@ -9,7 +9,7 @@ argument_specs:
       pve_archive_password:
         type: str
         no_log: true
-        description: The archive's password, of 12 characters or more. Keep it in a vault, and in a place that outlives the cluster.
+        description: The archive's password, of 12 characters or more, in quotes. Keep it in a vault, and in a place that outlives the cluster.
       pve_archive_dir:
         type: str
         default: "."

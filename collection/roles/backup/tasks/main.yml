@@ -20,6 +20,16 @@
   run_once: true
   any_errors_fatal: true
 
+- name: Check that the password is text
+  ansible.builtin.assert:
+    that: pve_archive_password is string or pve_archive_password is vault_encrypted
+    fail_msg: >-
+      put pve_archive_password in quotes: without them it is not read as text, and the archive could be encrypted with another password
+      than the one you wrote
+    quiet: true
+  run_once: true
+  any_errors_fatal: true
+
 - name: Gather the facts of the nodes
   ansible.builtin.include_role:
     name: sddc.pve.inventory
@@ -42,14 +52,26 @@
   run_once: true
   any_errors_fatal: true
   block:
+    - name: Name the file by the controller's clock
+      ansible.builtin.set_fact:
+        __pve_archive_file: "{{ __pve_archive_dir }}/{{ cluster_name }}-{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}.tar.gz.age"
+
     - name: Write the file
       ansible.builtin.copy:
         content: "{{ __pve_backup.content }}"
         dest: "{{ __pve_archive_file }}"
         mode: "0600"
+        force: false
       delegate_to: localhost
       vars: *controller
       diff: false
+      register: __pve_archive_written
+
+    - name: Check that the name was free
+      ansible.builtin.assert:
+        that: __pve_archive_written is changed
+        fail_msg: "no archive was written, because {{ __pve_archive_file }} exists: check the controller's clock, and run this again"
+        quiet: true
 
     - name: Read the file back
       ansible.builtin.slurp:

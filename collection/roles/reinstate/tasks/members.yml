@@ -16,6 +16,7 @@
     cluster_name: "{{ cluster_name }}"
     step: plan
     names: "{{ __pve_reinstate_names }}"
+    gone: "{{ __pve_reinstate_gone | default([]) }}"
     nodes: "{{ __pve_nodes_with_info }}"
     forks: "{{ ansible_forks }}"
   delegate_to: "{{ __pve_best_member }}"
@@ -42,6 +43,16 @@
   register: __pve_held
   any_errors_fatal: true
 
+- name: Keep HA from moving guests to the nodes too early
+  sddc.pve.pve_reinstate:
+    cluster_name: "{{ cluster_name }}"
+    step: failback
+    names: "{{ __pve_reinstate_plan.joins | list }}"
+  delegate_to: "{{ __pve_best_member }}"
+  when: __pve_reinstate_plan.joins | length > 0
+  run_once: true
+  any_errors_fatal: true
+
 - name: Join the nodes
   ansible.builtin.include_tasks: join.yml
   when: __pve_reinstate_plan.joins | length > 0 and not ansible_check_mode
@@ -51,6 +62,8 @@
     cluster_name: "{{ cluster_name }}"
     step: revoke
     names: "{{ __pve_reinstate_names }}"
+    gone: "{{ __pve_reinstate_gone | default([]) }}"
+    known_keys: "{{ __pve_reinstate_plan.known_keys }}"
     root_keys: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_held.root_keys')).values() | flatten }}"
     audit: "{{ pve_audit }}"
   any_errors_fatal: true

@@ -73,4 +73,5 @@
     tasks_from: members
   vars:
     __pve_reinstated: "{{ __pve_restored.members }}"
+    __pve_reinstate_gone: "{{ __pve_restored.gone }}"
   when: __pve_restored.members is defined and not ansible_check_mode

@@ -12,17 +12,18 @@ use anyhow::{Context, ensure};
 use formats::base64;
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
 use formats::pmxcfs;
-use host::paths::{HA_DISARMED, HELD_HA, OUTAGE, QDEVICE_PAUSED};
+use host::paths::{HA_DISARMED, OUTAGE, QDEVICE_PAUSED};
 use host::{Cmd, FileMode, Node, Progress};
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use servicing::outage::Hold;
-use tools::{services, sshd};
+use servicing::outage::{Hold, restored};
+use tools::{sdn, services, sshd};
 
 use crate::archive::{self, Archive};
 use crate::capture::cluster_files;
+use crate::locks;
 
 const SERVICE_TIME: Duration = Duration::from_secs(120);
 /// Of the former installation of a node. Without its certificate the cluster takes it for one that has yet to join.
@@ -61,28 +62,33 @@ pub fn is_member(node: &Node) -> anyhow::Result<bool> {
         && corosync.values().any(|unit| unit.is_active()))
 }
 
-impl Request {
-    /// For this archive and this corosync.conf.
-    pub fn new(archive: &Archive, digest: String, own: String, conf: String) -> Self {
-        let mut files = BTreeMap::new();
-        for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
-            let path = format!("/{path}");
-            let is_of_node = path.starts_with("/etc/pve/nodes/")
-                && OF_A_NODE.iter().any(|name| path.ends_with(&format!("/{name}")));
-            if is_of_node || path == SHARED_CONF || UNDER_WAY.contains(&path.as_str()) {
-                continue;
-            }
-            // High availability would start its guests with the first quorum.
-            let held =
-                ["resources.cfg", "rules.cfg"].into_iter().find(|name| path == format!("/etc/pve/ha/{name}"));
-            match held {
-                Some(_) if content.as_deref().is_none_or(|bytes| bytes.trim_ascii().is_empty()) => {}
-                Some(name) => {
-                    _ = files.insert(format!("{HELD_HA}/{name}"), content.as_deref().map(base64::encode))
-                }
-                None => _ = files.entry(path).or_insert(content.as_deref().map(base64::encode)),
-            }
+/// Files and directories (`None`) by absolute path.
+pub type Files = BTreeMap<String, Option<Vec<u8>>>;
+
+/// What /etc/pve gets of an archive, apart from corosync.conf, and what the user should know of it.
+pub fn files(archive: &Archive) -> (Files, Vec<String>) {
+    let (mut files, mut notes) = (Files::new(), Vec::new());
+    for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
+        let is_of_node = matches!(Vec::from_iter(path.split('/'))[..], [_, _, "nodes", _, name] if OF_A_NODE.contains(&name));
+        let path = format!("/{path}");
+        if !is_of_node && path != SHARED_CONF && !UNDER_WAY.contains(&path.as_str()) {
+            files.insert(path, content.clone());
         }
+    }
+    for (vmid, guest) in archive.guests() {
+        let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", guest.node, guest.directory);
+        files.entry(path).and_modify(|content| *content = Some(locks::without_backup_lock(guest.config)));
+        notes.extend(locks::warning(vmid, guest.directory, guest.config));
+    }
+    notes.extend(restored::hold_back(&mut files));
+    (files, notes)
+}
+
+impl Request {
+    /// For the [`files`] of this archive, and this corosync.conf.
+    pub fn new(archive: &Archive, files: Files, digest: String, own: String, conf: String) -> Self {
+        let files =
+            files.into_iter().map(|(path, content)| (path, content.as_deref().map(base64::encode))).collect();
         let authkey = base64::encode(archive.file(archive::AUTHKEY).unwrap_or_default());
         Self { cluster_name: archive.manifest.cluster.clone(), own, archive: digest, files, authkey, conf }
     }
@@ -146,6 +152,11 @@ impl Operation for Request {
                     "this node got no certificate: {}",
                     output.tail().replace('\n', " | ")
                 );
+                Ok(done(()))
+            })?;
+            run.step("load the SDN configuration", |run| {
+                // The start of the guests tries again.
+                sdn::load(node).err().into_iter().for_each(|error| run.warn(format!("{error:#}")));
                 Ok(done(()))
             })?;
             run.step("place corosync's configuration", |_| {

@@ -78,6 +78,7 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
         }
         if facts.cluster.is_none() && !(request.has_begun && listed.name == request.own) {
             faults.extend(reinstate::unfit(facts, &reinstate::links(&placed), major));
+            notes.extend(reinstate::outdated(facts, &archive.manifest.pve_manager));
         }
         conf.put_node(&placed);
     }

@@ -60,3 +60,64 @@ fn only_the_former_keys_of_the_named_members_are_revoked() {
     assert_eq!(files.map(|path| fake.machine().read(path)), [kept; 2]);
     assert_eq!(revoke(json!(["AAAAnew"]))["changed"], false);
 }
+
+fn step(fake: &Fake, mut args: Value) -> Map<String, Value> {
+    args["cluster_name"] = json!("oracle");
+    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+}
+
+#[test]
+fn the_key_of_a_member_that_is_gone_is_revoked_under_any_comment_and_in_every_file() {
+    let fake = member();
+    fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAgone root@pve3\n");
+    let known = step(&fake, json!({"step": "plan", "gone": ["pve3"]}))["known_keys"].clone();
+    // Another member has cleaned the shared file meanwhile.
+    fake.write("/etc/pve/priv/authorized_keys", "");
+    fake.write("/root/.ssh/authorized_keys", "no-pty ssh-rsa AAAAgone backup\nssh-rsa AAAAadmin admin\n");
+    step(&fake, json!({"step": "revoke", "gone": ["pve3"], "known_keys": known, "root_keys": ["AAAAnew"]}));
+    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys"), "ssh-rsa AAAAadmin admin\n");
+}
+
+#[test]
+fn the_plan_says_that_a_member_is_back_already_and_that_a_cluster_is_restored() {
+    let fake = member();
+    let plan = || step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [described(&fake)]}));
+    assert_says(&plan(), "pve1 is a member already");
+    assert_eq!(plan()["is_restored"], false);
+    fake.write("/etc/pve/priv/sddc-pve/held-jobs/jobs.cfg", "");
+    assert_eq!(plan()["is_restored"], true);
+}
+
+#[test]
+fn a_node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
+    let fake = new(2);
+    step(&fake, json!({"step": "hold"}));
+    for unit in ["pve-ha-lrm.service", "pvescheduler.service"] {
+        assert!(!fake.machine().is_active(unit), "{unit}");
+        assert!(fake.path(&format!("/etc/systemd/system/{unit}.d/sddc-pve-held.conf")).exists(), "{unit}");
+    }
+}
+
+#[test]
+fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
+    let fake = member();
+    fake.machine().put_guest(102, "qemu", "pve2", "");
+    fake.machine().put_guest(103, "qemu", "pve2", "");
+    fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n\nvm: 102\n\nvm: 103\n\tfailback 0\n");
+    fake.write(
+        "/etc/pve/ha/rules.cfg",
+        "node-affinity: home\n\tnodes pve1:2,pve2:1\n\tresources vm:100,vm:102,vm:103\n",
+    );
+    fake.on(|_, cmd| {
+        (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))
+    });
+    assert_says(
+        &step(&fake, json!({"step": "failback", "names": ["pve1"]})),
+        "failback is off for vm:102 until pve1",
+    );
+    servicing::outage::Hold::default().place(&fake.node()).unwrap();
+    let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
+    called(servicing::modules::pve_start::run, &fake.node(), &start).unwrap();
+    let changes = Vec::from_iter(fake.calls().into_iter().filter(|line| line.starts_with("ha-manager set")));
+    assert_eq!(changes, ["ha-manager set vm:102 --failback 0", "ha-manager set vm:102 --delete failback"]);
+}

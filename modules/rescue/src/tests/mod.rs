@@ -1,8 +1,10 @@
 //! A cluster of three, its archive, and what comes back from it.
 
+mod complete;
 mod files;
 mod members;
 mod restoring;
+mod single;
 
 use fake::calling::{called, fields, invocation};
 use fake::{Fake, golden};
@@ -52,7 +54,7 @@ fn member() -> Fake {
         ("firewall/100.fw", "[OPTIONS]\nenable: 1\n"),
         ("ha/resources.cfg", "vm: 100\n\tstate started\n"),
         ("ha/manager_status", "{}"),
-        ("user.cfg.tmp.77", "half"),
+        ("nodes/pve2/lrm_status.tmp.77", "half"),
         ("nodes/pve2/pve-ssl.pem", "of pve2"),
     ] {
         fake.write(&format!("/etc/pve/{path}"), text);

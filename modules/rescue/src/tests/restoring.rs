@@ -15,11 +15,11 @@ fn arguments(text: &str, more: &Value) -> Value {
     args
 }
 
-fn restore(fake: &Fake, text: &str, more: &Value) -> Map<String, Value> {
+pub(super) fn restore(fake: &Fake, text: &str, more: &Value) -> Map<String, Value> {
     fields(called(run, &fake.node(), &invocation(&MODULE, arguments(text, more))))
 }
 
-fn inventory(first: &Fake) -> Value {
+pub(super) fn inventory(first: &Fake) -> Value {
     json!({"nodes": [described(first), described(&new(2)), described(&new(3))]})
 }
 
@@ -121,7 +121,7 @@ fn a_cluster_comes_back_without_a_member_and_at_other_addresses() {
     let result =
         restore(&fake, &text, &json!({"nodes": [described(&fake), described(&moved)], "gone": ["pve3"]}));
     assert_says(&result, "pve1 has cluster");
-    assert_eq!(result["members"], json!(["pve1", "pve2"]));
+    assert_eq!((&result["members"], &result["gone"]), (&json!(["pve1", "pve2"]), &json!(["pve3"])));
     assert!(fake.machine().read("/etc/pve/corosync.conf").contains("ring0_addr: 10.88.0.22"));
     assert!(result["warnings"].to_string().contains("the guests of pve3 are in /etc/pve/nodes/pve3"));
 }
@@ -131,7 +131,7 @@ fn single_things_come_back_and_nothing_else() {
     let fake = member();
     let (text, named) = (sealed(&fake), json!({"only": ["100,storage:far"]}));
     let guest = "/etc/pve/nodes/pve1/qemu-server/100.conf";
-    fake.write(guest, "name: changed\n");
+    fake.write(guest, "name: web\n");
     fake.write("/etc/pve/storage.cfg", "nfs: later\n\tserver 10.0.0.8\n");
     for path in ["firewall/100.fw", "priv/storage/far.pw", "priv/storage/far.away.pw"] {
         std::fs::remove_file(fake.path(&format!("/etc/pve/{path}"))).unwrap();
@@ -149,7 +149,7 @@ fn single_things_come_back_and_nothing_else() {
         fake.machine().read("/etc/pve/storage.cfg").trim(),
         "nfs: later\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
     );
-    assert!(tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|kept| kept == b"name: changed\n"));
+    assert!(tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|kept| kept == b"name: web\n"));
     assert_eq!(restore(&fake, &text, &named)["changed"], false);
 }
 
@@ -171,4 +171,15 @@ fn what_holds_a_living_cluster_together_is_not_put_back() {
     }
     let namesake = Fake::member("pve2", "10.88.0.12", &three());
     assert_says(&restore(&namesake, &text, &json!({"only": ["100"]})), "another certificate authority");
+}
+
+#[test]
+fn a_node_that_is_older_than_the_archive_gets_a_warning() {
+    let (mut archive, fake) = (archive(), new(1));
+    archive.manifest.pve_manager = "9.10.0".to_owned();
+    let result = restore(&fake, &archive.seal(&password()).unwrap(), &inventory(&fake));
+    assert!(
+        result["warnings"].to_string().contains("pve2 has Proxmox VE 9.1.10, and the cluster had 9.10.0"),
+        "{result:?}"
+    );
 }

@@ -71,7 +71,7 @@ fn headline(name: &str, decided: &Decided) -> String {
     }
     let note = if is_default { " (the default name)" } else { "" };
     match decided.joins.len() {
-        0 => format!("The cluster {name}{note} exists, and no node is to join it."),
+        0 => format!("The cluster {name}{note} exists, and there is no node left to join."),
         1 => format!("The cluster {name}{note} exists, and 1 node will join it."),
         count => format!("The cluster {name}{note} exists, and {count} nodes will join it."),
     }

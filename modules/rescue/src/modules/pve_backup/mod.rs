@@ -11,8 +11,8 @@ use shell::audit::Entry;
 use shell::steps::Steps;
 use tools::names;
 
-use crate::archive::{self, Archive};
-use crate::capture;
+use crate::archive::Archive;
+use crate::{capture, password};
 use spec::Args;
 
 /// The module.
@@ -27,7 +27,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
-    archive::ensure_strong(&args.password)?;
+    password::ensure_usable(&args.password)?;
     let cluster = &args.cluster_name;
     if is_check {
         capture::ensure_quorate(node, cluster)?;

@@ -13,7 +13,8 @@ use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The archive's password, of 12 characters or more. Without it nobody can open the archive.
+    /// The archive's password, of 12 characters or more. Without it nobody can open the archive. Write it in quotes, since YAML
+    /// changes unquoted numbers. White space around it, and characters that can't be seen or typed, are refused.
     #[option(kind = Str, no_log)]
     pub password: SecretString,
     #[option(like = AUDIT)]
@@ -30,7 +31,7 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    check_mode_details: &["Checks the password's length and the node's quorum, and returns no archive."],
+    check_mode_details: &["Checks the password and the node's quorum, and returns no archive."],
     supports_diff: false,
     returns: &[
         MSG,

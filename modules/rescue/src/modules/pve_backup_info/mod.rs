@@ -17,8 +17,10 @@ pub static MODULE: Module =
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let ended = steps.attempt(node, "open the archive", || {
-        let archive = Archive::open_encoded(&args.content, &args.password)?;
-        Ok(Outcome::unchanged(archive.describe()?)
+        let (archive, of_password) = Archive::open_encoded(&args.content, &args.password)?;
+        let warnings = of_password.into_iter().chain(archive.gaps());
+        Ok(warnings
+            .fold(Outcome::unchanged(archive.describe()?), Outcome::warn)
             .with("cluster", &archive.manifest.cluster)
             .with("created", &archive.manifest.created)
             .with("pve_manager", &archive.manifest.pve_manager)

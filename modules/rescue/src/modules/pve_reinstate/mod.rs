@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::{Context, ensure};
+use formats::inventory::WantedNode;
 use host::{Deadline, Node};
+use membership::credential::authorized_keys;
 use observe::gather::gather;
-use servicing::outage::Hold;
+use servicing::outage::{Hold, failback, hold_services, restored};
 use shell::audit::Entry;
 use shell::steps::Steps;
-use tools::names;
+use tools::{names, root_access};
 
-use crate::keys::{self, Former};
+use crate::keys;
 use crate::reinstate::{self, Request};
 use spec::{Args, Step};
 
@@ -32,6 +34,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let ended = ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
         Step::Plan => plan(node, &args, &mut steps),
         Step::Hold => hold(node, is_check),
+        Step::Failback => hold_failback(node, &args.names, is_check, &mut steps),
         Step::Revoke => revoke(node, &args, is_check, &mut steps),
     });
     steps.close(node, ended)
@@ -50,11 +53,19 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     let joins = reinstate::plan(&facts, &observe::nodes_ever(node)?, &request)
         .map_err(|faults| anyhow::anyhow!("nothing has changed:\n- {}", faults.join("\n- ")))?;
     let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
+    let is_restored = restored::is_held(node)? || Hold::in_force(node)?.archive.is_some();
+    let version = facts.version.as_ref().map(|version| version.manager.as_str()).unwrap_or_default();
     for name in &args.names {
+        let own = args.nodes.iter().find(|node| node.name == *name).and_then(WantedNode::facts);
+        let is_member = own.is_some_and(|facts| facts.cluster.is_some());
+        steps.warnings.extend(
+            own.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated(facts, version)),
+        );
         let guests = observe::guests(node, name)?.iter().map(u32::to_string).collect::<Vec<_>>();
         let mut has =
             Vec::from_iter((!guests.is_empty()).then(|| format!("the guests {}", guests.join(", "))));
-        match daemons(node, name) {
+        // A restored cluster has ceph.conf, and no monitor that could be asked.
+        match if is_restored { Ok(None) } else { daemons(node, name) } {
             Ok(None) => {}
             Ok(Some((daemons, release))) => {
                 has.push(daemons.join(", "));
@@ -63,20 +74,22 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
             Err(error) => steps.warnings.push(format!("no daemon of Ceph comes back on {name}: {error:#}")),
         }
         let with = if has.is_empty() { String::new() } else { format!(" with {}", has.join(" and ")) };
-        lines.push(format!("{name} comes back{with}"));
+        lines.push(if is_member {
+            format!("{name} is a member already{with}")
+        } else {
+            format!("{name} comes back{with}")
+        });
     }
     Ok(Outcome::unchanged(lines.join("; "))
         .with("joins", BTreeMap::from_iter(joins.iter().map(|join| (&join.name, join))))
         .with("ceph", releases)
+        .with("is_restored", is_restored)
+        .with("known_keys", keys::former(node, &[&args.names[..], &args.gone].concat(), &[])?)
         .with("has_device", facts.cluster.is_some_and(|cluster| cluster.qdevice)))
 }
 
 /// What a node had of Ceph, and the release of the monitors.
 fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'static str)>> {
-    // A restored cluster has ceph.conf, and no monitor that could be asked.
-    if Hold::in_force(node)?.archive.is_some() {
-        return Ok(None);
-    }
     let daemons = tools::ceph::ever_on(node, name)?;
     if daemons.is_empty() {
         return Ok(None);
@@ -88,12 +101,15 @@ fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'sta
 /// A node that is back for long is not held again: its guests run, or somebody has stopped them.
 fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
     let (own, present) = ([names::own_name(node)?], keys::own(node)?);
-    let is_new = observe::shared_conf(node)?.is_none()
-        || !Former { names: &own, present: &present }.files(node)?.is_empty();
+    let is_alone = observe::shared_conf(node)?.is_none();
+    let is_new = is_alone || !keys::former(node, &own, &present)?.is_empty();
     let hold = Hold::in_force(node)?;
     let is_due = is_new && !hold.awaits_user;
     if is_due && !is_check {
         Hold { awaits_user: true, ..hold }.place(node)?;
+    }
+    if is_alone && !is_check {
+        hold_services(node)?;
     }
     let msg = if is_new {
         "no guest starts here before its disks are checked"
@@ -103,10 +119,45 @@ fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
     Ok(Outcome::new(is_due, msg).with("root_keys", present))
 }
 
+/// Without quorum HA has recovered nothing that could move back.
+fn hold_failback(
+    node: &Node,
+    names: &[String],
+    is_check: bool,
+    steps: &mut Steps,
+) -> anyhow::Result<Outcome> {
+    let (is_quorate, mut lines) = (observe::is_pmxcfs_quorate(node)?, Vec::new());
+    for name in names.iter().filter(|_| is_quorate) {
+        let returning = failback::returning(node, name)?;
+        steps.warnings.extend(returning.in_groups.iter().map(|sid| {
+            format!("HA moves {sid} to {name} as soon as that has joined, before its storage is checked: nofailback in its group prevents that")
+        }));
+        if !returning.held.is_empty() {
+            lines.push(format!(
+                "failback is off for {} until {name} is complete",
+                Vec::from_iter(returning.held.clone()).join(", ")
+            ));
+        }
+        if !is_check {
+            failback::hold(node, name, &returning.held)?;
+        }
+    }
+    Ok(if lines.is_empty() {
+        Outcome::unchanged("no HA resource is held back")
+    } else {
+        Outcome::changed(lines.join("; "))
+    })
+}
+
 fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     ensure!(!args.root_keys.is_empty(), "root_keys is empty, so the present keys would be revoked too");
-    let former = Former { names: &args.names, present: &args.root_keys };
-    let files = former.files(node)?;
+    let names = [&args.names[..], &args.gone].concat();
+    let mut former = keys::former(node, &names, &args.root_keys)?;
+    former.extend(args.known_keys.iter().filter(|key| !args.root_keys.contains(key)).cloned());
+    let files = root_access::key_files(node, &[])?;
+    let unverified = files.unverified.iter().filter(|_| !former.is_empty());
+    steps.warnings.extend(unverified.map(|why| format!("a former key may still be accepted here: {why}")));
+    let files = files.authorising(node, &former)?;
     if files.is_empty() {
         return Ok(Outcome::unchanged("no former key lets root in here"));
     }
@@ -114,14 +165,20 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, LOCK_TIME);
         let done = steps.attempt(node, "revoke the keys", || {
-            files.iter().try_for_each(|path| former.revoke(node, path, deadline))
+            let remaining = authorized_keys::revoke(node, &former, &[], deadline)?.remaining;
+            ensure!(
+                remaining.is_empty(),
+                "a former key still lets root in: remove it from {}",
+                remaining.join(" and ")
+            );
+            Ok(())
         });
         let entry = Entry {
             operation: "revoke_keys".to_owned(),
             duration: steps.elapsed(node),
-            ..Entry::about(&args.cluster_name, args.names.clone())
+            ..Entry::about(&args.cluster_name, names.clone())
         };
         args.audit.close(node, entry, done, &mut steps.warnings)?;
     }
-    Ok(Outcome::changed(format!("former keys of {} leave {}", args.names.join(", "), files.join(" and "))))
+    Ok(Outcome::changed(format!("former keys of {} leave {}", names.join(", "), files.join(" and "))))
 }

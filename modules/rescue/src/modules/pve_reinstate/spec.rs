@@ -16,12 +16,16 @@ use crate::modules::FORKS;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(plan), on a member, decides who joins. V(hold), on each reinstalled node, keeps its guests from starting. V(revoke), on every
+    /// V(plan), on a member, decides who joins. V(hold), on each reinstalled node, keeps its guests from starting. V(failback), on a
+    /// member before the join, keeps HA from moving guests to them until they are started. V(revoke), on every
     /// member, removes root's keys of the former installations.
     pub step: Step,
     /// Names of the reinstalled members.
     #[option(default = [])]
     pub names: Vec<String>,
+    /// Names of former members that do not come back. Their keys are revoked too.
+    #[option(default = [])]
+    pub gone: Vec<String>,
     /// All nodes with their facts, for O(step=plan).
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
@@ -30,6 +34,9 @@ pub struct Args {
     /// RV(root_keys) of all reinstalled members, for O(step=revoke). These stay.
     #[option(default = [], not_secret)]
     pub root_keys: Vec<String>,
+    /// RV(known_keys) of the plan, for O(step=revoke). Those that are not among O(root_keys) are removed under any comment or options.
+    #[option(default = [], not_secret)]
+    pub known_keys: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: Audit,
 }
@@ -39,6 +46,7 @@ pub struct Args {
 pub enum Step {
     Plan,
     Hold,
+    Failback,
     Revoke,
 }
 
@@ -63,6 +71,19 @@ const TABLE: Spec = Spec {
             .returned("with O(step=plan)"),
         Ret::new("has_device", Kind::Bool, &["Whether the cluster has a quorum device."])
             .returned("with O(step=plan)"),
+        Ret::new(
+            "is_restored",
+            Kind::Bool,
+            &["Whether the cluster was restored, and its guests have not been started since."],
+        )
+        .returned("with O(step=plan)"),
+        Ret::new(
+            "known_keys",
+            Kind::List,
+            &["The public keys that the cluster has under the names of these nodes."],
+        )
+        .elements(Kind::Str)
+        .returned("with O(step=plan)"),
         Ret::new("root_keys", Kind::List, &["The public keys that root has on this node."])
             .elements(Kind::Str)
             .returned("with O(step=hold)"),

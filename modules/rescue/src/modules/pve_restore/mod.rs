@@ -28,15 +28,21 @@ pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::is_root(node)?;
     let opened = Archive::open_encoded(&args.content, &args.password)
-        .and_then(|archive| archive.ensure_of(&args.cluster_name).map(|()| archive));
-    let archive = opened.map_err(|error| error.context("nothing has changed"))?;
+        .and_then(|opened| opened.0.ensure_of(&args.cluster_name).map(|()| opened));
+    let (archive, of_password) = opened.map_err(|error| error.context("nothing has changed"))?;
     let named = commas::split(&args.only);
-    if named.is_empty() {
-        return whole(node, &args, &archive, is_check);
+    let ended = if named.is_empty() {
+        whole(node, &args, &archive, is_check)
+    } else {
+        let mut steps = Steps::start(node);
+        let ended = single(node, &args, &archive, &named, is_check, &mut steps);
+        steps.close(node, ended)
+    };
+    let warnings = of_password.into_iter().chain(archive.gaps());
+    match ended {
+        Ok(outcome) => Ok(warnings.fold(outcome, Outcome::warn)),
+        Err(failure) => Err(warnings.fold(failure, Failure::warn)),
     }
-    let mut steps = Steps::start(node);
-    let ended = single(node, &args, &archive, &named, is_check, &mut steps);
-    steps.close(node, ended)
 }
 
 fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<Outcome, Failure> {
@@ -47,6 +53,8 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
     let (own, digest) = (session.facts.node.clone(), certificate::digest(args.content.as_bytes()));
     session.about(cluster, None, vec![own.clone()]);
     let members = |conf: &CorosyncConf| Vec::from_iter(conf.nodes().into_iter().map(|member| member.name));
+    let former = members(&archive.conf()?);
+    let gone = |conf: &CorosyncConf| Vec::from_iter(former.iter().filter(|name| conf.node(name).is_none()));
     let has_begun = restore::has_begun(node, &digest)?;
     let what = archive.describe()?;
     let present = session
@@ -58,7 +66,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
     let conf = match present.transpose().map_err(anyhow::Error::from)? {
         Some(conf) if restore::is_member(node)? => {
             let outcome = session.outcome(session.attached.is_some(), format!("{own} has {what}"));
-            return Ok(outcome.with("members", members(&conf)));
+            return Ok(outcome.with("members", members(&conf)).with("gone", gone(&conf)));
         }
         Some(conf) => conf,
         None => {
@@ -71,11 +79,13 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
             plan.conf
         }
     };
+    let (files, notes) = restore::files(archive);
+    session.warnings.extend(notes);
     if !is_check {
-        session.perform(Request::new(archive, digest, own.clone(), conf.render()))?;
+        session.perform(Request::new(archive, files, digest, own.clone(), conf.render()))?;
     }
     let msg = format!("{own} {} {what}", if is_check { "would get" } else { "has" });
-    Ok(session.outcome(true, msg).with("members", members(&conf)).diff(Diff::text(
+    Ok(session.outcome(true, msg).with("members", members(&conf)).with("gone", gone(&conf)).diff(Diff::text(
         SHARED_CONF,
         "",
         conf.render(),
@@ -102,7 +112,8 @@ fn single(
 ) -> anyhow::Result<Outcome> {
     let planned =
         capture::ensure_quorate(node, &args.cluster_name).and_then(|_| parts::plan(node, archive, named));
-    let writes = planned.map_err(|error| error.context("nothing has changed"))?;
+    let (writes, notes) = planned.map_err(|error| error.context("nothing has changed"))?;
+    steps.warnings.extend(notes);
     let files = Vec::from_iter(writes.iter().map(|write| write.path.as_str()));
     let created = &archive.manifest.created;
     if writes.is_empty() {

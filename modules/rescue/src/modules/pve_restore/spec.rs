@@ -57,6 +57,13 @@ const TABLE: Spec = Spec {
         Ret::new("members", Kind::List, &["Names of the nodes that the restored cluster lists."])
             .elements(Kind::Str)
             .returned("without O(only)"),
+        Ret::new(
+            "gone",
+            Kind::List,
+            &["Names of the archive's members that the restored cluster does not list."],
+        )
+        .elements(Kind::Str)
+        .returned("without O(only)"),
         Ret::new("files", Kind::List, &["The files of C(/etc/pve) that differed from the archive."])
             .elements(Kind::Str)
             .returned("with O(only)"),
@@ -66,8 +73,8 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "The role P(sddc.pve.restore#role) also joins the other nodes. No guest starts before M(sddc.pve.pve_start).",
-        "With O(only), a file that is replaced is kept in C(/var/lib/sddc-pve/replaced) on this node. A guest that runs is refused.",
+        "The role P(sddc.pve.restore#role) also joins the other nodes. No guest, scheduled job or replication runs before M(sddc.pve.pve_start).",
+        "With O(only), a file that is replaced is kept in C(/var/lib/sddc-pve/replaced) on this node. A guest that runs or is locked is refused, and so is another guest with the same id.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_backup", "Takes an archive.")],
     requirements: &[ROOT],

@@ -1,0 +1,24 @@
+//! Locks in the configurations of an archive. No task that held one survives a restore.
+
+use formats::guest_config;
+
+/// The configuration without a backup lock, which Proxmox VE removes at boot too (PVE/API2/Nodes.pm, `remove_locks_on_startup`).
+pub fn without_backup_lock(config: &[u8]) -> Vec<u8> {
+    let mut is_current = true;
+    let is_kept = |line: &&[u8]| {
+        is_current &= !line.starts_with(b"[");
+        !(is_current && line.strip_prefix(b"lock:").is_some_and(|value| value.trim_ascii() == b"backup"))
+    };
+    config.split_inclusive(|byte| *byte == b'\n').filter(is_kept).flatten().copied().collect()
+}
+
+/// A warning if the guest comes back with a lock that keeps it from starting.
+pub fn warning(vmid: u32, directory: &str, config: &[u8]) -> Option<String> {
+    let lock = guest_config::parse(&String::from_utf8_lossy(config)).lock;
+    let lock = lock.filter(|lock| !["backup", "suspended"].contains(&lock.as_str()))?;
+    let remedy =
+        if directory == "lxc" { format!("\"pct unlock {vmid}\"") } else { format!("\"qm unlock {vmid}\"") };
+    Some(format!(
+        "guest {vmid} was locked ({lock}) when the archive was taken, and does not start: check its disks, then run {remedy}"
+    ))
+}

@@ -1,0 +1,80 @@
+//! A single guest or storage comes back only where it belongs.
+
+use fake::forming::{assert_unchanged, state};
+
+use super::restoring::restore;
+use super::*;
+
+const VM: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
+const CT: &str = "/etc/pve/nodes/pve3/lxc/101.conf";
+
+/// Restores `only` from an archive in which the file had the first text, while it has the second.
+fn restored_over(only: &str, path: &str, archived: &str, present: &str) -> (Fake, Map<String, Value>) {
+    let fake = member();
+    fake.write(path, archived);
+    let text = sealed(&fake);
+    fake.write(path, present);
+    fake.machine().guests.running.clear();
+    fake.on(|_, cmd| {
+        let output = Output { code: Some(0), stdout: "status: stopped\n".to_owned(), stderr: String::new() };
+        cmd.line().ends_with("pct status 101").then_some(Ok(output))
+    });
+    if only.ends_with(".fw") {
+        fake.write("/etc/pve/firewall/100.fw", "");
+    }
+    let before = state(&fake);
+    let result = restore(&fake, &text, &json!({"only": [only]}));
+    if result.contains_key("failed") {
+        assert_unchanged(&fake, &before);
+    }
+    (fake, result)
+}
+
+#[test]
+fn another_guest_with_the_same_id_is_not_overwritten() {
+    let nic = |last: u8| format!("hostname: db\nnet0: name=eth0,hwaddr=BC:24:11:00:00:0{last}\n");
+    for (only, path, archived, present, reason) in [
+        ("100", VM, "name: web\nsmbios1: uuid=1\n", "name: web\nsmbios1: uuid=2\n", "its UUID differs"),
+        ("firewall/100.fw", VM, "smbios1: uuid=1\n", "smbios1: uuid=2\n", "its UUID differs"),
+        ("101", CT, &nic(1), &nic(2), "its MAC addresses differ"),
+        ("101", CT, &nic(1), "hostname: other\n", "its name differs"),
+        ("100", VM, "name: web\n", "name: web\nlock: migrate\n", "VM 100 is locked (migrate)"),
+        ("storage:far", "/etc/pve/priv/storage/far.enc", "old key", "new key", "is another encryption key"),
+    ] {
+        assert_says(&restored_over(only, path, archived, present).1, reason);
+    }
+}
+
+#[test]
+fn the_same_guest_comes_back_whatever_else_has_changed_and_without_its_backup_lock() {
+    let nic = "net0: name=eth0,hwaddr=BC:24:11:00:00:01\n";
+    for (only, path, archived, present) in [
+        ("vm:100", VM, "name: web\nsmbios1: base64=1,uuid=A\n", "name: renamed\nsmbios1: uuid=a\n"),
+        ("ct:101", CT, &format!("hostname: db\n{nic}"), &format!("hostname: renamed\n{nic}")),
+        ("100", VM, "name: web\nsmbios1: uuid=1\n", ""),
+    ] {
+        let (fake, result) = restored_over(only, path, &format!("lock: backup\n{archived}"), present);
+        assert_eq!(fake.machine().read(path), archived, "{result:?}");
+    }
+}
+
+#[test]
+fn a_cluster_is_recognised_by_the_key_of_its_ca() {
+    let certificate = |key: &rcgen::KeyPair, name: &str| {
+        let der = rcgen::CertificateParams::new([name.to_owned()])
+            .unwrap()
+            .self_signed(key)
+            .unwrap()
+            .der()
+            .to_vec();
+        format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64::encode(&der))
+    };
+    let (key, other) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let first = certificate(&key, "first");
+    for (present, words) in [
+        (certificate(&key, "renewed"), "already"),
+        (certificate(&other, "first"), "another certificate authority"),
+    ] {
+        assert_says(&restored_over("100", "/etc/pve/pve-root-ca.pem", &first, &present).1, words);
+    }
+}
