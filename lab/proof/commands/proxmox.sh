@@ -17,6 +17,8 @@ typed 'qm disk move ID DISK TO' ID=900 DISK=scsi0 TO=typed; grep -q '^scsi0: typ
 qm set 900 --kvm 0 --memory 64; qm start 900; qm suspend 900
 typed 'qm resume {}' {}=900; [ "$(qm status 900)" = 'status: running' ]
 qm stop 900
+qm set 900 --lock backup; typed '{} unlock {}' {}=qm {}=900; [ "$(grep -c ^lock: /etc/pve/qemu-server/900.conf)" = 0 ]
+pct set 901 --lock backup; typed '{} unlock {}' {}=pct {}=901; [ "$(grep -c ^lock: /etc/pve/lxc/901.conf)" = 0 ]
 typed 'pvesm set STORAGE --nodes NODES' STORAGE=former NODES="$(hostname)"; grep -q "nodes $(hostname)" /etc/pve/storage.cfg
 
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg

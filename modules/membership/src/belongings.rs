@@ -1,36 +1,52 @@
-//! What a node has in /etc/pve before it joins. Proxmox VE replaces all of that by the cluster's: this names what is lost, and
-//! which files are the node's own and come back.
+//! Accounts for everything in a node's /etc/pve before it joins. Proxmox VE replaces all of it with the cluster's, so each file is
+//! kept (`own_files`), carried over with the guests, regenerated (`REGENERATED`), identical in the cluster, or listed as lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use formats::{certificate, ha_config};
 use host::Node;
+
+use crate::guests::firewall;
 
 /// Where the database is copied to before it is replaced.
 pub const COPIES: &str = "/var/lib/pve-cluster/backup";
 /// Files of a node's folder that concern no other node.
 const OWN: [&str; 4] = ["pveproxy-ssl.key", "pveproxy-ssl.pem", "host.fw", "config"];
-/// Files with several settings.
-const LISTS: [&str; 4] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg"];
-/// How the paths begin of what Proxmox VE makes by itself, what follows from user.cfg, and what checks of their own look at.
-const MADE: [&str; 16] = [
-    ".",
-    "nodes",
+/// Files whose entries are listed one by one.
+const LISTS: [&str; 5] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg", "vzdump.cron"];
+/// Files and folders that hold nothing of the user's. docs/joining.md has the same list.
+const REGENERATED: [&str; 21] = [
+    // pmxcfs generates these on each read.
+    ".clusterlog",
+    ".debug",
+    ".members",
+    ".rrd",
+    ".version",
+    ".vmlist",
+    // The cluster has its own CA and ticket keys.
     "authkey.pub",
+    "authkey.pub.old",
     "pve-root-ca.pem",
     "pve-www.key",
-    "ha/manager_status",
-    "ha/crm_commands",
     "priv/authkey.key",
+    "priv/authkey.key.old",
+    "priv/pve-root-ca.key",
+    "priv/pve-root-ca.srl",
+    // The join keeps these keys in /root/.ssh/authorized_keys2.
     "priv/authorized_keys",
-    "priv/known_hosts",
+    // Run-time state of Proxmox VE and of this collection.
+    "ha/crm_commands",
+    "ha/manager_status",
     "priv/lock",
-    "priv/pve-root-ca.",
     "priv/sddc-pve",
-    "priv/shadow.cfg",
-    "priv/token.cfg",
-    "vzdump.cron",
+    "priv/sddc-pve-seen",
+    "sdn/.lock",
 ];
+/// The same within a node's folder.
+const REGENERATED_PER_NODE: [&str; 4] = ["pve-ssl.key", "pve-ssl.pem", "ssh_known_hosts", "lrm_status"];
+/// How the lines begin that Proxmox VE writes into every `vzdump.cron`.
+const CRON_HEADER: [&str; 4] =
+    ["# cluster wide vzdump cron schedule", "# Automatically generated", "# Atomatically generated", "PATH="];
 /// What the installer sets.
 const INSTALLED: [&str; 6] = [
     "storage local",
@@ -40,21 +56,32 @@ const INSTALLED: [&str; 6] = [
     "setting root's mail address",
     "setting keyboard",
 ];
-/// So many of a kind are named.
+/// So many of a kind are named. Files are always named.
 const NAMED: usize = 8;
+const ACME: &str = "/etc/pve/priv/acme";
 
-/// Settings, as in `storage tank`, each with a digest. Files may hold secrets, and have none.
+/// Settings, as in `storage tank` or `file /etc/pve/domains.cfg`, each with a digest if it may be compared.
 pub type Settings = BTreeMap<String, Option<String>>;
+
+/// What the files that a node keeps refer to, by the path of the file that defines it.
+pub type References = BTreeMap<String, BTreeSet<String>>;
 
 /// The files that a node keeps.
 pub fn own_files(name: &str) -> [String; 4] {
     OWN.map(|file| format!("/etc/pve/nodes/{name}/{file}"))
 }
 
-/// All settings in /etc/pve, apart from those of nodes and guests.
+/// All settings in /etc/pve, for a plan. Files may hold secrets, so they have no digest, and always count as different.
 pub fn settings(node: &Node) -> anyhow::Result<Settings> {
+    let mut found = settings_with_digests(node)?;
+    found.iter_mut().filter(|(name, _)| name.starts_with("file ")).for_each(|(_, digest)| *digest = None);
+    Ok(found)
+}
+
+/// The same with digests of the files. They must not leave the node.
+pub fn settings_with_digests(node: &Node) -> anyhow::Result<Settings> {
     let mut found = listed(node)?;
-    files(node, "", &mut found)?;
+    files(node, "", &own_files(&tools::names::own_name(node)?), &mut found)?;
     Ok(found)
 }
 
@@ -65,27 +92,90 @@ pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
     Ok(found)
 }
 
-/// What the cluster lacks or has otherwise, in a sentence's words; where the cluster is not known, what the installer has not made.
-pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
-    let is_kept = |name: &String, digest: &Option<String>| match cluster {
-        // Proxmox VE has it also where the file does not (PVE/Storage/Plugin.pm, `parse_config`).
-        Some(cluster) if name == INSTALLED[0] && !cluster.contains_key(name) => true,
-        Some(cluster) => digest.is_some() && cluster.get(name) == Some(digest),
-        None => INSTALLED.contains(&name.as_str()),
+/// The ACME account and plugins that the node's `config` names (PVE/NodeConfig.pm, `get_acme_conf`), and the datacenter's firewall
+/// objects in its `host.fw`.
+pub fn references(node: &Node) -> anyhow::Result<References> {
+    let [_, _, rules, config] = own_files(&tools::names::own_name(node)?);
+    let mut found = References::new();
+    let mut add = |path: &str, what: String| _ = found.entry(path.to_owned()).or_default().insert(what);
+    for object in firewall::references(&text_of(node, &rules)?) {
+        add(tools::pve_firewall::PATH, object);
+    }
+    let config = text_of(node, &config)?;
+    let acme = Vec::from_iter(config.lines().filter(|line| line.starts_with("acme")));
+    let values = |option: &'static str| {
+        let parts = acme.iter().flat_map(|line| line.split([':', ',']));
+        parts.filter_map(move |part| part.trim().strip_prefix(option))
     };
+    if acme.iter().any(|line| line.starts_with("acmedomain") || line.contains("domains=")) {
+        let account = values("account=").next().unwrap_or("default");
+        add(&format!("{ACME}/{account}"), format!("the ACME account {account}"));
+    }
+    for plugin in values("plugin=").filter(|plugin| *plugin != "standalone") {
+        add(&format!("{ACME}/plugins.cfg"), format!("the ACME plugin {plugin}"));
+    }
+    Ok(found)
+}
+
+/// A summary of what the cluster lacks or defines differently. Without the cluster's settings: of all that the installer has not made.
+pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
     let mut kinds: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (name, _) in own.iter().filter(|(name, digest)| !is_kept(name, digest)) {
+    for name in lost_names(own, cluster) {
         let (kind, name) = name.split_once(' ').unwrap_or_default();
         kinds.entry(kind).or_default().push(name);
     }
     let words = |(kind, names): (&&str, &Vec<&str>)| match names.split_at_checked(NAMED) {
-        // A file may be the firewall.
         Some((first, rest @ [_, ..])) if *kind != "file" => {
             format!("{kind} {} and {} more", first.join(", "), rest.len())
         }
         _ => format!("{kind} {}", names.join(", ")),
     };
     (!kinds.is_empty()).then(|| Vec::from_iter(kinds.iter().map(words)).join("; "))
+}
+
+/// What stops working because files are lost, where their names don't show it.
+pub fn consequences(own: &Settings, cluster: Option<&Settings>, references: &References) -> Vec<String> {
+    let (mut found, mut acme) = (Vec::new(), Vec::new());
+    for path in lost_names(own, cluster).filter_map(|name| name.strip_prefix("file ")) {
+        let used = Vec::from_iter(references.get(path).into_iter().flatten().map(String::as_str));
+        if path.starts_with(ACME) {
+            acme.extend(used);
+        } else if !used.is_empty() {
+            found.push(format!(
+                "its host firewall rules refer to {}, and will use the cluster's definitions: make sure that they exist there \
+                 and allow the same traffic",
+                used.join(", ")
+            ));
+        } else if path.starts_with("/etc/pve/priv/storage/") && path.ends_with(".enc") {
+            found.push(format!(
+                "backups encrypted with {path} can't be restored without that key: keep a copy of it"
+            ));
+        }
+    }
+    found.extend((!acme.is_empty()).then(|| {
+        format!(
+            "it keeps its ACME settings but not {}, so certificate renewal will fail unless the cluster has them under these \
+             names: add them under Datacenter, ACME",
+            acme.join(" and ")
+        )
+    }));
+    found
+}
+
+/// The warnings after a join, for a node that had the settings `own`.
+pub fn report(node: &Node, name: &str, own: &Settings, references: &References) -> Vec<String> {
+    // The node is a member, whether or not the cluster's settings can be read at this moment.
+    let cluster = listed(node).ok().map(|mut cluster| {
+        for path in own.keys().filter_map(|name| name.strip_prefix("file ")) {
+            let content = node.read_bytes(path).ok().flatten();
+            cluster.insert(format!("file {path}"), content.map(|content| certificate::digest(&content)));
+        }
+        cluster
+    });
+    let lost = lost(own, cluster.as_ref());
+    let lost = lost.map(|lost| format!("{name} has lost by joining: {lost}. A copy is in {COPIES} on it"));
+    let consequences = consequences(own, cluster.as_ref(), references).into_iter();
+    lost.into_iter().chain(consequences.map(|consequence| format!("{name}: {consequence}"))).collect()
 }
 
 /// What is to be done about storages after a join: a node gets the cluster's list, in which each is for all nodes unless it says otherwise
@@ -108,64 +198,121 @@ pub fn storage_advice(name: &str, own: &Settings, cluster: &Settings) -> Vec<Str
     lost.into_iter().chain(new).collect()
 }
 
-fn listed(node: &Node) -> anyhow::Result<Settings> {
-    let read =
-        |file: &str| anyhow::Ok(node.pmxcfs().read_bytes(&format!("/etc/pve/{file}"))?.unwrap_or_default());
-    let mut found = Settings::new();
-    let mut add = |kind: &str, name: &str, text: &str| {
-        found.insert(format!("{kind} {name}"), Some(certificate::digest(text.as_bytes())));
+/// The name among the settings of the job in this line of `vzdump.cron`.
+pub(crate) fn cron_job(line_number: usize) -> String {
+    format!("job vzdump.cron:{line_number}")
+}
+
+fn lost_names<'s>(own: &'s Settings, cluster: Option<&'s Settings>) -> impl Iterator<Item = &'s String> {
+    let is_kept = move |name: &String, digest: &Option<String>| match cluster {
+        // Proxmox VE has it also where the file does not (PVE/Storage/Plugin.pm, `parse_config`).
+        Some(cluster) if name == INSTALLED[0] && !cluster.contains_key(name) => true,
+        Some(cluster) => digest.is_some() && cluster.get(name) == Some(digest),
+        None => INSTALLED.contains(&name.as_str()),
     };
-    for (kind, file) in [("storage", LISTS[0]), ("job", LISTS[1])] {
-        for mut section in ha_config::parse(&read(file)?) {
+    own.iter().filter(move |(name, digest)| !is_kept(name, digest)).map(|(name, _)| name)
+}
+
+/// The entries of [`LISTS`]. Comments and lines that are not understood count as the entry `text in PATH`.
+fn listed(node: &Node) -> anyhow::Result<Settings> {
+    let mut texts = BTreeMap::<String, String>::new();
+    let mut add = |name: String, text: &str| texts.entry(name).or_default().push_str(text);
+    for file in LISTS {
+        let path = format!("/etc/pve/{file}");
+        let (text, other) = (text_of(node, &path)?, format!("text in {path}"));
+        let mut is_in_section = false;
+        for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
+            let is_comment = line.trim_start().starts_with('#');
+            match (file, &Vec::from_iter(line.trim().split(':'))[..]) {
+                ("vzdump.cron", _) if CRON_HEADER.iter().any(|start| line.starts_with(start)) => {}
+                ("datacenter.cfg", _) if is_comment => add("setting notes".to_owned(), line),
+                _ if is_comment => add(other.clone(), line),
+                ("vzdump.cron", _) if line.contains("vzdump") => add(cron_job(index + 1), line),
+                ("datacenter.cfg", [key, value @ ..]) if !value.is_empty() => {
+                    add(format!("setting {}", key.trim()), value.join(":").trim());
+                }
+                // Every cluster has that user.
+                ("user.cfg", ["user", "root@pam", _, _, first, last, mail, rest @ ..]) => {
+                    let details = [*first, *last, &rest.concat()].concat();
+                    let parts = [("setting root's mail address", *mail), ("user root@pam", &details)];
+                    for (name, text) in parts.into_iter().filter(|(_, text)| !text.is_empty()) {
+                        add(name.to_owned(), text);
+                    }
+                }
+                ("user.cfg", ["acl", _, path, who, ..]) => add(format!("permission {path} for {who}"), line),
+                ("user.cfg", [kind @ ("user" | "token" | "group" | "pool" | "role"), name, ..]) => {
+                    add(format!("{kind} {name}"), line);
+                }
+                ("storage.cfg" | "jobs.cfg", _) if is_in_section && line.starts_with([' ', '\t']) => {}
+                ("storage.cfg" | "jobs.cfg", [_, _, ..]) if !line.starts_with([' ', '\t']) => {
+                    is_in_section = true
+                }
+                _ => add(other.clone(), line),
+            }
+        }
+        let kind = match file {
+            "storage.cfg" => "storage",
+            "jobs.cfg" => "job",
+            _ => continue,
+        };
+        for mut section in ha_config::parse_with_lists(text.as_bytes()) {
             // Proxmox VE writes a list in any order.
             for value in section.values.values_mut() {
                 let mut parts: Vec<&str> = value.split(',').collect();
                 parts.sort_unstable();
                 *value = parts.join(",");
             }
-            add(kind, &section.id, &format!("{section:?}"));
+            add(format!("{kind} {}", section.id), &format!("{section:?}"));
         }
     }
-    for line in String::from_utf8_lossy(&read(LISTS[2])?).lines().map(str::trim) {
-        match line.split(':').collect::<Vec<_>>()[..] {
-            // Every cluster has that user.
-            ["user", "root@pam", _, _, _, _, mail, ..] if !mail.is_empty() => {
-                add("setting", "root's mail address", mail)
-            }
-            ["user", "root@pam", ..] => {}
-            ["acl", _, path, who, ..] => add("permission", &format!("{path} for {who}"), line),
-            [kind @ ("user" | "token" | "group" | "pool" | "role"), name, ..] => add(kind, name, line),
-            _ => {}
-        }
-    }
-    for line in String::from_utf8_lossy(&read(LISTS[3])?).lines().filter(|line| !line.starts_with('#')) {
-        line.split_once(':').into_iter().for_each(|(key, value)| add("setting", key.trim(), value.trim()));
-    }
-    // Jobs of Proxmox VE 6 and before.
-    let cron = read("vzdump.cron")?;
-    for line in String::from_utf8_lossy(&cron)
-        .lines()
-        .filter(|line| !line.starts_with('#') && line.contains("vzdump"))
-    {
-        add("job", "of vzdump.cron", line);
-    }
-    Ok(found)
+    Ok(texts.into_iter().map(|(name, text)| (name, Some(certificate::digest(text.as_bytes())))).collect())
 }
 
-fn files(node: &Node, folder: &str, found: &mut Settings) -> anyhow::Result<()> {
+fn files(node: &Node, folder: &str, own: &[String], found: &mut Settings) -> anyhow::Result<()> {
     for name in node.pmxcfs().list(&format!("/etc/pve/{folder}"))? {
-        let below = format!("{folder}{name}");
-        if LISTS.contains(&below.as_str()) || MADE.iter().any(|start| below.starts_with(start)) {
+        let (below, path) = (format!("{folder}{name}"), format!("/etc/pve/{folder}{name}"));
+        if LISTS.contains(&below.as_str()) || own.contains(&path) || is_regenerated(&below) {
             continue;
         }
-        let path = format!("/etc/pve/{below}");
+        // The only links are those that pmxcfs generates.
         match std::fs::symlink_metadata(node.path(&path)) {
-            Ok(meta) if meta.is_dir() => files(node, &format!("{below}/"), found)?,
-            Ok(meta) if meta.is_file() && meta.len() > 0 => _ = found.insert(format!("file {path}"), None),
-            _ => {}
+            Ok(meta) if meta.is_dir() => files(node, &format!("{below}/"), own, found)?,
+            Ok(meta) if meta.is_symlink() => {}
+            _ => {
+                let content = node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&below, content));
+                found.extend(
+                    content.map(|content| (format!("file {path}"), Some(certificate::digest(&content)))),
+                );
+            }
         }
     }
     Ok(())
+}
+
+fn is_regenerated(file: &str) -> bool {
+    match Vec::from_iter(file.split('/'))[..] {
+        // The HA services replace their status every few seconds, through a temporary file.
+        ["nodes", _, name] => REGENERATED_PER_NODE.contains(&name) || name.starts_with("lrm_status.tmp."),
+        _ => REGENERATED.contains(&file),
+    }
+}
+
+/// Whether a file of Proxmox VE is the same as none.
+fn is_blank(file: &str, content: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(content);
+    match file {
+        "sdn/pve-ipam-state.json" | "sdn/mac-cache.json" => ["", "{}"].contains(&text.trim()),
+        // Older releases put the node's own host key there, under its name and its address.
+        "priv/known_hosts" => {
+            let keys = text.lines().filter(|line| !line.trim().is_empty()).map(|line| line.split(' ').nth(2));
+            BTreeSet::from_iter(keys).len() <= 1
+        }
+        _ => file.ends_with(".cfg") && text.trim().is_empty(),
+    }
+}
+
+fn text_of(node: &Node, path: &str) -> anyhow::Result<String> {
+    Ok(String::from_utf8_lossy(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()).into_owned())
 }
 
 #[cfg(test)]
@@ -224,8 +371,8 @@ mod tests {
         ]);
         assert_eq!(
             lost(&settings(&own.node()).unwrap(), Some(&settings(&node(&[]).node()).unwrap())).unwrap(),
-            "file /etc/pve/firewall/cluster.fw, /etc/pve/priv/tfa.cfg; group g0, g1, g2, g3, g4, g5, g6, g7 and 2 more; job nightly, of vzdump.cron; \
-             permission /vms for jane@pve; setting migration; storage local, local-lvm; token jane@pve!ci; user jane@pve"
+            "file /etc/pve/firewall/cluster.fw, /etc/pve/priv/tfa.cfg; group g0, g1, g2, g3, g4, g5, g6, g7 and 2 more; job nightly, vzdump.cron:1; \
+             permission /vms for jane@pve; setting migration, notes; storage local, local-lvm; token jane@pve!ci; user jane@pve"
         );
     }
 }

@@ -5,8 +5,8 @@ use formats::excerpts::PublicFacts;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::Finding;
 use host::Node;
-use membership::belongings::{self, Settings};
-use membership::guests::{Holdings, Luggage, packed};
+use membership::belongings::{self, References, Settings};
+use membership::guests::{ClusterResources, GuestImport, Scope, staging};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -29,10 +29,12 @@ pub(crate) struct Look {
     pub is_script_due: bool,
     /// What it has in /etc/pve: of a member, only what a new node may have too.
     pub settings: Settings,
-    /// What would come along with its guests, where some are to come along and it is in no cluster.
-    pub luggage: Option<Luggage>,
-    /// What guests of others could collide with, where some are to come along.
-    pub holdings: Option<Holdings>,
+    /// What the files that it keeps in a join refer to.
+    pub references: References,
+    /// What it would carry over with its guests, if it is in no cluster and any node joins with guests.
+    pub import: Option<GuestImport>,
+    /// What the guests of others could conflict with, if any node joins with guests.
+    pub resources: Option<ClusterResources>,
     /// It is a member whose guests are not all in the cluster yet.
     pub has_guests_to_bring: bool,
     /// The checks that have not passed. This and the rest are known under the claim only.
@@ -67,12 +69,18 @@ fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failu
     let is_asked =
         Variables::read(&variables).is_ok_and(|of| of.cluster.is_some_and(|of| !of.with_guests().is_empty()));
     let has_guests = is_asked && facts.state == ClusterState::Standalone && !facts.guests.is_empty();
+    let key = args.key.clone().unwrap_or_default();
+    let (scope, is_standalone) =
+        (Scope::Shared(&key), facts.state == ClusterState::Standalone && facts.pmxcfs.mounted);
     let mut result = sharing(Look {
-        luggage: has_guests.then(|| Luggage::of(node, &facts.node)).transpose()?,
-        holdings: (is_asked && facts.pmxcfs.mounted).then(|| Holdings::read(node)).transpose()?,
-        has_guests_to_bring: facts.state == ClusterState::Member && packed::is_there(node),
+        import: has_guests.then(|| GuestImport::read(node, &facts.node, scope)).transpose()?,
+        resources: (is_asked && facts.pmxcfs.mounted)
+            .then(|| ClusterResources::read(node, scope))
+            .transpose()?,
+        references: if is_standalone { belongings::references(node)? } else { References::new() },
+        has_guests_to_bring: facts.state == ClusterState::Member && staging::is_pending(node),
         settings: match facts.state {
-            ClusterState::Standalone if facts.pmxcfs.mounted => belongings::settings(node)?,
+            _ if is_standalone => belongings::settings(node)?,
             ClusterState::Member => belongings::common_settings(node)?,
             _ => Settings::new(),
         },

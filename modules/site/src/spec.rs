@@ -100,7 +100,7 @@ pub(crate) struct Args {
     pub host: Option<String>,
     /// Set by the controller: the name under which this run claims nodes.
     pub run_id: Option<String>,
-    /// Set by the controller: the key of this run's link probe.
+    /// Set by the controller: the key of this run's link probe, and of the digests by which nodes compare secrets.
     #[option(kind = Str, no_log)]
     pub key: Option<SecretString>,
     /// Set by the controller: how many new connections this step has asked for.

@@ -30,6 +30,8 @@ struct Run {
     hosts: BTreeMap<String, (Value, Value)>,
     is_check: bool,
     script_mark: Option<&'static str>,
+    /// Files on the nodes: host, path and content.
+    files: Vec<[&'static str; 3]>,
     answer: Answer,
     /// What the member's API answers to a login; nothing where it can't be reached.
     api_status: Option<u16>,
@@ -154,6 +156,7 @@ impl Run {
             hosts: (1..=count).map(host).collect(),
             is_check: false,
             script_mark: None,
+            files: Vec::new(),
             answer: Box::new(|_, _, _| None),
             api_status: None,
             calls: Vec::new(),
@@ -200,6 +203,7 @@ impl Run {
         let mut call = invocation(&MODULE, fields::fields(args).into());
         call.check_mode = self.is_check;
         let fake = Fake::standalone(host, "10.88.0.1");
+        self.files.iter().filter(|[on, ..]| *on == host).for_each(|[_, path, text]| fake.write(path, text));
         screen::answer_logins(&fake, self.api_status);
         fields(run(&fake.node(), &call, &mut On(self, host))).into()
     }

@@ -27,10 +27,11 @@ pub fn join(scene: &Scene<'_>) -> Result<()> {
     let before = scene.untouched(&nodes)?;
     refused(&scene.play("site.yml", "unasked").run()?, &["-e pve_join_with_guests=pve2"])?;
     let run = scene.play("site.yml", "collides").args(ALONG).run()?;
-    refused(&run, &["guest 102 is in use on pve2", "storage one is another thing"])?;
+    refused(&run, &["guest 102 is in use on pve2", "storage one is defined differently in the cluster"])?;
     scene.still(&before)?;
 
     guest(scene, nodes[2], 103, "three")?;
+    scene.sh(nodes[2], "echo kept >/etc/pve/local/notes.txt")?;
     let own = |index: usize| {
         let vmid = 101 + index;
         scene.sh(
@@ -41,9 +42,11 @@ pub fn join(scene: &Scene<'_>) -> Result<()> {
     (0..3).try_for_each(|index| scene.sh(nodes[index], &format!("pct start {}", 101 + index)).map(drop))?;
     let (guests, before) = ([own(1)?, own(2)?], scene.untouched(&nodes)?);
     let preview = scene.play("site.yml", "preview").args(ALONG).args(["--check", "--diff"]).succeed()?.output;
-    for words in
-        ["pve3 takes along: guests 103; storages local, three; backup jobs nightly", "+vzdump: nightly-pve2"]
-    {
+    for words in [
+        "pve3 takes along: guests 103; storages local, three; backup jobs nightly",
+        "+vzdump: nightly-pve2",
+        "/etc/pve/nodes/pve3/notes.txt",
+    ] {
         ensure!(preview.contains(words), "the preview lacks {words:?}");
     }
     scene.still(&before)?;

@@ -1,4 +1,4 @@
-//! What comes along, and what collides.
+//! What is carried over, and what conflicts.
 
 use fake::Fake;
 use serde_json::json;
@@ -19,11 +19,13 @@ fn node(name: &str, guests: &[(u32, &str)], files: &[(&str, &str)]) -> Fake {
     fake
 }
 
-fn taken_in(cluster: &[(&str, &str)], config: &str, files: &[(&str, &str)]) -> (Holdings, String) {
-    let mut holdings = Holdings::read(&node("pve1", &[(100, "")], cluster).node()).unwrap();
-    let luggage = Luggage::of(&node("pve2", &[(200, config)], files).node(), "pve2").unwrap();
-    let faults = holdings.take_in(&luggage).join("\n");
-    (holdings, faults)
+fn imported(cluster: &[(&str, &str)], config: &str, files: &[(&str, &str)]) -> (ClusterResources, String) {
+    let mut resources =
+        ClusterResources::read(&node("pve1", &[(100, "")], cluster).node(), Scope::Local).unwrap();
+    let import =
+        GuestImport::read(&node("pve2", &[(200, config)], files).node(), "pve2", Scope::Local).unwrap();
+    let faults = resources.add(&import).conflicts.join("\n");
+    (resources, faults)
 }
 
 #[test]
@@ -33,14 +35,14 @@ fn storages_that_are_needed_come_for_this_node_and_the_same_ones_are_widened() {
     );
     let cluster = format!("{LOCAL}zfspool: tank\n\tpool tank\n\tnodes pve1\n\tmountpoint /tank\n");
     let config = "scsi0: local:200/a.qcow2\nscsi1: fast:vm-200-disk-0\nunused0: tank:vm-200-disk-1\n[old]\nvmstate: states:200/b\n";
-    let (holdings, faults) = taken_in(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own)]);
+    let (resources, faults) = imported(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own)]);
     assert_eq!(faults, "");
     assert_eq!(
-        holdings.storages,
+        resources.storages,
         "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso\n\nzfspool: tank\n\tpool tank\n\tmountpoint /tank\n\tnodes \
          pve1,pve2\n\nlvmthin: fast\n\tvgname a\n\tnodes pve2\n\ndir: states\n\tpath /s\n\tnodes pve2\n\n"
     );
-    assert_eq!(taken_in(&[], config, &[]).0.storages, "");
+    assert_eq!(imported(&[], config, &[]).0.storages, "");
 }
 
 #[test]
@@ -55,19 +57,19 @@ fn backup_jobs_go_on_covering_the_same_guests() {
         ("storage.cfg", "pbs: nas\n\tserver a\n"),
         ("priv/storage/nas.pw", "secret"),
     ];
-    let (mut holdings, _) =
-        taken_in(&[("jobs.cfg", "vzdump: night\n\tall 1\n"), ("vzdump.cron", "# jobs\n")], "", &files);
+    let (mut resources, _) =
+        imported(&[("jobs.cfg", "vzdump: night\n\tall 1\n"), ("vzdump.cron", "# jobs\n")], "", &files);
     let jobs = "vzdump: night\n\tall 1\n\nvzdump: night-pve2\n\tall 1\n\tstorage nas\n\tnode pve2\n\nvzdump: web\n\tvmid 200\n\n";
     assert_eq!(
-        (holdings.jobs.as_str(), holdings.cron.as_str()),
+        (resources.jobs.as_str(), resources.cron.as_str()),
         (jobs, "# jobs\n0 2 * * 6 root vzdump --all 1 --node pve2\n")
     );
 
     let fake = node("pve2", &[(200, "")], &files);
-    let (luggage, once) = (Luggage::of(&fake.node(), "pve2").unwrap(), holdings.clone());
-    holdings.take_in(&luggage);
-    assert_eq!(holdings, once);
-    let left = luggage.left_of(&belongings::settings(&fake.node()).unwrap());
+    let (import, once) = (GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap(), resources.clone());
+    resources.add(&import);
+    assert_eq!(resources, once);
+    let left = import.left_behind(&belongings::settings(&fake.node()).unwrap());
     assert_eq!(belongings::lost(&left, None).unwrap(), "job ldap; pool web");
 }
 
@@ -87,34 +89,117 @@ fn what_collides_or_is_missing_is_named() {
             &[data("dir: data\n\tpath /a\n")],
             "scsi0: data:1",
             &[data("dir: data\n\tpath /b\n")],
-            &["path /a there, /b here"],
+            &["path: /a in the cluster, /b on this node"],
         ),
-        (&[data("nfs: data\n")], "scsi0: data:1", &[data("dir: data\n")], &["nfs there, dir here"]),
+        (
+            &[data("nfs: data\n")],
+            "scsi0: data:1",
+            &[data("dir: data\n")],
+            &["type: nfs in the cluster, dir on this node"],
+        ),
         (
             &[data("dir: data\n\tshared 1\n")],
             "scsi0: data:1",
             &[data("dir: data\n")],
-            &["only one of the two is shared"],
+            &["shared: 1 in the cluster, not set on this node"],
         ),
         (&[], "lock: backup", &[], &["guest 200 is locked (backup)"]),
         (&[], "lock: suspended", &[], &[]),
         (&[], "", &[("ha/resources.cfg", "vm: 200\n")], &["it has high availability"]),
-        (&[], "", &[ON, FILTERED], &["firewall switched on"]),
-        (&[ON], "", &[FILTERED], &["firewall switched off"]),
+        (&[], "", &[ON, FILTERED], &["enable: 0 in the cluster"]),
+        (&[ON], "", &[FILTERED], &["enable: 1 in the cluster"]),
         (&[], "", &[defined, FILTERED], &["the alias office", "the security group web"]),
         (
             &[],
             "hostpci0: mapping=gpu",
             &[("mapping/pci.cfg", "gpu\n\tmap node=pve2\n")],
-            &["the mapping gpu"],
+            &["the PCI mapping gpu"],
         ),
     ];
     for (cluster, config, files, expected) in cases {
-        let (_, faults) = taken_in(cluster, config, files);
+        let (_, faults) = imported(cluster, config, files);
         assert_eq!(faults.lines().count(), expected.len(), "{faults}");
         assert!(expected.iter().all(|words| faults.contains(words)), "{faults}");
     }
-    let mut holdings = Holdings::read(&node("pve1", &[(100, "")], &[]).node()).unwrap();
-    let faults = holdings.take_in(&Luggage::of(&node("pve2", &[(100, "")], &[]).node(), "pve2").unwrap());
+    let mut resources =
+        ClusterResources::read(&node("pve1", &[(100, "")], &[]).node(), Scope::Local).unwrap();
+    let faults = resources
+        .add(&GuestImport::read(&node("pve2", &[(100, "")], &[]).node(), "pve2", Scope::Local).unwrap())
+        .conflicts;
     assert!(faults[0].starts_with("the id of its guest 100 is in use on pve1"), "{faults:?}");
+}
+
+#[test]
+fn a_plan_compares_secrets_without_containing_them() {
+    let files = |password: &'static str| {
+        let list =
+            format!("custom: nas\n\tapi_login {password}\n\ncifs: smb\n\toptions password={password}\n");
+        let zone = ("sdn/zones.cfg", "simple: z\n\tipam box\n");
+        let ipam = format!("netbox: box\n\ttoken {password}\n");
+        let files = [
+            ("storage.cfg", list.as_str()),
+            ("priv/storage/nas.pw", password),
+            ("sdn/ipams.cfg", &ipam),
+            zone,
+        ];
+        let fake = node("pve2", &[(200, "scsi0: nas:a\nscsi1: smb:a\nnet0: bridge=lan\n")], &files);
+        fake.write("/etc/pve/sdn/vnets.cfg", "vnet: lan\n\tzone z\n");
+        fake
+    };
+    let keys = ["one", "two"].map(secrecy::SecretString::from);
+    let import = |key| GuestImport::read(&files("Hunter-2").node(), "pve2", Scope::Shared(key)).unwrap();
+    assert_ne!(import(&keys[0]).secrets, import(&keys[1]).secrets);
+    for (password, expected) in [("Hunter-2", 0), ("Hunter-3", 3)] {
+        let mut cluster = ClusterResources::read(&files(password).node(), Scope::Shared(&keys[0])).unwrap();
+        cluster.guests.clear();
+        let conflicts = cluster.add(&import(&keys[0])).conflicts;
+        assert_eq!(conflicts.len(), expected, "{conflicts:?}");
+        assert!(!json!([cluster, import(&keys[0]), conflicts]).to_string().contains("Hunter"));
+    }
+    let (before, mut after) = (ClusterResources::default(), ClusterResources::default());
+    after.add(&import(&keys[0]));
+    assert!(before.changes(&after)[0].2.starts_with("custom: nas\n\tapi_login (hidden)\n"));
+}
+
+#[test]
+fn a_second_node_is_compared_with_the_storages_of_the_first() {
+    let import = |name: &str, vmid, key| {
+        let files = [
+            ("storage.cfg", "pbs: pbs\n"),
+            ("jobs.cfg", "vzdump: a\n\tstorage pbs\n"),
+            ("priv/storage/pbs.enc", key),
+        ];
+        GuestImport::read(&node(name, &[(vmid, "")], &files).node(), name, Scope::Local).unwrap()
+    };
+    let mut cluster = ClusterResources::default();
+    assert!(cluster.add(&import("pve2", 200, "a")).conflicts.is_empty());
+    assert!(cluster.add(&import("pve3", 300, "a\n")).conflicts.is_empty());
+    assert!(cluster.add(&import("pve4", 400, "b")).conflicts[0].contains("pbs.enc differs"));
+}
+
+#[test]
+fn retention_falls_back_to_the_node_s_defaults_and_tuning_is_only_reported() {
+    let local = |line: &str| {
+        format!("{LOCAL}zfspool: tank\n\tpool tank\n").replace("backup\n", &format!("backup\n{line}"))
+    };
+    let assess = |theirs: &str, ours: &str, defaults: &str| {
+        let own = [("storage.cfg", ours), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
+        let fake = node("pve2", &[(200, "scsi0: tank:a\n")], &own);
+        fake.write("/etc/vzdump.conf", defaults);
+        let cluster = node("pve1", &[], &[("storage.cfg", theirs)]);
+        let import = GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap();
+        let Assessment { conflicts, warnings, .. } =
+            ClusterResources::read(&cluster.node(), Scope::Local).unwrap().add(&import);
+        (conflicts.len(), warnings.len())
+    };
+    let keep_all = local("\tprune-backups keep-all=1\n");
+    assert_eq!(assess(&local(""), &keep_all, ""), (0, 0));
+    assert_eq!(assess(&local(""), &keep_all, "prune-backups: keep-last=2\n"), (1, 0));
+    assert_eq!(
+        assess(&local("\tmaxfiles 2\n"), &local("\tprune-backups keep-daily=0,keep-last=2\n"), ""),
+        (0, 0)
+    );
+    assert_eq!(assess(&local("\tis_mountpoint yes\n"), &local(""), ""), (1, 0));
+    assert_eq!(assess(&(local("") + "\tsparse 1\n"), &local(""), ""), (0, 1));
+    assert_eq!(assess(&local(""), &(local("") + "\tmountpoint /srv\n"), ""), (1, 0));
 }

@@ -12,7 +12,7 @@ use tools::names;
 
 use super::finish::{self, Api};
 use super::{api, conclude, token};
-use crate::guests::packed;
+use crate::guests::staging;
 
 /// How long a corosync that runs may take to find the others.
 const SETTLING: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ pub fn may_settle(node: &Node, journal: &Journal, is_to_leave: bool) -> anyhow::
         return Ok(());
     }
     let name = names::own_name(node)?;
-    if is_to_leave && !packed::is_there(node) && observe::guests(node, &name)?.is_empty() {
+    if is_to_leave && !staging::is_pending(node) && observe::guests(node, &name)?.is_empty() {
         return Ok(());
     }
     let soon = Deadline::after(node, QUORUM_TIME);

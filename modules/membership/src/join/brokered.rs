@@ -13,7 +13,7 @@ use tools::services;
 use super::finish::{self, Api};
 use super::{DATABASE, Request, backup, check, ensure_no_guests, watch};
 use crate::credential::seal::Material;
-use crate::guests::packed;
+use crate::guests::staging;
 
 const SERVICE_TIME: Duration = Duration::from_secs(60);
 
@@ -23,7 +23,7 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) 
     // knet needs two seconds to find the others, and pmxcfs nearly as long to end. One that runs without a cluster never speaks to
     // corosync. The database of a node with guests may outlive a join that is cut off, and must not boot beside the cluster's files.
     if request.with_guests {
-        packed::pack(run, &request.node)?;
+        staging::export(run, &request.node)?;
         clear_database(run)?;
         place_configuration(run, material)?;
     } else {

@@ -12,7 +12,7 @@ use tools::{names, services};
 
 use super::{logins, watch};
 use crate::belongings;
-use crate::guests::packed;
+use crate::guests::staging;
 
 /// How often PVE's certificate run is repeated: it loses races on /etc/pve/priv/authorized_keys with the other
 /// nodes, and then leaves a member without certificate.
@@ -48,7 +48,7 @@ pub fn is_complete(node: &Node, name: &str) -> bool {
         .iter()
         .any(|other| other != name && node.exists(&format!("/etc/pve/nodes/{other}/ssh_known_hosts")));
     node.exists(&format!("{own}/pve-ssl.pem"))
-        && !packed::is_there(node)
+        && !staging::is_pending(node)
         && (!has_others || node.exists(&format!("{own}/ssh_known_hosts")))
 }
 
@@ -90,7 +90,7 @@ fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {
 
 /// Gives the member its guests, certificate and keys, and the API the new certificate.
 pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Result<()> {
-    packed::unpack(run)?;
+    staging::import(run)?;
     let known_hosts = linked_known_hosts(run.node)?;
     // It shows no certificate, so it need not wait for one. Refused, it is asked again with the proxy.
     run.mark("api", "restarted")?;

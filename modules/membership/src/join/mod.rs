@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 use tools::sshd;
 
 use crate::credential::seal;
-use crate::guests::packed;
+use crate::guests::{restart, staging};
 use crate::reset;
 use crate::{admission, belongings, effects};
 use finish::Api;
@@ -220,7 +220,7 @@ impl Operation for Request {
                 // Known before it is there, so that it goes whenever this is cut off.
                 run.mark("snapshot", &id)?;
                 // Of a node that has been reset since.
-                packed::discard(run.node)?;
+                staging::discard(run.node)?;
                 let mut snapshot = Snapshot::begin(run.node, &id)?;
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;
@@ -254,7 +254,9 @@ impl Operation for Request {
     }
 
     fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        rollback::undo(run)
+        let is_undone = rollback::undo(run)?;
+        restart::after_reboot(run);
+        Ok(is_undone)
     }
 }
 
@@ -290,6 +292,8 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     ssh::forget(run.node)?;
     ssh::forget_files(run.node)?;
     snapshot::discard(run.node, run.id())?;
+    // Last, so that the guests start on a complete node.
+    restart::after_reboot(run);
     Ok(result)
 }
 

@@ -12,7 +12,7 @@ use operation::snapshot::{self, Snapshot};
 use tools::{names, services, sshd};
 
 use super::{ACCESS_FILES, COROSYNC_FILES, DATABASE, PVE_KEYS, SYSTEM_FILES, api, backup, finish, ssh};
-use crate::guests::packed;
+use crate::guests::staging;
 
 const SERVICE_TIME: Duration = Duration::from_secs(60);
 
@@ -21,21 +21,21 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let id = run.marked("snapshot").unwrap_or_default().to_owned();
     if id.is_empty() {
         // A node that was to be finished is a member still.
-        return Ok(run.marked("api").is_none() && !packed::is_there(run.node));
+        return Ok(run.marked("api").is_none() && !staging::is_pending(run.node));
     }
-    if run.marked(packed::ARRIVING).is_some() {
+    if run.marked(staging::ARRIVING).is_some() {
         run.warn("the node stays a member, since the cluster may have its guests: run this again to finish the join".to_owned());
         snapshot::discard(run.node, &id)?;
         return Ok(false);
     }
     let Some(snapshot) = Snapshot::open(run.node, &id)? else {
-        return packed::discard(run.node).map(|()| true);
+        return staging::discard(run.node).map(|()| true);
     };
     // With other guests than it has packed, it was cut off long ago and has lived on. The cluster's own files may list guests of a former
     // node of this name, which are no reason to stay half a member.
     let guests = guests_if_mounted(run.node)?;
     let is_alone = !run.node.exists(SHARED_CONF);
-    let has_own_database = is_alone && packed::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
+    let has_own_database = is_alone && staging::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
     // Before they are packed, nothing of pmxcfs has changed.
     let is_before_packing = run.marked("with_guests").is_some() && run.marked("pmxcfs").is_none();
     if !guests.is_empty() && is_alone && !has_own_database && !is_before_packing {
@@ -61,6 +61,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     if is_pmxcfs_touched && !has_own_database {
         // Cut off in its turn, this leaves pve-cluster stopped and none of those traces.
         run.mark("pmxcfs", "restored")?;
+        staging::note_reboot(run)?;
         restore_pmxcfs(run, &snapshot)?;
     } else {
         snapshot.restore(&[PVE_KEYS])?;
@@ -77,7 +78,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     })?;
     // They hold keys, and have served: what is left can be had without them.
     snapshot::discard(run.node, &id)?;
-    packed::discard(run.node)?;
+    staging::discard(run.node)?;
     if is_pmxcfs_touched && run.marked("api").is_some() {
         finish::restart_api(run, &finish::UNITS)
             .context("everything is restored, but the API does not come back: restart pveproxy")?;

@@ -30,11 +30,11 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (request, decided) = decide(step, &hosts, &nodes)?;
     spelling::refuse_lasting(&hosts, &decided)?;
     // The files that guests change are shown once.
-    let diffs = guests::take_in(cluster_name, &hosts, &decided)?;
+    let (diffs, warnings) = guests::assess(cluster_name, &hosts, &decided)?;
     step.outcome.diff.extend(diffs.into_iter().filter(|_| earlier.is_none()));
     let mut shown = Vec::new();
     if earlier.is_none() && first.variables.cluster.is_some() {
-        shown = preview::lines(cluster_name, &hosts, &decided);
+        shown = [preview::lines(cluster_name, &hosts, &decided), warnings].concat();
     }
     match earlier.filter(|earlier| earlier.phase == Phase::Form && decided.has_joins()) {
         Some(claimed) => shown = [membership::plan::lines(&decided), judge(step, claimed, &hosts)?].concat(),

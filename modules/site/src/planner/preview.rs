@@ -34,20 +34,22 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         lines.push(format!("  {name:name_width$}  {part:part_width$}  {}", links.join(", ")));
     }
     for host in hosts.iter().filter(|host| decided.joins.contains(&host.name)) {
-        let (name, luggage) = (&host.name, host.look.luggage.as_ref());
-        lines.extend(
-            luggage.map(|luggage| {
-                format!("{name} takes along: {}. Its guests keep running.", luggage.describe())
-            }),
-        );
-        let left = luggage
-            .map_or_else(|| host.look.settings.clone(), |luggage| luggage.left_of(&host.look.settings));
-        let lost = belongings::lost(&left, primary.map(|primary| &primary.look.settings));
+        let (name, import) = (&host.name, host.look.import.as_ref());
+        lines
+            .extend(import.map(|import| {
+                format!("{name} takes along: {}. Its guests keep running.", import.describe())
+            }));
+        let left = import
+            .map_or_else(|| host.look.settings.clone(), |import| import.left_behind(&host.look.settings));
+        let cluster = primary.map(|primary| &primary.look.settings);
+        let lost = belongings::lost(&left, cluster);
         lines.extend(
             lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {COPIES} on it.")),
         );
+        let consequences = belongings::consequences(&left, cluster, &host.look.references);
+        lines.extend(consequences.iter().map(|consequence| format!("{name}: {consequence}.")));
         if let Some(primary) = primary {
-            let of_cluster = luggage.map(|luggage| luggage.left_of(&primary.look.settings));
+            let of_cluster = import.map(|import| import.left_behind(&primary.look.settings));
             lines.extend(belongings::storage_advice(
                 name,
                 &left,

@@ -296,6 +296,36 @@ fn guests_come_along_only_where_every_node_has_reported_what_could_collide() {
 }
 
 #[test]
+fn the_preview_of_a_join_with_guests_has_its_consequences_and_no_secret() {
+    let plan = |password| {
+        let mut run = Run::fresh(2).with("pve_join_with_guests", json!(["pve2"]));
+        run.host("pve2").0["guests"] = json!([formats::facts::Guest { vmid: 200, kind: "qemu".to_owned() }]);
+        run.files = vec![
+            ["pve1", "/etc/pve/storage.cfg", "cifs: nas\n"],
+            ["pve1", "/etc/pve/priv/storage/nas.pw", password],
+            ["pve1", "/etc/pve/jobs.cfg", "vzdump: theirs\n\tall 1\n\tprune-backups keep-last=1\n"],
+            ["pve2", "/etc/pve/storage.cfg", "cifs: nas\n"],
+            ["pve2", "/etc/pve/priv/storage/nas.pw", "Hunter-2"],
+            ["pve2", "/etc/pve/.vmlist", r#"{"ids": {"200": {"node": "pve2", "type": "qemu"}}}"#],
+            ["pve2", "/etc/pve/nodes/pve2/qemu-server/200.conf", "scsi0: nas:a\n"],
+            ["pve2", "/etc/pve/nodes/pve2/qemu-server/200.conf.bak", "a"],
+            ["pve2", "/etc/pve/nodes/pve2/config", "acmedomain0: pve2.example.test\n"],
+            ["pve2", "/etc/pve/priv/acme/default", "{}"],
+        ];
+        let plan = run.plan_after("look");
+        assert!(!json!([run.results, plan]).to_string().contains("Hunter"));
+        plan["shown"].to_string()
+    };
+    let shown = plan("Hunter-2");
+    let lost =
+        "loses by joining: file /etc/pve/nodes/pve2/qemu-server/200.conf.bak, /etc/pve/priv/acme/default.";
+    for words in [lost, "certificate renewal will fail", "backup job theirs will cover its guests"] {
+        assert!(shown.contains(words), "{words} in {shown}");
+    }
+    assert!(plan("Hunter-3").contains("nas.pw differs"));
+}
+
+#[test]
 fn a_view_has_what_all_have_in_common_unless_it_has_its_own() {
     let mut run = Run::fresh(2);
     run.confirmed();

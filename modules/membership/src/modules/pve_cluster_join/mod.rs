@@ -15,10 +15,10 @@ use shell::operating::{Session, links_or_own};
 use shell::vocabulary::SIDE_EFFECTS;
 use tools::names;
 
-use crate::belongings::{self, COPIES, Settings};
+use crate::belongings::{self, COPIES, References, Settings};
 use crate::credential::seal;
 use crate::effects;
-use crate::guests::{Luggage, packed};
+use crate::guests::{GuestImport, Scope, staging};
 use crate::join::{self, How, Request, is_complete, stopped_proof};
 use plan::Plan;
 use spec::{Args, Method, State};
@@ -68,7 +68,7 @@ fn settle(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> 
         return Ok(session.outcome(true, text));
     }
     // Its join has failed when some of its guests were in the cluster already.
-    let has_guests_to_bring = session.facts.state == ClusterState::Member && packed::is_there(node);
+    let has_guests_to_bring = session.facts.state == ClusterState::Member && staging::is_pending(node);
     if has_guests_to_bring && !is_check {
         session.audit = args.audit;
         session.perform(Request {
@@ -113,18 +113,20 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         let observed = seen(&session);
         return Ok(with_proof(session.outcome(session.attached.is_some(), msg), &observed));
     }
-    let luggage = match plan == Plan::Join && with_guests {
-        true => luggage(&mut session, &args, &what).map_err(|failure| with_stopped(node, &name, failure))?,
-        false => Luggage::default(),
+    let import = match plan == Plan::Join && with_guests {
+        true => {
+            guest_import(&mut session, &args, &what).map_err(|failure| with_stopped(node, &name, failure))?
+        }
+        false => GuestImport::default(),
     };
     let (how, forecast) = match plan {
         Plan::Finish => (Some(How::Finish), entry::Forecast::default()),
         _ => entry::check(&mut session, is_check, args, &mut links, &what)
             .map_err(|failure| with_stopped(node, &name, failure))?,
     };
-    let own = match plan {
-        Plan::Finish => Settings::new(),
-        _ => luggage.left_of(&belongings::settings(node)?),
+    let (own, references) = match plan {
+        Plan::Finish => (Settings::new(), References::new()),
+        _ => (import.left_behind(&belongings::settings_with_digests(node)?), belongings::references(node)?),
     };
     let diffs = |outcome: Outcome| match outcome.diff(forecast.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
@@ -136,7 +138,10 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
             _ => {
                 let lost = belongings::lost(&own, None)
                     .map(|lost| format!(", and lose {lost}; a copy stays in {COPIES}"));
-                format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default())
+                let first =
+                    format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default());
+                let consequences = belongings::consequences(&own, None, &references).into_iter();
+                Vec::from_iter([first].into_iter().chain(consequences).chain(import.warnings)).join("; ")
             }
         };
         return Ok(diffs(session.outcome(true, msg)).with("cluster", cluster));
@@ -147,33 +152,33 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         links,
         nodes_before: forecast.nodes_before,
         wait_for_api,
-        with_guests: !luggage.guests.is_empty(),
+        with_guests: !import.guests.is_empty(),
         how,
     };
     let result = session.perform(request).map_err(|failure| with_stopped(node, &name, failure))?;
     let msg = match plan {
         Plan::Finish => format!("node {name:?}, a member of {cluster:?} already, was completed"),
         _ if with_guests => {
-            format!("node {name:?} joined cluster {cluster:?} with its {}", luggage.describe())
+            format!("node {name:?} joined cluster {cluster:?} with its {}", import.describe())
         }
         _ => format!("node {name:?} joined cluster {cluster:?}"),
     };
-    // It is a member, whether or not the cluster's settings can be read at this moment.
-    let lost = belongings::lost(&own, belongings::settings(node).ok().as_ref());
-    session
-        .warnings
-        .extend(lost.map(|lost| format!("{name} has lost by joining: {lost}. A copy is in {COPIES} on it")));
+    // The import of guests makes this report itself.
+    if import.guests.is_empty() {
+        session.warnings.extend(belongings::report(node, &name, &own, &references));
+    }
     Ok(with_proof(diffs(session.outcome(true, msg)), &result))
 }
 
-/// What comes along with the node's guests, unless something of the node itself prevents that.
-fn luggage(session: &mut Session<'_>, args: &Args, what: &str) -> Result<Luggage, Failure> {
+/// What is carried over with the node's guests, unless the node's own state prevents that.
+fn guest_import(session: &mut Session<'_>, args: &Args, what: &str) -> Result<GuestImport, Failure> {
     let name = session.facts.node.clone();
-    let mut luggage = session.look("list what the guests need", |node| Luggage::of(node, &name))?;
+    let mut import =
+        session.look("list what the guests need", |node| GuestImport::read(node, &name, Scope::Local))?;
     if !matches!(args.method.value, Method::Brokered) {
-        luggage.faults.push("guests come along by the method brokered only: use that".to_owned());
+        import.faults.push("guests come along by the method brokered only: use that".to_owned());
     }
-    if luggage.faults.is_empty() { Ok(luggage) } else { Err(session.refusal(what, &luggage.faults)) }
+    if import.faults.is_empty() { Ok(import) } else { Err(session.refusal(what, &import.faults)) }
 }
 
 fn with_stopped(node: &Node, name: &str, failure: Failure) -> Failure {

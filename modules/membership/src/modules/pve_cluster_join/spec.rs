@@ -94,12 +94,13 @@ pub struct Args {
     /// Votes of this node, for every O(method) but V(brokered). 1 when not given.
     #[option(range = VOTES)]
     pub votes: Option<u32>,
-    /// Whether the node's guests come along, and keep running: their configurations, snapshots and firewall rules, the
-    /// storages that they need, and the node's backup jobs. Without it a node with guests is refused. Needs
+    /// Whether the node's guests are carried over, and keep running: their configurations, snapshots, firewall rules and
+    /// SDN leases, the storages that they need, and the node's backup jobs. Without it a node with guests is refused. Needs
     /// O(method=brokered).
     ///
-    /// What collides with the cluster's, such as a guest's id, shows only once the node is in it: the join is then undone.
-    /// The role P(sddc.pve.cluster#role) finds that out before anything changes.
+    /// A guest ID that is in use is a conflict. So is a storage, mapping, CPU model, firewall object or VNet that the guests
+    /// need and that the cluster defines differently. This module sees conflicts only once the node is in the cluster, and
+    /// then rolls the join back. The role P(sddc.pve.cluster#role) finds them before anything changes.
     #[option(default = false)]
     pub with_guests: bool,
     /// Whether to wait until the API of this node serves its new certificate. Without, the restart is begun and the next

@@ -1,6 +1,7 @@
 //! Joining over a fake node: the four promises of a changing module for both methods, refusals, the way back, and
 //! that no secret is written down.
 
+mod conflicts;
 mod credentials;
 mod guests;
 mod handover;

@@ -23,7 +23,7 @@ fn assert_has_guest(fake: &Fake, context: &str) {
     for (path, text) in FILES {
         assert_eq!(fake.machine().read(path), text, "{context}");
     }
-    assert!(!packed::is_there(&fake.node()), "{context}");
+    assert!(!staging::is_pending(&fake.node()), "{context}");
 }
 
 #[test]
@@ -106,5 +106,8 @@ fn a_join_that_goes_on_warns_of_what_collides_by_now_and_not_of_its_own_guests()
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"200": {"node": "pve2", "type": "qemu"}}}"#);
     let result = call(&fake, json!({"cluster_name": "oracle", "state": "settled"}));
     let warnings = json!(result.get("warnings")).to_string();
-    assert!(warnings.contains("storage tank is another thing") && !warnings.contains("in use"), "{result:?}");
+    assert!(
+        warnings.contains("storage tank is defined differently") && !warnings.contains("in use"),
+        "{result:?}"
+    );
 }

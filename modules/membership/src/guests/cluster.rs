@@ -1,0 +1,179 @@
+//! The resources of a cluster that a joining node's guests could conflict with, and their state after an import. The plan and the join
+//! itself decide by the same function.
+
+use std::collections::BTreeMap;
+
+use formats::section_config::sections;
+use host::Node;
+use serde::{Deserialize, Serialize};
+
+use super::leases::{self, IPAM, MAC_CACHE};
+use super::properties::{self, Properties};
+use super::secrets::{self, Scope};
+use super::{CRON, GuestImport, JOBS, STORAGES, definitions, jobs, read, storages};
+
+/// Of a cluster, or of the node that will create it.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+pub struct ClusterResources {
+    /// The node of each guest.
+    pub(super) guests: BTreeMap<u32, String>,
+    /// HA resources, replication jobs and firewall files for IDs that no guest has. They would act on a new guest with that ID.
+    pub(super) orphans: BTreeMap<u32, Vec<String>>,
+    /// Permissions and pool memberships for such IDs.
+    pub(super) grants: BTreeMap<u32, Vec<String>>,
+    /// `storage.cfg`.
+    pub(super) storages: String,
+    /// The digests of the storages' secret files, by path.
+    pub(super) secrets: BTreeMap<String, String>,
+    /// `jobs.cfg`.
+    pub(super) jobs: String,
+    /// `vzdump.cron`.
+    pub(super) cron: String,
+    /// The state of SDN's built-in IPAM.
+    pub(super) ipam: String,
+    /// SDN's MAC address cache.
+    pub(super) mac_cache: String,
+    /// The objects that guests can refer to, by name.
+    pub(super) definitions: BTreeMap<String, Properties>,
+}
+
+/// The outcome of comparing an import with a cluster.
+#[derive(Debug, Default)]
+pub struct Assessment {
+    /// Reasons to refuse the join, each with its remedy.
+    pub conflicts: Vec<String>,
+    /// Consequences that don't prevent it.
+    pub warnings: Vec<String>,
+    /// Jobs that were added disabled because of a conflict.
+    pub(super) disabled_jobs: Vec<String>,
+}
+
+impl ClusterResources {
+    /// Reads this node's `/etc/pve`.
+    pub fn read(node: &Node, scope: Scope<'_>) -> anyhow::Result<Self> {
+        let mut guests = BTreeMap::new();
+        for (name, own) in observe::all_guests(node)? {
+            guests.extend(own.into_iter().map(|guest| (guest.vmid, name.clone())));
+        }
+        let definitions = definitions::read_all(node, scope)?.into_iter();
+        Ok(Self {
+            orphans: by_unused_id(guest_settings(node)?, &guests),
+            grants: by_unused_id(grants(&read(node, "/etc/pve/user.cfg")?), &guests),
+            guests,
+            storages: storages::for_scope(&read(node, STORAGES)?, scope),
+            secrets: secrets::digests(node, scope)?,
+            jobs: read(node, JOBS)?,
+            cron: read(node, CRON)?,
+            ipam: read(node, IPAM)?,
+            mac_cache: read(node, MAC_CACHE)?,
+            definitions: definitions.map(|(name, definition)| (name, definition.properties)).collect(),
+        })
+    }
+
+    /// Adds what a node carries over, except for what conflicts or is present already.
+    pub fn add(&mut self, import: &GuestImport) -> Assessment {
+        let name = &import.node;
+        let (mut conflicts, mut warnings) = (import.faults.clone(), Vec::from_iter(import.warnings.clone()));
+        for vmid in import.guests.keys() {
+            conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|other| {
+                format!("the id of its guest {vmid} is in use on {other}: restore a backup of one of the two under a free id")
+            }));
+            conflicts.extend(self.orphans.get(vmid).into_iter().flatten().map(|orphan| {
+                format!("the cluster still has {orphan} of a former guest, which would apply to its guest {vmid}: remove it there")
+            }));
+            let grants = self.grants.get(vmid).into_iter().flatten();
+            warnings
+                .extend(grants.map(|grant| format!("the cluster's {grant} will apply to its guest {vmid}")));
+        }
+        let mut conflicting = Vec::new();
+        for (id, storage) in &import.storages {
+            match storages::add(self, import, storage) {
+                Ok(more) => warnings.extend(more),
+                Err(conflict) => {
+                    conflicts.push(conflict);
+                    conflicting.push(id.as_str());
+                }
+            }
+        }
+        for (object, dependency) in &import.dependencies {
+            let mismatch = definitions::mismatch(object, dependency, self.definitions.get(object), name);
+            if dependency.is_advisory { warnings.extend(mismatch) } else { conflicts.extend(mismatch) }
+        }
+        for (object, vmid) in &import.names {
+            if !definitions::has_legacy_name(&self.definitions, object) {
+                conflicts.push(format!(
+                    "its guest {vmid} depends on {object}, which the cluster does not have: define it there, or change the guest"
+                ));
+            }
+        }
+        conflicts.extend(leases::add(self, import));
+        warnings.extend(jobs::pruning_warnings(self, import));
+        Assessment { conflicts, warnings, disabled_jobs: jobs::add(self, import, &conflicting) }
+    }
+
+    /// The files that differ in `after`, each with its path and both texts, for a diff. They contain no secret.
+    pub fn changes(&self, after: &Self) -> Vec<(&'static str, String, String)> {
+        let shown = |path: &str, text: &str| match path {
+            STORAGES => storages::redacted(text),
+            _ => text.to_owned(),
+        };
+        let changed = self.files().into_iter().zip(after.files()).filter(|(before, after)| before != after);
+        changed.map(|((path, before), (_, after))| (path, shown(path, before), shown(path, after))).collect()
+    }
+
+    /// The files that an import edits, with their paths.
+    pub(super) fn files(&self) -> [(&'static str, &str); 5] {
+        [
+            (STORAGES, &self.storages),
+            (IPAM, &self.ipam),
+            (MAC_CACHE, &self.mac_cache),
+            (JOBS, &self.jobs),
+            (CRON, &self.cron),
+        ]
+    }
+}
+
+/// Settings outside a guest's configuration that belong to a guest ID, each as that ID and a description.
+fn guest_settings(node: &Node) -> anyhow::Result<Vec<(String, String)>> {
+    let mut found = Vec::new();
+    for resource in formats::ha_config::parse(read(node, "/etc/pve/ha/resources.cfg")?.as_bytes()) {
+        found.push((resource.id.clone(), format!("the HA resource {}:{}", resource.kind, resource.id)));
+    }
+    for job in sections(&read(node, "/etc/pve/replication.cfg")?) {
+        let vmid = job.id.split('-').next().unwrap_or_default();
+        found.push((vmid.to_owned(), format!("the replication job {}", job.id)));
+    }
+    for file in node.pmxcfs().list("/etc/pve/firewall")? {
+        let description = format!("the file /etc/pve/firewall/{file}");
+        found.extend(file.strip_suffix(".fw").map(|vmid| (vmid.to_owned(), description)));
+    }
+    Ok(found)
+}
+
+/// The same for `user.cfg`.
+fn grants(users: &str) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for line in users.lines() {
+        let (ids, description) = match Vec::from_iter(line.split(':'))[..] {
+            ["acl", _, paths, who, ..] => (paths, format!("permission for {who}")),
+            ["pool", pool, _, ids, ..] => (ids, format!("pool {pool}")),
+            _ => continue,
+        };
+        let ids = properties::items(ids).map(|id| id.trim_start_matches("/vms/").to_owned());
+        found.extend(ids.map(|id| (id, description.clone())));
+    }
+    found
+}
+
+fn by_unused_id(
+    settings: Vec<(String, String)>,
+    guests: &BTreeMap<u32, String>,
+) -> BTreeMap<u32, Vec<String>> {
+    let mut found = BTreeMap::<u32, Vec<String>>::new();
+    for (id, description) in settings {
+        if let Some(vmid) = id.parse().ok().filter(|vmid| !guests.contains_key(vmid)) {
+            found.entry(vmid).or_default().push(description);
+        }
+    }
+    found
+}

@@ -1,0 +1,275 @@
+//! Cluster-wide objects that guests refer to by name: resource mappings, CPU models, firewall objects and SDN. They are not carried
+//! over, so the cluster must define each in the same way as the joining node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use formats::section_config::sections;
+use host::Node;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tools::pve_firewall;
+
+use super::properties::{self, Difference, Properties};
+use super::secrets::Scope;
+use super::{firewall, read};
+
+/// The key in a guest's configuration, the kind of mapping, and its file.
+const MAPPINGS: [(&str, &str, &str); 3] = [
+    ("hostpci", "the PCI mapping", "/etc/pve/mapping/pci.cfg"),
+    ("usb", "the USB mapping", "/etc/pve/mapping/usb.cfg"),
+    ("virtiofs", "the directory mapping", "/etc/pve/mapping/directory.cfg"),
+];
+/// The file of each kind of SDN object, its name in messages, and the properties by which others refer to it. A subnet is part of
+/// its VNet.
+const SDN: [(&str, &str, &[&str]); 7] = [
+    ("vnets", "the VNet", &[]),
+    ("subnets", "the VNet", &[]),
+    ("zones", "the SDN zone", &["zone"]),
+    ("controllers", "the SDN controller", &["controller"]),
+    ("fabrics", "the SDN fabric", &["fabric"]),
+    ("ipams", "the IPAM", &["ipam"]),
+    ("dns", "the DNS plugin", &["dns", "reversedns"]),
+];
+/// Suffix of the properties that come from SDN's running configuration.
+const APPLIED: &str = " (applied)";
+/// Properties that only describe an object.
+const DESCRIPTIONS: [&str; 4] = ["alias", "comment", "description", "digest"];
+/// Properties with their defaults.
+const DEFAULTS: [(&str, &str); 13] = [
+    ("advertise-subnets", "0"),
+    ("bridge-disable-mac-learning", "0"),
+    ("disable-arp-nd-suppression", "0"),
+    ("exitnodes-local-routing", "0"),
+    ("hidden", "0"),
+    ("isolate-ports", "0"),
+    ("live-migration-capable", "0"),
+    ("mdev", "0"),
+    ("reported-model", "kvm64"),
+    ("snat", "0"),
+    ("vlan-protocol", "802.1q"),
+    ("vlanaware", "0"),
+    ("vxlan-port", "4789"),
+];
+
+/// Objects by their name in messages, as in `the VNet lan`.
+pub(super) type Definitions = BTreeMap<String, Definition>;
+
+#[derive(Default)]
+pub(super) struct Definition {
+    pub properties: Properties,
+    /// The names of the objects that it refers to.
+    pub references: BTreeSet<String>,
+}
+
+/// An object that a guest refers to, directly or through another one.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub(super) struct Dependency {
+    /// Who refers to it, as in `its guest 100`.
+    pub user: String,
+    /// Its definition on the joining node. A name without one, such as that of a plain bridge, must be undefined in the cluster too.
+    pub definition: Option<Properties>,
+    /// Whether a difference is only reported.
+    pub is_advisory: bool,
+}
+
+/// All objects of this node, or of its cluster.
+pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definitions> {
+    let mut all = firewall::definitions(&read(node, pve_firewall::PATH)?);
+    for (_, kind, path) in MAPPINGS {
+        add_mappings(&mut all, kind, &read(node, path)?);
+    }
+    for model in sections(&read(node, "/etc/pve/virtual-guest/cpu-models.conf")?) {
+        let definition = all.entry(format!("the CPU model custom-{}", model.id)).or_default();
+        definition.properties = canonical(properties::of_section(model.text), scope);
+    }
+    add_sdn(&mut all, node, scope)?;
+    Ok(all)
+}
+
+/// The names that one section of a guest's configuration refers to.
+pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>) -> BTreeSet<String> {
+    let name = |(key, value): (&str, &str)| {
+        let option = |name: &str| properties::option(value, name);
+        let bare = value.split(',').find(|part| !part.contains('='));
+        let key = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        let mapping = || Some(MAPPINGS.iter().find(|(of, ..)| *of == key)?.1);
+        let (kind, id) = match key {
+            "net" => ("the VNet", option("bridge")?),
+            "cpu" => ("the CPU model", option("cputype").or(bare).filter(|id| id.starts_with("custom-"))?),
+            "virtiofs" => (mapping()?, option("dirid").or(bare)?),
+            _ => (mapping()?, option("mapping")?),
+        };
+        Some(format!("{kind} {id}"))
+    };
+    settings.filter_map(name).collect()
+}
+
+/// Why the cluster's object of this name does not serve the guest of node `node` as its own did.
+pub(super) fn mismatch(
+    name: &str,
+    dependency: &Dependency,
+    cluster: Option<&Properties>,
+    node: &str,
+) -> Option<String> {
+    let problem = match (&dependency.definition, cluster) {
+        (None, None) => return None,
+        (Some(_), None) => "which the cluster does not have: define it there as on this node".to_owned(),
+        (None, Some(_)) => "which only the cluster defines: remove or rename it there".to_owned(),
+        (Some(own), Some(cluster)) => difference(name, own, cluster, node)?,
+    };
+    Some(format!("{} depends on {name}, {problem}, or change the guest", dependency.user))
+}
+
+/// Whether the cluster has an object under the name that 1.1.0 stored for it.
+pub(super) fn has_legacy_name(cluster: &BTreeMap<String, Properties>, name: &str) -> bool {
+    if let Some(id) = name.strip_prefix("the mapping ") {
+        return MAPPINGS.iter().any(|(_, kind, _)| cluster.contains_key(&format!("{kind} {id}")));
+    }
+    if let Some(state) = name.strip_prefix("the datacenter's firewall switched ") {
+        let enable = cluster.get(firewall::DATACENTER).and_then(|options| options.get("enable"));
+        return enable.is_some_and(|enable| enable == properties::boolean(state));
+    }
+    cluster.contains_key(name)
+}
+
+fn difference(name: &str, own: &Properties, cluster: &Properties, node: &str) -> Option<String> {
+    let own_entry = format!("map {node}");
+    if let (Some(entries), None) = (own.get(&own_entry), cluster.get(&own_entry))
+        && let Some((.., path)) = MAPPINGS.iter().find(|(_, kind, _)| name.starts_with(kind))
+    {
+        let lines = Vec::from_iter(entries.lines().map(|entry| format!("\"map {entry}\""))).join(" and ");
+        return Some(format!(
+            "which has no entry for {node} in the cluster: add {lines}, indented, below its name in {path} there"
+        ));
+    }
+    let is_node_list = |key: &str| key.trim_end_matches(APPLIED) == "nodes";
+    let mut differences = properties::differences(own, cluster);
+    differences
+        .retain(|one| !is_node_list(one.key) && (!one.key.starts_with("map ") || one.key == own_entry));
+    if !differences.is_empty() {
+        let describe =
+            |one: &Difference<'_>| if is_secret(one.key) { one.describe_key() } else { one.describe() };
+        let summary =
+            properties::summary(&Vec::from_iter(differences.iter().map(describe))).replace('\n', " ");
+        let is_applied = differences.iter().any(|one| one.key.ends_with(APPLIED));
+        let apply = if is_applied { " and apply the SDN configuration" } else { "" };
+        return Some(format!(
+            "which is defined differently in the cluster ({summary}): make the two equal{apply}"
+        ));
+    }
+    // A guest does not start in a zone that excludes its node (PVE/Network/SDN/Zones.pm, `tap_plug`).
+    let mut lists = cluster.iter().filter(|(key, _)| is_node_list(key));
+    lists.any(|(_, nodes)| !properties::items(nodes).any(|one| one == node)).then(|| {
+        format!(
+            "which the cluster restricts to other nodes: add {node} to its nodes in /etc/pve/sdn/zones.cfg there and apply the \
+             SDN configuration"
+        )
+    })
+}
+
+/// The heading of a mapping is its bare name. Each node's entries become the property `map NODE`.
+fn add_mappings(all: &mut Definitions, kind: &str, file: &str) {
+    let mut name = String::new();
+    for line in file.lines() {
+        if line.starts_with(|letter: char| letter.is_alphanumeric() || letter == '_') {
+            name = format!("{kind} {}", line.trim());
+            all.entry(name.clone()).or_default();
+        }
+        let (Some((key, value)), Some(mapping)) = (properties::entry(line), all.get_mut(&name)) else {
+            continue;
+        };
+        if key == "map" {
+            let parts =
+                value.split(',').filter(|part| part.contains('=') && !part.starts_with("description="));
+            let key = format!("map {}", properties::option(value, "node").unwrap_or_default());
+            properties::append(
+                &mut mapping.properties,
+                &key,
+                &Vec::from_iter(BTreeSet::from_iter(parts)).join(","),
+            );
+        } else if is_compared(key, value) {
+            properties::append(&mut mapping.properties, key, value);
+        }
+    }
+}
+
+/// Guests use the running configuration, and the pending one after the next apply. So both are compared.
+fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Result<()> {
+    let running: Value =
+        serde_json::from_str(&read(node, "/etc/pve/sdn/.running-config")?).unwrap_or_default();
+    let own_name = tools::names::own_name(node)?;
+    for (file, kind, _) in SDN {
+        let text = read(node, &format!("/etc/pve/sdn/{file}.cfg"))?;
+        let pending = sections(&text).map(|section| {
+            let mut settings = properties::of_section(section.text);
+            settings.insert("type".to_owned(), section.kind.to_owned());
+            (section.id, settings, "")
+        });
+        let applied = running[file]["ids"].as_object().into_iter().flatten().map(|(id, settings)| {
+            let settings = settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+            (id.as_str(), settings.map(|(key, value)| (key.clone(), text_of(key, value))).collect(), APPLIED)
+        });
+        for (id, settings, suffix) in pending.chain(applied) {
+            let (id, prefix) = match settings.get("vnet").filter(|_| file == "subnets") {
+                Some(vnet) => (vnet.clone(), format!("subnet {id} ")),
+                None => (id.to_owned(), String::new()),
+            };
+            let definition = all.entry(format!("{kind} {id}")).or_default();
+            for (key, value) in canonical(settings, scope) {
+                if let Some((_, kind, _)) = SDN.iter().find(|(.., keys)| keys.contains(&key.as_str())) {
+                    definition.references.insert(format!("{kind} {value}"));
+                    definition
+                        .references
+                        .extend((key == "fabric").then(|| format!("{kind} {value}_{own_name}")));
+                }
+                definition.properties.insert(format!("{prefix}{key}{suffix}"), value);
+            }
+        }
+    }
+    for file in node.pmxcfs().list("/etc/pve/sdn/firewall")? {
+        let vnet = file.strip_suffix(".fw").and_then(|id| all.get_mut(&format!("the VNet {id}")));
+        let Some(vnet) = vnet else { continue };
+        let rules = read(node, &format!("/etc/pve/sdn/firewall/{file}"))?;
+        let settings = firewall::properties(&rules).into_iter();
+        vnet.properties.extend(settings.map(|(key, value)| (format!("firewall {key}"), value)));
+        vnet.references.extend(firewall::references(&rules));
+        vnet.references.extend(firewall::is_enabled(&rules).then(|| firewall::DATACENTER.to_owned()));
+    }
+    Ok(())
+}
+
+/// A value of the running configuration as text. Lists of nodes are objects there.
+fn text_of(key: &str, value: &Value) -> String {
+    let parts: Vec<String> = match value {
+        Value::String(text) => return text.clone(),
+        Value::Array(items) => items.iter().map(|item| text_of(key, item)).collect(),
+        Value::Object(nodes) if key.ends_with("nodes") => nodes.keys().cloned().collect(),
+        Value::Object(parts) => {
+            parts.iter().map(|(key, part)| format!("{key}={}", text_of(key, part))).collect()
+        }
+        other => return other.to_string(),
+    };
+    parts.join(",")
+}
+
+/// Without descriptions and defaults, with sorted lists, and with digests in place of secrets.
+fn canonical(mut settings: Properties, scope: Scope<'_>) -> Properties {
+    settings.retain(|key, value| is_compared(key, value));
+    for (key, value) in &mut settings {
+        *value = match is_secret(key) {
+            true => scope.digest(value.as_bytes()),
+            false => Vec::from_iter(value.lines().map(properties::sorted)).join("\n"),
+        };
+    }
+    settings
+}
+
+fn is_compared(key: &str, value: &str) -> bool {
+    !DESCRIPTIONS.contains(&key) && !DEFAULTS.contains(&(key, properties::boolean(value)))
+}
+
+/// IPAM and DNS plugins store their API credentials among their properties.
+fn is_secret(key: &str) -> bool {
+    ["key", "token", "pass", "secret"].iter().any(|word| key.contains(word))
+}

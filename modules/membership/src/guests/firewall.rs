@@ -1,0 +1,146 @@
+//! Security groups, IP sets and aliases of firewall files, and the references to them (PVE/Firewall.pm). Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tools::pve_firewall;
+
+use super::definitions::{Definition, Definitions};
+use super::properties::Properties;
+
+/// Whether the datacenter's firewall is enabled. A guest's rules apply only if it is.
+pub(super) const DATACENTER: &str = "the datacenter firewall";
+/// Objects that apply to every guest with a firewall, without a reference in its rules.
+pub(super) const IMPLICIT: [&str; 2] = ["the IP set blacklist", FORWARDING];
+const FORWARDING: &str = "the datacenter's filtering of forwarded traffic";
+/// SDN generates IP sets with these suffixes for each VNet.
+const VNET_SETS: [&str; 4] = ["-all", "-no-gateway", "-gateway", "-dhcp"];
+
+/// The objects that `cluster.fw` defines.
+pub(super) fn definitions(file: &str) -> Definitions {
+    let mut all = objects(file);
+    let enable = if is_enabled(file) { "1" } else { "0" };
+    all.entry(DATACENTER.to_owned()).or_default().properties.insert("enable".to_owned(), enable.to_owned());
+    let forwarding = &mut all.entry(FORWARDING.to_owned()).or_default().properties;
+    for (key, default) in [("ebtables", "1"), ("policy_forward", "accept")] {
+        forwarding.insert(key.to_owned(), pve_firewall::option(file, key).unwrap_or(default).to_lowercase());
+    }
+    forwarding.extend(numbered(rules(file).into_iter().filter(|rule| rule.starts_with("forward "))));
+    all
+}
+
+/// The datacenter's objects that the file of a guest, a host or a VNet refers to.
+pub(crate) fn references(file: &str) -> BTreeSet<String> {
+    let own = objects(file);
+    let mut names = BTreeSet::new();
+    for (heading, lines) in parts(file) {
+        for line in &lines {
+            names.extend(references_in(&heading, line.trim_start_matches('|'), &own));
+        }
+    }
+    names
+}
+
+/// The options and rules of a VNet's file.
+pub(super) fn properties(file: &str) -> Properties {
+    let options = ["enable", "policy_forward"].into_iter();
+    let options =
+        options.filter_map(|key| Some((key.to_owned(), pve_firewall::option(file, key)?.to_lowercase())));
+    options.chain(numbered(rules(file))).collect()
+}
+
+pub(super) fn is_enabled(file: &str) -> bool {
+    pve_firewall::option(file, "enable").is_some_and(|value| value != "0")
+}
+
+/// The lines below each heading, in lower case and without comments.
+fn parts(file: &str) -> BTreeMap<String, Vec<String>> {
+    let (mut parts, mut heading) = (BTreeMap::<String, Vec<String>>::new(), String::new());
+    for line in file.lines() {
+        let words = line.split('#').next().unwrap_or_default().split_whitespace();
+        let line = Vec::from_iter(words).join(" ").to_lowercase();
+        if line.starts_with('[') {
+            line.trim_matches(['[', ']', ' ']).clone_into(&mut heading);
+            parts.entry(heading.clone()).or_default();
+        } else if !line.is_empty() {
+            parts.entry(heading.clone()).or_default().push(line);
+        }
+    }
+    parts
+}
+
+fn objects(file: &str) -> Definitions {
+    let mut all = Definitions::new();
+    for (heading, lines) in parts(file) {
+        let enabled = || lines.iter().filter(|line| !line.starts_with('|'));
+        let (name, properties) = match heading.split_once(' ') {
+            Some(("group", id)) => {
+                (format!("the security group {id}"), numbered(enabled().map(|rule| canonical(rule))))
+            }
+            Some(("ipset", id)) => {
+                let entry =
+                    |line: &String| (format!("entry {}", line.replace("dc/", "")), "listed".to_owned());
+                (format!("the IP set {id}"), lines.iter().map(entry).collect())
+            }
+            _ if heading == "aliases" => {
+                for (id, address) in lines.iter().filter_map(|line| line.split_once(' ')) {
+                    let properties = Properties::from([("address".to_owned(), address.to_owned())]);
+                    all.insert(format!("the alias {id}"), Definition { properties, ..Definition::default() });
+                }
+                continue;
+            }
+            _ => continue,
+        };
+        let references =
+            enabled().flat_map(|line| references_in(&heading, line, &Definitions::new())).collect();
+        all.insert(name, Definition { properties, references });
+    }
+    all
+}
+
+fn rules(file: &str) -> Vec<String> {
+    let all = parts(file).remove("rules").unwrap_or_default();
+    all.iter().filter(|rule| !rule.starts_with('|')).map(|rule| canonical(rule)).collect()
+}
+
+fn numbered(rules: impl IntoIterator<Item = String>) -> Properties {
+    rules.into_iter().enumerate().map(|(index, rule)| (format!("rule {}", index + 1), rule)).collect()
+}
+
+/// A rule with its options sorted, in one spelling, and without the default log level.
+fn canonical(rule: &str) -> String {
+    let rule =
+        rule.replace(" --", " -").replace(" -proto ", " -p ").replace(" -log nolog", "").replace("dc/", "");
+    let mut parts = Vec::from_iter(rule.split(" -"));
+    parts[1..].sort_unstable();
+    parts.join(" -")
+}
+
+/// A name without a scope means the file's own object if it has one.
+fn references_in(heading: &str, line: &str, own: &Definitions) -> Vec<String> {
+    let words = Vec::from_iter(line.split_whitespace());
+    let (mut names, mut addresses) = (Vec::new(), Vec::new());
+    if heading.starts_with("ipset ") {
+        addresses.push(line.trim_start_matches(['!', ' ']));
+    } else if heading == "rules" || heading.starts_with("group ") {
+        if let ["group", id, ..] = words[..] {
+            names.push(format!("the security group {id}"));
+        }
+        let options =
+            words.windows(2).filter(|pair| ["source", "dest"].contains(&pair[0].trim_start_matches('-')));
+        addresses.extend(options.flat_map(|pair| pair[1].split(',')));
+    }
+    for address in addresses {
+        let (kind, scoped) =
+            address.strip_prefix('+').map_or(("the alias", address), |set| ("the IP set", set));
+        let (scope, id) = scoped.split_once('/').unwrap_or(("", scoped));
+        let name = format!("{kind} {id}");
+        let is_name = id.starts_with(char::is_alphabetic) && !id.contains([':', '.']);
+        if !is_name || scope == "guest" || scope.is_empty() && own.contains_key(&name) {
+            continue;
+        }
+        let vnet = VNET_SETS.iter().find_map(|suffix| id.strip_suffix(suffix));
+        names.extend(vnet.filter(|_| scope != "dc" && scoped != address).map(|id| format!("the VNet {id}")));
+        names.extend((scope != "sdn").then_some(name));
+    }
+    names
+}

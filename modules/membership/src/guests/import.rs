@@ -1,0 +1,286 @@
+//! The list of everything that a standalone node takes into a cluster for its guests, and of what they expect there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use formats::guest_config::{self, Volume};
+use formats::section_config::sections;
+use host::Node;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tools::guests::Kind;
+
+use super::definitions::{self, Definitions, Dependency};
+use super::leases::{self, Lease};
+use super::properties::{self, Properties};
+use super::secrets::{self, Scope};
+use super::{STORAGES, firewall, jobs, obstacles, read, storages};
+use crate::belongings::{self, Settings};
+
+/// What is carried over. It names files and does not contain them.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub struct GuestImport {
+    /// The joining node.
+    pub node: String,
+    /// The files of each guest: its firewall rules, then its configuration, which includes its snapshots.
+    pub guests: BTreeMap<u32, Vec<String>>,
+    /// The storages that guests and jobs need, by ID.
+    pub(super) storages: BTreeMap<String, RequiredStorage>,
+    /// The digests of these storages' secret files, by path.
+    pub(super) secrets: BTreeMap<String, String>,
+    /// Sections for the cluster's `jobs.cfg`, by ID.
+    pub(super) jobs: BTreeMap<String, String>,
+    /// Lines for the cluster's `vzdump.cron`.
+    pub(super) cron: Vec<String>,
+    /// Their positions in the node's own file.
+    pub(super) cron_line_numbers: Vec<usize>,
+    pub(super) vzdump_defaults: Properties,
+    /// The cluster-wide objects that guests refer to, by name.
+    pub(super) dependencies: BTreeMap<String, Dependency>,
+    /// What 1.1.0 stored instead: only the names, each with a guest.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) names: BTreeMap<String, u32>,
+    pub(super) leases: Vec<Lease>,
+    /// The guests' entries in SDN's MAC address cache.
+    pub(super) cached_macs: BTreeMap<String, Value>,
+    /// Why the node can't take its guests into any cluster.
+    pub faults: Vec<String>,
+    /// Consequences of a join into any cluster.
+    pub warnings: BTreeSet<String>,
+}
+
+/// A storage that a guest or a job uses.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub(super) struct RequiredStorage {
+    /// Its section of `storage.cfg`.
+    pub section: String,
+    /// The content types that are used, such as `images`.
+    pub contents: BTreeSet<String>,
+    /// The paths of its passwords and keys.
+    pub secrets: Vec<String>,
+}
+
+/// The state of one read of a node.
+struct Reader {
+    import: GuestImport,
+    storage_list: String,
+    secrets: BTreeMap<String, String>,
+    definitions: Definitions,
+    macs: BTreeSet<String>,
+}
+
+impl GuestImport {
+    /// Reads a node that is in no cluster.
+    pub fn read(node: &Node, name: &str, scope: Scope<'_>) -> anyhow::Result<Self> {
+        let tasks = obstacles::tasks(node)?;
+        let defaults =
+            String::from_utf8_lossy(&node.read_bytes(jobs::DEFAULTS)?.unwrap_or_default()).into_owned();
+        let mut reader = Reader {
+            import: Self {
+                node: name.to_owned(),
+                faults: obstacles::of_node(node, name, &tasks)?,
+                vzdump_defaults: jobs::defaults(&defaults),
+                ..Self::default()
+            },
+            storage_list: storages::for_scope(&read(node, STORAGES)?, scope),
+            secrets: secrets::digests(node, scope)?,
+            definitions: definitions::read_all(node, scope)?,
+            macs: BTreeSet::new(),
+        };
+        for guest in observe::all_guests(node)?.remove(name).unwrap_or_default() {
+            reader.add_guest(node, guest.vmid, Kind::of(&guest.kind), &tasks)?;
+        }
+        reader.add_jobs(node, &defaults)?;
+        leases::collect(node, &mut reader.import, &reader.macs)?;
+        Ok(reader.import)
+    }
+
+    /// A summary for messages.
+    pub fn describe(&self) -> String {
+        let cron = self.cron.first().map(|_| "vzdump.cron".to_owned());
+        let lists = [
+            ("guests", Vec::from_iter(self.guests.keys().map(u32::to_string))),
+            ("storages", self.storages.keys().cloned().collect()),
+            ("backup jobs", self.jobs.keys().cloned().chain(cron).collect()),
+            ("SDN leases", self.leases.iter().map(|lease| lease.address.clone()).collect()),
+        ];
+        let lists = lists.iter().filter(|(_, names)| !names.is_empty());
+        Vec::from_iter(lists.map(|(kind, names)| format!("{kind} {}", names.join(", ")))).join("; ")
+    }
+
+    /// The paths of all files that are carried over unchanged.
+    pub(super) fn files(&self) -> impl Iterator<Item = &String> {
+        self.guests.values().flatten().chain(self.storages.values().flat_map(|storage| &storage.secrets))
+    }
+
+    /// The settings that are not carried over.
+    pub fn left_behind(&self, settings: &Settings) -> Settings {
+        let mut carried = BTreeSet::from_iter(self.files().map(|path| format!("file {path}")));
+        carried.extend(self.storages.keys().map(|id| format!("storage {id}")));
+        carried.extend(self.jobs.keys().map(|id| format!("job {id}")));
+        carried.extend(self.cron_line_numbers.iter().copied().map(belongings::cron_job));
+        let mut left = settings.clone();
+        left.retain(|name, _| !carried.contains(name));
+        left
+    }
+}
+
+impl Reader {
+    fn add_guest(
+        &mut self,
+        node: &Node,
+        vmid: u32,
+        kind: Kind,
+        tasks: &[obstacles::Task],
+    ) -> anyhow::Result<()> {
+        let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", self.import.node, kind.directory());
+        let (text, user) = (read(node, &path)?, format!("its guest {vmid}"));
+        let lock = guest_config::parse(&text).lock;
+        self.import.faults.extend(lock.and_then(|lock| obstacles::of_lock(vmid, kind, &lock, tasks)));
+        for (heading, section) in config_sections(&text) {
+            let names = definitions::references(settings(section));
+            match heading {
+                "" | "PENDING" => self.depend_on(names, &user, false),
+                special if special.starts_with("special:") => continue,
+                // It matters only after a rollback, and can't be edited.
+                snapshot => self.depend_on(names, &format!("the snapshot {snapshot} of {user}"), true),
+            }
+            self.add_volumes(kind, section);
+            self.add_paths(section, &user);
+        }
+        let firewall = format!("/etc/pve/firewall/{vmid}.fw");
+        let rules = read(node, &firewall)?;
+        self.depend_on(firewall::references(&rules), &user, false);
+        if firewall::is_enabled(&rules) {
+            self.depend_on([firewall::DATACENTER.to_owned()], &user, false);
+            self.depend_on(firewall::IMPLICIT.map(str::to_owned), &user, true);
+        }
+        let firewall = node.pmxcfs().exists(&firewall)?.then_some(firewall);
+        self.import.guests.insert(vmid, firewall.into_iter().chain([path]).collect());
+        Ok(())
+    }
+
+    /// The storages and MAC addresses of one section of a guest's configuration.
+    fn add_volumes(&mut self, kind: Kind, section: &str) {
+        let config = guest_config::parse(section);
+        let disks = if kind == Kind::Lxc { "rootdir" } else { "images" };
+        for Volume { storage, is_image, .. } in config.volumes.iter().chain(&config.others) {
+            self.require(storage, Some(if *is_image { "iso" } else { disks }));
+        }
+        let storage_of = |volume: &'_ str| volume.split(':').next().unwrap_or_default().to_owned();
+        for file in config.snippets.iter().chain(&config.hook_script) {
+            self.require(&storage_of(file), Some("snippets"));
+        }
+        for (_, value) in settings(section).filter(|(key, _)| ["vmstate", "vmstatestorage"].contains(key)) {
+            self.require(&storage_of(value), Some("images"));
+        }
+        self.macs.extend(config.addresses);
+    }
+
+    fn add_jobs(&mut self, node: &Node, defaults_file: &str) -> anyhow::Result<()> {
+        let (mut all, defaults) =
+            (jobs::collect(node, &mut self.import)?, self.import.vzdump_defaults.clone());
+        if !all.is_empty() && !read(node, "/etc/pve/notifications.cfg")?.trim().is_empty() {
+            self.import.warnings.insert(
+                "its backup jobs will notify through the cluster's targets and matchers, not its own: check them under \
+                 Datacenter, Notifications"
+                    .to_owned(),
+            );
+        }
+        // Manual backups use the defaults too.
+        all.extend(defaults.contains_key("storage").then(|| defaults.clone()));
+        for job in all {
+            for (id, content) in jobs::storages_of(&job, &defaults) {
+                self.require(&id, Some(content));
+            }
+            job.values().for_each(|value| self.add_paths(value, "one of its backup jobs"));
+        }
+        self.add_paths(defaults_file, jobs::DEFAULTS);
+        Ok(())
+    }
+
+    /// Paths in a configuration, as of a bind mount: they may lie on a storage that Proxmox VE mounts, or in `/etc/pve`.
+    fn add_paths(&mut self, text: &str, user: &str) {
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=', ':', '"', '\'']));
+        for path in words.filter(|word| word.starts_with('/')).map(std::path::Path::new) {
+            if path.starts_with("/etc/pve") {
+                let path = path.display();
+                self.import.warnings.insert(format!(
+                    "{user} refers to {path}, which the join replaces with the cluster's: copy what it needs there afterwards"
+                ));
+            }
+            let ids = sections(&self.storage_list).map(|storage| storage.id.to_owned());
+            let is_below = |id: &String| {
+                let mounts = formats::storages::mounts(&self.storage_list, std::slice::from_ref(id));
+                mounts.iter().any(|mount| path.starts_with(mount))
+            };
+            for id in Vec::from_iter(ids.filter(is_below)) {
+                self.require(&id, None);
+            }
+        }
+    }
+
+    /// Adds a storage, and those that it lies on.
+    fn require(&mut self, id: &str, content: Option<&str>) {
+        if !self.import.storages.contains_key(id) {
+            // A guest may still refer to an image on a storage that has been removed.
+            let Some(section) = storages::section(&self.storage_list, id) else { return };
+            let mut secrets = self.secrets.clone();
+            secrets.retain(|path, _| secrets::belongs_to(path, section));
+            let storage = RequiredStorage {
+                section: section.text.to_owned(),
+                contents: BTreeSet::new(),
+                secrets: secrets.keys().cloned().collect(),
+            };
+            let settings = properties::of_section(section.text);
+            self.import.storages.insert(id.to_owned(), storage);
+            self.import.secrets.extend(secrets);
+            if let Some((base, _)) = settings.get("base").and_then(|volume| volume.split_once(':')) {
+                self.require(base, None);
+            }
+            self.add_paths(settings.get("path").map_or("", String::as_str), &format!("its storage {id}"));
+        }
+        if let Some(storage) = self.import.storages.get_mut(id) {
+            storage.contents.extend(content.map(str::to_owned));
+        }
+    }
+
+    /// Adds objects, and those that they refer to.
+    fn depend_on(&mut self, names: impl IntoIterator<Item = String>, user: &str, is_advisory: bool) {
+        let mut open = Vec::from_iter(names);
+        while let Some(name) = open.pop() {
+            if self.import.dependencies.get(&name).is_some_and(|known| is_advisory || !known.is_advisory) {
+                continue;
+            }
+            let found = self.definitions.get(&name);
+            open.extend(found.into_iter().flat_map(|definition| definition.references.clone()));
+            let definition = found.map(|definition| definition.properties.clone());
+            // The path of a directory mapping.
+            let entry = definition.as_ref().and_then(|of| of.get(&format!("map {}", self.import.node)));
+            self.add_paths(entry.map_or("", String::as_str), &name);
+            self.import
+                .dependencies
+                .insert(name, Dependency { user: user.to_owned(), definition, is_advisory });
+        }
+    }
+}
+
+/// Each section of a guest's configuration with its heading: the current settings without one, pending changes, and snapshots.
+fn config_sections(text: &str) -> Vec<(&str, &str)> {
+    let (mut found, mut heading, mut start, mut end) = (Vec::new(), "", 0, 0);
+    for line in text.split_inclusive('\n') {
+        if line.starts_with('[') {
+            found.push((heading, &text[start..end]));
+            (heading, start) = (line.trim().trim_matches(['[', ']']), end + line.len());
+        }
+        end += line.len();
+    }
+    found.push((heading, &text[start..]));
+    found
+}
+
+fn settings(section: &str) -> impl Iterator<Item = (&str, &str)> {
+    section.lines().filter_map(|line| line.split_once(':')).map(|(key, value)| (key.trim(), value.trim()))
+}

@@ -1,0 +1,197 @@
+//! Backup jobs in `jobs.cfg` and `vzdump.cron`: those of the joining node keep covering exactly the same guests in the cluster.
+
+use std::collections::BTreeSet;
+
+use formats::section_config::{find, put, sections, with_value};
+use formats::user_config::UserConfig;
+use host::Node;
+
+use super::properties::{self, Properties};
+use super::{CRON, ClusterResources, GuestImport, JOBS, read, storages};
+
+/// The node's defaults for all jobs. It is not in `/etc/pve`, and stays.
+pub(super) const DEFAULTS: &str = "/etc/vzdump.conf";
+const KEEP_ALL: &str = "keep-all=1";
+
+/// The defaults that decide where backups go and how long they stay (PVE/VZDump.pm, `read_vzdump_defaults`).
+pub(super) fn defaults(text: &str) -> Properties {
+    let keys = ["storage", "dumpdir", "fleecing", "prune-backups", "maxfiles", "remove"];
+    let all = text.lines().filter_map(|line| line.split_once(':'));
+    let relevant = all.filter(|(key, _)| keys.contains(&key.trim()));
+    relevant.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
+}
+
+/// The retention of the first of job, storage and defaults that sets one, in a canonical form.
+pub(super) fn retention(sources: &[&Properties]) -> String {
+    let of = |source: &&Properties| {
+        let legacy = || source.get("maxfiles").map(|count| format!("keep-last={count}"));
+        source.get("prune-backups").cloned().or_else(legacy)
+    };
+    let sorted = properties::sorted(&sources.iter().find_map(of).unwrap_or_default());
+    let rules = sorted.split(',').filter(|rule| !rule.ends_with("=0") && !rule.starts_with("keep-all"));
+    Some(Vec::from_iter(rules).join(",")).filter(|rules| !rules.is_empty()).unwrap_or(KEEP_ALL.to_owned())
+}
+
+/// The storages that a job uses, each with the content type.
+pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(String, &'static str)> {
+    let fleecing = job.get("fleecing").or(defaults.get("fleecing"));
+    let fleecing = fleecing.and_then(|value| properties::option(value, "storage"));
+    let all = [(target(job, defaults), "backup"), (fleecing, "images")];
+    all.into_iter().filter_map(|(id, content)| Some((id?.to_owned(), content))).collect()
+}
+
+/// Puts the node's jobs into the import, and returns their properties. A job that covers none of its guests is left behind.
+pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<Vec<Properties>> {
+    let pools = UserConfig::parse(&read(node, "/etc/pve/user.cfg")?).pools;
+    let own = BTreeSet::from_iter(import.guests.keys().map(u32::to_string));
+    // Pools are left behind. An ID that is unused here may be that of another guest in the cluster.
+    let selection = |job: &Properties| {
+        let ids = match job.get("pool") {
+            _ if is_for_all(job) => return None,
+            Some(pool) => Vec::from_iter(pools.get(pool).into_iter().flatten().map(String::as_str)),
+            None => properties::items(job.get("vmid")?).collect(),
+        };
+        Some(Vec::from_iter(ids.into_iter().filter(|id| own.contains(*id))).join(","))
+    };
+    let runs_here = |job: &Properties| {
+        job.get("node").is_none_or(|name| *name == import.node)
+            && selection(job).is_none_or(|ids| !ids.is_empty())
+    };
+    let mut found = Vec::new();
+    for section in sections(&read(node, JOBS)?).filter(|section| section.kind == "vzdump") {
+        let job = properties::of_section(section.text);
+        if !runs_here(&job) {
+            continue;
+        }
+        let text = match selection(&job) {
+            Some(ids) if job.get("vmid") == Some(&ids) => section.text.trim_matches('\n').to_owned(),
+            Some(ids) => with_value(&with_value(section.text, "pool", None), "vmid", Some(&ids)),
+            None => with_value(section.text, "node", Some(&import.node)),
+        };
+        import.jobs.insert(section.id.to_owned(), text);
+        found.push(job);
+    }
+    for (index, line) in read(node, CRON)?.lines().enumerate() {
+        let Some(job) = of_cron_line(line).filter(runs_here) else { continue };
+        let mut line = line.to_owned();
+        if let (Some(pool), Some(ids)) = (job.get("pool"), selection(&job)) {
+            let spellings = [' ', '='].into_iter().flat_map(|separator| {
+                ["", "'", "\""].map(|quote| format!("-pool{separator}{quote}{pool}{quote}"))
+            });
+            line = spellings.fold(line, |line, option| line.replace(&option, &format!("-vmid {ids}")));
+        } else if !job.contains_key("node") {
+            line = format!("{line} --node {}", import.node);
+        }
+        import.cron.push(line);
+        import.cron_line_numbers.push(index + 1);
+        found.push(job);
+    }
+    Ok(found)
+}
+
+/// Adds the node's jobs to the cluster's, unless they are there already. Those that use a storage in `conflicting` are disabled, since
+/// they could prune or encrypt differently. Returns the names of the disabled ones.
+pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflicting: &[&str]) -> Vec<String> {
+    let must_disable = |job: &Properties| {
+        storages_of(job, &import.vzdump_defaults).iter().any(|(id, _)| conflicting.contains(&id.as_str()))
+    };
+    let mut disabled = Vec::new();
+    for (id, text) in &import.jobs {
+        let job = properties::of_section(text);
+        let renamed = format!("{id}-{}", import.node);
+        let mut ids =
+            [id.clone(), renamed.clone()].into_iter().chain((2_u32..).map(|n| format!("{renamed}-{n}")));
+        let is_usable = |id: &String| {
+            find(&cluster.jobs, id).is_none_or(|other| is_same(&properties::of_section(other.text), &job))
+        };
+        let new_id = ids.find(is_usable).expect("a finite file leaves an ID free");
+        let text = text.replacen(&format!("vzdump: {id}"), &format!("vzdump: {new_id}"), 1);
+        if must_disable(&job) {
+            cluster.jobs = put(&cluster.jobs, &with_value(&text, "enabled", Some("0")));
+            disabled.push(new_id);
+        } else if find(&cluster.jobs, &new_id).is_none() {
+            cluster.jobs = put(&cluster.jobs, &text);
+        }
+    }
+    for line in &import.cron {
+        if cluster.cron.lines().any(|other| other.trim_start_matches('#') == line) {
+            continue;
+        }
+        let is_disabled = of_cron_line(line).is_some_and(|job| must_disable(&job));
+        disabled.extend(is_disabled.then(|| "in vzdump.cron".to_owned()));
+        let prefix = if is_disabled { "#" } else { "" };
+        cluster.cron = format!("{}\n{prefix}{line}\n", cluster.cron.trim_end());
+    }
+    disabled
+}
+
+/// A warning for each job of the cluster that will cover the node's guests too, and prune their backups.
+pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport) -> Vec<String> {
+    let own = Vec::from_iter(import.jobs.values().map(|text| properties::of_section(text)));
+    let listed = sections(&cluster.jobs).filter(|section| section.kind == "vzdump");
+    let listed = listed.map(|section| (section.id, properties::of_section(section.text)));
+    let cron = cluster.cron.lines().filter(|line| !import.cron.iter().any(|own| own == line));
+    let jobs = listed.chain(cron.filter_map(|line| Some(("in vzdump.cron", of_cron_line(line)?))));
+    let warning = |(name, job): (&str, Properties)| {
+        let defaults = &import.vzdump_defaults;
+        let is_off =
+            |key: &str| job.get(key).or(defaults.get(key)).is_some_and(|on| properties::boolean(on) == "0");
+        let lists = |key: &str, vmid: &u32| {
+            job.get(key).is_some_and(|list| properties::items(list).any(|id| id == vmid.to_string()))
+        };
+        let covers = |vmid: &u32| lists("vmid", vmid) || is_for_all(&job) && !lists("exclude", vmid);
+        let applies = job.get("node").is_none_or(|node| *node == import.node)
+            && import.guests.keys().any(covers)
+            && !own.iter().any(|own| is_same(own, &job));
+        let id = target(&job, defaults);
+        let storage = id.and_then(|id| storages::section(&cluster.storages, id));
+        let storage = storage.map(|section| properties::of_section(section.text)).unwrap_or_default();
+        let retention = retention(&[&job, &storage, defaults]);
+        (applies && !is_off("enabled") && !is_off("remove") && retention != KEEP_ALL).then(|| {
+            format!(
+                "the cluster's backup job {name} will cover its guests too, and prune their backups on {} to {retention}: \
+                 exclude them from that job if older backups there must stay",
+                id.unwrap_or("its dump directory")
+            )
+        })
+    };
+    jobs.filter_map(warning).collect()
+}
+
+/// The storage that a job writes to, unless it writes to a directory (PVE/VZDump.pm, `new`).
+fn target<'p>(job: &'p Properties, defaults: &'p Properties) -> Option<&'p str> {
+    match [job, defaults].into_iter().find(|one| one.contains_key("storage") || one.contains_key("dumpdir")) {
+        Some(source) => source.get("storage").map(String::as_str),
+        None => Some("local"),
+    }
+}
+
+fn is_for_all(job: &Properties) -> bool {
+    job.get("all").is_some_and(|all| properties::boolean(all) == "1")
+        || !job.contains_key("vmid") && !job.contains_key("pool")
+}
+
+fn is_same(one: &Properties, other: &Properties) -> bool {
+    properties::differences(one, other).iter().all(|difference| difference.key == "enabled")
+}
+
+/// The options of an enabled job in `vzdump.cron`.
+fn of_cron_line(line: &str) -> Option<Properties> {
+    let words = line.split_whitespace().map(|word| word.trim_matches(['\'', '"']));
+    let mut words = words.skip_while(|word| *word != "vzdump").peekable();
+    words.next().filter(|_| !line.trim_start().starts_with('#'))?;
+    let mut job = Properties::new();
+    while let Some(vmid) = words.next_if(|word| !word.starts_with('-')) {
+        job.entry("vmid".to_owned()).or_default().push_str(&format!("{vmid},"));
+    }
+    while let Some(word) = words.next() {
+        let Some(option) = word.strip_prefix('-').map(|option| option.trim_start_matches('-')) else {
+            continue;
+        };
+        let (key, value) = option
+            .split_once('=')
+            .unwrap_or_else(|| (option, words.next_if(|word| !word.starts_with('-')).unwrap_or("1")));
+        job.insert(key.to_owned(), value.trim_matches(['\'', '"']).to_owned());
+    }
+    Some(job)
+}

@@ -1,0 +1,99 @@
+//! The properties of a configuration object in a canonical form, and the differences between two objects. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Values by key.
+pub(super) type Properties = BTreeMap<String, String>;
+
+/// The number of differences that a message spells out.
+const LISTED: usize = 4;
+
+/// A key whose value is not the same on the joining node and in the cluster.
+pub(super) struct Difference<'p> {
+    pub key: &'p str,
+    pub own: Option<&'p str>,
+    pub cluster: Option<&'p str>,
+}
+
+impl Difference<'_> {
+    /// With both values.
+    pub fn describe(&self) -> String {
+        let [cluster, own] = [self.cluster, self.own].map(|value| value.unwrap_or("not set"));
+        format!("{}: {cluster} in the cluster, {own} on this node", self.key)
+    }
+
+    /// Without the values, which may be secret.
+    pub fn describe_key(&self) -> String {
+        match (self.own, self.cluster) {
+            (Some(_), None) => format!("{} exists only on this node", self.key),
+            (None, _) => format!("{} exists only in the cluster", self.key),
+            _ => format!("{} differs", self.key),
+        }
+    }
+}
+
+/// Compares every key of both sides.
+pub(super) fn differences<'p>(own: &'p Properties, cluster: &'p Properties) -> Vec<Difference<'p>> {
+    let keys = BTreeSet::from_iter(own.keys().chain(cluster.keys()));
+    let all = keys.into_iter().map(|key| Difference {
+        key,
+        own: own.get(key).map(String::as_str),
+        cluster: cluster.get(key).map(String::as_str),
+    });
+    all.filter(|difference| difference.own != difference.cluster).collect()
+}
+
+/// Joins descriptions of differences for a message.
+pub(super) fn summary(descriptions: &[String]) -> String {
+    match descriptions.split_at_checked(LISTED) {
+        Some((first, rest @ [_, ..])) => format!("{}; and {} more", first.join("; "), rest.len()),
+        _ => descriptions.join("; "),
+    }
+}
+
+/// Key and value of a line within a section. A key without a value is a flag that is set (PVE/SectionConfig.pm).
+pub(super) fn entry(line: &str) -> Option<(&str, &str)> {
+    let line = line.strip_prefix([' ', '\t'])?.trim();
+    let (key, value) = line.split_once([' ', '\t']).unwrap_or((line, "1"));
+    (!key.is_empty() && !key.starts_with('#')).then_some((key, value.trim()))
+}
+
+/// The properties of a section.
+pub(super) fn of_section(section: &str) -> Properties {
+    let mut properties = Properties::new();
+    section.lines().filter_map(entry).for_each(|(key, value)| append(&mut properties, key, value));
+    properties
+}
+
+/// Adds a value. Those of a repeated key become sorted lines.
+pub(super) fn append(properties: &mut Properties, key: &str, value: &str) {
+    let mut values =
+        Vec::from_iter(properties.get(key).into_iter().flat_map(|old| old.lines()).chain([value]));
+    values.sort_unstable();
+    let joined = values.join("\n");
+    properties.insert(key.to_owned(), joined);
+}
+
+/// The items of a list, with any of Proxmox VE's separators.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split([',', ';', ' ', '\t']).filter(|item| !item.is_empty())
+}
+
+/// A list whose order has no meaning.
+pub(super) fn sorted(list: &str) -> String {
+    Vec::from_iter(BTreeSet::from_iter(items(list))).join(",")
+}
+
+/// `1` or `0` for each spelling of a boolean (PVE/JSONSchema.pm, `parse_boolean`); any other value as it is.
+pub(super) fn boolean(value: &str) -> &str {
+    match value.to_lowercase().as_str() {
+        "on" | "yes" | "true" => "1",
+        "off" | "no" | "false" => "0",
+        _ => value,
+    }
+}
+
+/// An option within a property string, as `storage` in `enabled=1,storage=fast`.
+pub(super) fn option<'v>(value: &'v str, name: &str) -> Option<&'v str> {
+    value.split(',').find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
+}

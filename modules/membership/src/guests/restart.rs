@@ -1,0 +1,108 @@
+//! Guests after a reboot in the middle of a join. Proxmox VE starts guests only once, at boot, and then the node had no configuration
+//! for them. So the run that finishes or rolls back the join starts them.
+
+use std::time::Duration;
+
+use host::{Deadline, Node, Progress};
+use operation::Run;
+use serde::{Deserialize, Serialize};
+use tools::guests::{self, Kind};
+
+use super::GuestImport;
+
+/// Journal mark with the guests that a reboot has stopped.
+const MARK: &str = "stopped_guests";
+const LIST_TIME: Duration = Duration::from_secs(30);
+
+#[derive(Deserialize, Serialize)]
+struct Guest {
+    vmid: u32,
+    kind: Kind,
+    /// False if it is not known whether it ran: then it is only reported.
+    was_running: bool,
+}
+
+/// The node's running guests, unless `qm` or `pct` fails.
+pub(super) fn running(node: &Node, kinds: &[Kind]) -> Option<Vec<u32>> {
+    let mut all = Vec::new();
+    for kind in [Kind::Qemu, Kind::Lxc].into_iter().filter(|kind| kinds.contains(kind)) {
+        all.extend(guests::running(node, kind, LIST_TIME).ok()?);
+    }
+    Some(all)
+}
+
+/// Notes in the journal that the node has rebooted since these guests were running.
+pub(super) fn note_reboot(
+    run: &mut Run<'_>,
+    import: &GuestImport,
+    running: Option<&[u32]>,
+) -> anyhow::Result<()> {
+    let stopped =
+        import.guests.iter().filter(|(vmid, _)| running.is_none_or(|running| running.contains(vmid)));
+    let stopped = stopped.map(|(vmid, files)| {
+        let is_container = files.iter().any(|path| path.ends_with(&format!("/lxc/{vmid}.conf")));
+        Guest {
+            vmid: *vmid,
+            kind: if is_container { Kind::Lxc } else { Kind::Qemu },
+            was_running: running.is_some(),
+        }
+    });
+    run.mark(MARK, &serde_json::to_string(&Vec::from_iter(stopped))?)
+}
+
+/// Starts the noted guests that have `onboot`, in their startup order, and reports all that stay stopped. The join does not depend on it.
+pub(crate) fn after_reboot(run: &mut Run<'_>) {
+    let Some(noted) = run.marked(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok()) else {
+        return;
+    };
+    let started = run.step("start the guests", |run| {
+        let report = start(run, &noted)?;
+        Ok((report.clone(), report))
+    });
+    let report =
+        started.unwrap_or_else(|error| format!("its guests may be stopped, so check them ({error:#})"));
+    if !report.is_empty() {
+        run.warn(format!("this node has rebooted during its join: {report}"));
+    }
+}
+
+fn start(run: &Run<'_>, noted: &[Guest]) -> anyhow::Result<String> {
+    let (node, name) = (run.node, tools::names::own_name(run.node)?);
+    let kinds = Vec::from_iter(noted.iter().map(|guest| guest.kind));
+    let list = || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("the running guests can't be listed"));
+    let (before, mut stopped) = (list()?, Vec::new());
+    for guest in noted.iter().filter(|guest| !before.contains(&guest.vmid)) {
+        let config = guests::config(node, &name, guest.kind, guest.vmid)?;
+        if guest.was_running || config.is_on_boot {
+            stopped.push((guest, config));
+        }
+    }
+    if stopped.is_empty() {
+        return Ok(String::new());
+    }
+    stopped.sort_by_key(|(guest, config)| config.startup.rank(guest.vmid));
+    let mut delay = Deadline::after(node, Duration::ZERO);
+    for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.is_on_boot) {
+        // The time that is left must suffice to report the rest.
+        if run.deadline.left(node) < delay.left(node) + LIST_TIME {
+            break;
+        }
+        delay.wait(node, "the startup delay of the previous guest", Duration::from_secs(1), || {
+            Ok(if delay.is_over(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
+        })?;
+        // A failure shows in the list below.
+        let _ = guests::start(node, guest.kind, guest.vmid, run.deadline.left(node));
+        delay = Deadline::after(node, Duration::from_secs(config.startup.up));
+    }
+    let after = list()?;
+    let ids = |is_running: bool| {
+        let all =
+            stopped.iter().map(|(guest, _)| guest.vmid).filter(|vmid| after.contains(vmid) == is_running);
+        Some(Vec::from_iter(all.map(|vmid| vmid.to_string())).join(", ")).filter(|ids| !ids.is_empty())
+    };
+    let parts = [
+        ids(true).map(|ids| format!("guests {ids} were started")),
+        ids(false).map(|ids| format!("guests {ids} are stopped, so start those that should run")),
+    ];
+    Ok(Vec::from_iter(parts.into_iter().flatten()).join("; "))
+}

@@ -1,0 +1,228 @@
+//! Whether a storage of the joining node is the same as the cluster's storage with its ID, and how it is added. Pure.
+//!
+//! Every property and every secret file must be equal. The only exceptions are `nodes` and `content`, which are extended, the
+//! properties in [`TUNING`], which are reported, and different spellings of one value.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use formats::section_config::{Section, find, put, with_value};
+
+use super::import::RequiredStorage;
+use super::properties::{self, Difference, Properties};
+use super::secrets::{self, Scope};
+use super::{ClusterResources, GuestImport, jobs};
+
+/// What Proxmox VE assumes if `storage.cfg` lacks it (PVE/Storage/Plugin.pm, `parse_config`).
+const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso,rootdir,snippets,vztmpl\n\tprune-backups keep-all=1";
+/// Properties that affect only speed, limits or the layout of new volumes.
+const TUNING: &str = "blocksize bwlimit format max-protected-backups nocow preallocation saferemove-stepsize \
+                      saferemove_throughput sparse";
+/// Properties with which a node logs in or encrypts.
+const CREDENTIALS: &str = "domain encryption-key master-pubkey username";
+/// The remaining properties of Proxmox VE's own plugins that hold no secret. Any other may: third-party plugins store passwords here.
+const OTHERS: [&str; 4] = [
+    "authsupported base comstar_hg comstar_tg content content-dirs data-pool datastore export fingerprint",
+    "fs-name iscsiprovider lio_tpg maxfiles monhost mountpoint namespace nodes options path pool port portal",
+    "prune-backups server server2 share smbversion subdir target thinpool transport type vgname volume",
+    "zfs-base-path",
+];
+const LISTS: &str = "bwlimit content-dirs monhost options";
+const OFF_BY_DEFAULT: &str = "disable fuse is_mountpoint krbd nocow nowritecache saferemove shared skip-cert-verification \
+                              snapshot-as-volume-chain sparse tagged_only";
+const ON_BY_DEFAULT: &str = "create-base-path create-subdirs mkdir";
+const RETENTION: &str = "prune-backups";
+
+/// The section of a storage, including the implicit `local`.
+pub(super) fn section<'t>(list: &'t str, id: &str) -> Option<Section<'t>> {
+    find(list, id).or(Section::read(LOCAL).filter(|local| local.id == id))
+}
+
+/// `storage.cfg` as it may be used in this scope: in a plan, digests stand for the values that may be secret.
+pub(super) fn for_scope(list: &str, scope: Scope<'_>) -> String {
+    match scope {
+        Scope::Local => list.to_owned(),
+        Scope::Shared(_) => {
+            replace_secrets(list, |value| format!("secret:{}", scope.digest(value.as_bytes())))
+        }
+    }
+}
+
+/// `storage.cfg` for a diff.
+pub(super) fn redacted(list: &str) -> String {
+    replace_secrets(list, |_| "(hidden)".to_owned())
+}
+
+/// Adds a storage to the cluster, or makes the cluster's available to the node. Returns warnings; the error is the conflict.
+pub(super) fn add(
+    cluster: &mut ClusterResources,
+    import: &GuestImport,
+    required: &RequiredStorage,
+) -> Result<Vec<String>, String> {
+    let Some(own) = Section::read(&required.section) else { return Ok(Vec::new()) };
+    let (id, name) = (own.id, import.node.as_str());
+    let secrets_in = |all: &BTreeMap<String, String>| {
+        let of_storage = all.iter().filter(|(path, _)| secrets::belongs_to(path, own));
+        Properties::from_iter(of_storage.map(|(path, digest)| (path.clone(), digest.clone())))
+    };
+    let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
+    let secrets = properties::differences(&own_secrets, &cluster_secrets);
+    let Some(existing) = section(&cluster.storages, id) else {
+        // Proxmox VE uses a key file whenever it exists, whatever the section says (PVE/Storage/PBSPlugin.pm).
+        if let Some(file) = secrets.iter().find(|file| file.cluster.is_some()) {
+            return Err(format!(
+                "storage {id} would use the cluster's file {}, which this node does not have with that content: move the file \
+                 away if no storage of the cluster needs it, or else use it on this node too",
+                file.key
+            ));
+        }
+        cluster.secrets.extend(own_secrets);
+        cluster.storages = put(&cluster.storages, &with_value(own.text, "nodes", Some(name)));
+        return Ok(Vec::new());
+    };
+
+    let [own_properties, cluster_properties] = [own, existing].map(|one| canonical(one, import));
+    let holds_backups = required.contents.contains("backup")
+        || contents(own).is_none_or(|contents| contents.contains("backup"));
+    let (tuning, conflicts): (Vec<_>, Vec<_>) = properties::differences(&own_properties, &cluster_properties)
+        .into_iter()
+        .partition(|one| is_among(TUNING, one.key) || one.key == RETENTION && !holds_backups);
+    if !conflicts.is_empty() || !secrets.is_empty() {
+        return Err(conflict(id, &conflicts, &secrets));
+    }
+
+    let extended = extended(existing, own, name, &required.contents);
+    let mut warnings = Vec::new();
+    if !tuning.is_empty() {
+        warnings.push(format!(
+            "the cluster's settings of storage {id} will apply to new volumes and transfers ({})",
+            Vec::from_iter(tuning.iter().map(describe)).join("; ")
+        ));
+    }
+    if let (Some(before), Some(after)) = (contents(own), Section::read(&extended).and_then(contents)) {
+        let missing = Vec::from_iter(before.difference(&after).copied()).join(", ");
+        warnings.extend((!missing.is_empty()).then(|| {
+            format!(
+                "the cluster's storage {id} lacks the content types {missing}: such files stay on it, and are listed again once \
+                 you add the types"
+            )
+        }));
+    }
+    if extended != existing.text {
+        cluster.storages = put(&cluster.storages, &extended);
+    }
+    Ok(warnings)
+}
+
+fn conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
+    let all =
+        Vec::from_iter(settings.iter().map(describe).chain(secrets.iter().map(Difference::describe_key)));
+    let is_same_place = settings.iter().all(|one| one.key == RETENTION || is_among(CREDENTIALS, one.key));
+    let remedy = if !is_same_place {
+        "make the two equal, or add this node's storage under a new ID, and move its disks and backup jobs there"
+    } else if secrets.is_empty() && settings.iter().all(|one| one.key == RETENTION) {
+        "the cluster's backup retention would apply to this node's backups, so set the same retention on both"
+    } else {
+        "this node would lose its login or encryption key, so add its storage again under a new ID with the same login and key \
+         file, and use that ID in its guests and backup jobs"
+    };
+    format!("storage {id} is defined differently in the cluster ({}): {remedy}", properties::summary(&all))
+}
+
+/// The cluster's section with the node and the content types that its guests and jobs need.
+fn extended(existing: Section<'_>, own: Section<'_>, name: &str, required: &BTreeSet<String>) -> String {
+    let mut text = existing.text.to_owned();
+    if let Some(nodes) = existing.nodes().map(Vec::from_iter).filter(|nodes| !nodes.contains(&name)) {
+        text = with_value(&text, "nodes", Some(&format!("{},{name}", nodes.join(","))));
+    }
+    let is_set = existing.value("content").or(own.value("content")).is_some();
+    if let Some(mut contents) = contents(existing).filter(|_| is_set)
+        && required.iter().any(|content| !contents.contains(content.as_str()))
+    {
+        contents.extend(required.iter().map(String::as_str));
+        text = with_value(&text, "content", Some(&Vec::from_iter(contents).join(",")));
+    }
+    text
+}
+
+/// The content types, or the default of the storage type (`plugindata` of each plugin). Unknown for third-party plugins.
+fn contents(storage: Section<'_>) -> Option<BTreeSet<&str>> {
+    let default = match storage.kind {
+        "dir" | "btrfs" | "lvmthin" | "zfspool" => Some("images,rootdir"),
+        "pbs" | "cephfs" => Some("backup"),
+        "nfs" | "cifs" | "lvm" | "rbd" | "zfs" | "iscsi" | "iscsidirect" => Some("images"),
+        _ => None,
+    };
+    let list = storage.value("content").or(default)?;
+    Some(properties::items(list).filter(|content| *content != "none").collect())
+}
+
+/// The properties that are compared, each in one spelling and without defaults.
+fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
+    let mut all = properties::of_section(storage.text);
+    if storage.id == "local" {
+        all.entry("path".to_owned()).or_insert_with(|| "/var/lib/vz".to_owned());
+    }
+    let retention = jobs::retention(&[&all, &import.vzdump_defaults]);
+    all.retain(|key, value| {
+        *value = match key.as_str() {
+            key if is_among(LISTS, key) => properties::sorted(value),
+            key if is_among(OFF_BY_DEFAULT, key) || is_among(ON_BY_DEFAULT, key) => {
+                properties::boolean(value).to_owned()
+            }
+            "path" | "mountpoint" | "export" | "subdir" if value.len() > 1 => {
+                value.trim_end_matches('/').to_owned()
+            }
+            "fingerprint" | "server" => value.to_lowercase(),
+            _ => value.clone(),
+        };
+        !is_among("nodes content maxfiles", key) && !is_default(storage, key, value)
+    });
+    all.extend([("type".to_owned(), storage.kind.to_owned()), (RETENTION.to_owned(), retention)]);
+    all
+}
+
+fn is_default(storage: Section<'_>, key: &str, value: &str) -> bool {
+    match (storage.kind, key) {
+        // These types are shared in any case.
+        (_, "shared") => value == "0" || Section { text: "", ..storage }.is_shared(),
+        (_, key) if is_among(OFF_BY_DEFAULT, key) => value == "0",
+        (_, key) if is_among(ON_BY_DEFAULT, key) => value == "1",
+        ("nfs" | "cifs" | "cephfs", "path") => value == format!("/mnt/pve/{}", storage.id),
+        ("zfspool", "mountpoint") => value.strip_prefix('/') == storage.value("pool"),
+        ("pbs", "port") => value == "8007",
+        ("rbd" | "cephfs", "username") => value == "admin",
+        ("rbd", "pool") => value == "rbd",
+        ("cephfs", "subdir") => value == "/",
+        ("cifs", "smbversion") => value == "default",
+        (_, "format") => value == "raw",
+        (_, "preallocation") => value == "metadata",
+        _ => false,
+    }
+}
+
+fn describe(difference: &Difference<'_>) -> String {
+    let values = [difference.own, difference.cluster];
+    match values.into_iter().flatten().all(|value| is_public(difference.key, value)) {
+        true => difference.describe(),
+        false => difference.describe_key(),
+    }
+}
+
+fn is_public(key: &str, value: &str) -> bool {
+    // Mount options can include a password.
+    let has_secret = key == "options" && (value.contains("pass") || value.contains("secret"));
+    let mut known = [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT].into_iter().chain(OTHERS);
+    !has_secret && known.any(|keys| is_among(keys, key))
+}
+
+fn replace_secrets(list: &str, replacement: impl Fn(&str) -> String) -> String {
+    let line = |line: &str| match properties::entry(line) {
+        Some((key, value)) if !is_public(key, value) => format!("\t{key} {}", replacement(value)),
+        _ => line.to_owned(),
+    };
+    Vec::from_iter(list.split('\n').map(line)).join("\n")
+}
+
+fn is_among(keys: &str, key: &str) -> bool {
+    keys.split_whitespace().any(|known| known == key)
+}
