@@ -23,6 +23,8 @@ typed 'ceph osd metadata'; says osd_objectstore
 typed 'pvesm status'; says 'ceph-vm +rbd +active'
 ceph config-key set pve/ceph-bulk-restart/lock/typed '{}'
 typed 'ceph config-key rm {}' {}=pve/ceph-bulk-restart/lock/typed; [ "$(ceph config-key dump pve/)" = '{}' ]
+ceph auth get-or-create client.osd-lockbox.typed >/dev/null
+typed 'ceph auth rm {}' {}=client.osd-lockbox.typed; [ "$(ceph auth ls 2>&1 | grep -c lockbox.typed)" = 0 ]
 
 ceph osd pool create typed 1
 typed 'pveceph pool set POOL --size {} --min_size 2' POOL=typed {}=2; [ "$(ceph osd pool get typed size)" = 'size: 2' ]

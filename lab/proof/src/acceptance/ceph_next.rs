@@ -176,6 +176,9 @@ fn old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.write(first, ROTATE, include_str!("../../releases/rotate-keys"))?;
     scene.sh(first, &format!("chmod 755 {ROTATE}; cp {ADMIN_KEY} /root/old.keyring"))?;
     let has_old_key = || scene.sh(first, "ceph --keyring /root/old.keyring health").is_ok();
+    // As a destroyed encrypted OSD leaves it.
+    let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
+    scene.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
     says(&keys("clients", &[])?, false, &["the daemons go first"])?;
     says(&keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
     says(&keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
@@ -185,7 +188,8 @@ fn old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     same("changes of the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
     says(&keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
-    says(&keys("clients", &[])?, true, &["migrate each VM on Ceph"])?;
+    says(&keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
+    scene.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key has ended without anybody's word");
     says(&keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
     ensure!(!has_old_key(), "the old key still works");

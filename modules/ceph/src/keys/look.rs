@@ -11,8 +11,10 @@ use crate::ceph_json;
 pub(crate) const JOURNAL: &str = "/etc/pve/priv/cephx-key-migration.json";
 /// The old type.
 const OLD: &str = "aes";
+/// The prefix of the client that unlocks an encrypted OSD. The OSD's uuid follows.
+const LOCKBOX: &str = "client.osd-lockbox.";
 /// Clients that are part of the cluster, by how they begin.
-const OWN: [&str; 2] = ["client.bootstrap-", "client.osd-lockbox."];
+const OWN: [&str; 2] = ["client.bootstrap-", LOCKBOX];
 const CRASH: &str = "client.crash";
 const ADMIN: &str = "client.admin";
 /// Entries of the journal that are there only while the program is at work.
@@ -29,6 +31,8 @@ pub(super) struct Keys {
     pub(super) of_storages: Vec<String>,
     /// Other clients that have only an old key.
     pub(super) of_others: Vec<String>,
+    /// Old lockbox keys of OSDs that no longer exist. `pveceph osd destroy` leaves them, and the program does not replace them.
+    pub(super) orphans: Vec<String>,
     /// Clients with a new key, of which nobody has said yet that all use it.
     pub(super) unconfirmed: Vec<String>,
     /// A CephFS was busy when it should have been mounted with its new key.
@@ -51,7 +55,7 @@ impl Keys {
                 || has_unfinished(&journal)
                 || is_filled(&journal["mon_keyring"]) && !is_filled(&journal["mon_key_complete"]),
             unconfirmed: names(&journal["client_refresh"]).iter().filter(is_open).cloned().collect(),
-            has_stale_mounts: is_filled(&journal["mount_refresh"]),
+            has_stale_mounts: has_stale_mounts(&journal),
             allows_old: map["auth_allowed_ciphers"]
                 .as_array()
                 .into_iter()
@@ -59,7 +63,9 @@ impl Keys {
                 .any(|one| one["name"] == OLD),
             ..Self::default()
         };
-        let dump = ceph_json(node, &["auth", "dump-keys"])?;
+        let (dump, osds) = (ceph_json(node, &["auth", "dump-keys"])?, ceph_json(node, &["osd", "dump"])?);
+        let osds = osds["osds"].as_array().context("Ceph's OSD map has no list of OSDs")?;
+        let osd_uuids = Vec::from_iter(osds.iter().filter_map(|osd| osd["uuid"].as_str()));
         for secret in dump["data"]["secrets"].as_array().context("Ceph lists no keys")? {
             let text = |key: &str| secret["entity"][key].as_str().unwrap_or_default();
             let name = format!("{}.{}", text("type_str"), text("id"));
@@ -68,7 +74,14 @@ impl Keys {
             {
                 continue;
             }
-            if text("type_str") != "client" || name == CRASH || OWN.iter().any(|own| name.starts_with(own)) {
+            if let Some(uuid) = name.strip_prefix(LOCKBOX)
+                && !osd_uuids.contains(&uuid)
+            {
+                keys.orphans.push(name);
+            } else if text("type_str") != "client"
+                || name == CRASH
+                || OWN.iter().any(|own| name.starts_with(own))
+            {
                 keys.has_old_daemons = true;
             } else if users.contains(&name) {
                 keys.of_storages.push(name);
@@ -112,6 +125,16 @@ fn has_unfinished(journal: &Value) -> bool {
             journal["done"][name].as_u64().is_none_or(|done| Some(done) < began)
         },
     )
+}
+
+/// Whether a CephFS mount is still to be refreshed. A client's record stays after success; `pending` lists the nodes of each storage
+/// that are left, and `finished` is set at the end (PVE/Ceph/KeyMigration.pm, `mount_refresh_pending` and `mount_refresh_required`).
+fn has_stale_mounts(journal: &Value) -> bool {
+    journal["mount_refresh"].as_object().into_iter().flatten().any(|(client, record)| {
+        let mut pending = record["pending"].as_object().into_iter().flatten();
+        pending.any(|(_, nodes)| is_filled(nodes))
+            || record["finished"].is_null() && !journal["staged"][client].is_null()
+    })
 }
 
 fn is_staged(secret: &Value) -> bool {

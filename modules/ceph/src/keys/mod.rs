@@ -129,7 +129,7 @@ fn decide(keys: &Keys, step: Step) -> Plan {
                     format!("end the old key of {}", keys.unconfirmed.join(", ")),
                 );
             }
-            if keys.allows_old && keys.of_others.is_empty() {
+            if keys.allows_old && keys.of_others.is_empty() && keys.orphans.is_empty() {
                 add("--restrict-ciphers", "let no key of the old type in any more".to_owned());
             }
         }
@@ -159,7 +159,15 @@ fn next(keys: &Keys) -> Vec<String> {
         "All keys are new. Archives of sddc.pve.backup from before have the old ones: make a new one."
             .to_owned()
     };
-    keys.has_stale_mounts.then(|| format!("First: {BUSY}.")).into_iter().chain([text]).collect()
+    let orphans = keys.orphans.iter().map(|name| {
+        format!("An encrypted OSD that no longer exists has left an old key. Before the last step, remove it: \"ceph auth rm {name}\".")
+    });
+    keys.has_stale_mounts
+        .then(|| format!("First: {BUSY}."))
+        .into_iter()
+        .chain(orphans)
+        .chain([text])
+        .collect()
 }
 
 /// Does the step. The program goes on by itself with what an earlier run of it has left.

@@ -128,13 +128,65 @@ fn the_old_type_stays_while_a_client_of_others_has_it() {
     assert!(call(&fake, "clients", true)["msg"].to_string().contains("give client.k8s a new key"));
 }
 
+/// The journal with a staged key, and this record of its CephFS mounts.
+fn with_mounts(fake: &Fake, record: Value) {
+    let of_admin = |value: Value| json!({"client.admin": value});
+    let journal = json!({"staged": of_admin(json!({})), "client_refresh": of_admin(json!({})), "mount_refresh": of_admin(record)});
+    fake.write(JOURNAL, journal.to_string());
+}
+
+#[test]
+fn mounts_that_were_refreshed_do_not_block_the_last_step() {
+    for pending in [json!({}), json!({"cephfs": {}})] {
+        let (fake, _) = cluster();
+        for step in ["daemons", "clients"] {
+            call(&fake, step, false);
+        }
+        // The program was interrupted before it had inspected the mounts.
+        with_mounts(&fake, json!({"pending": pending}));
+        assert_eq!(call(&fake, "clients", true)["changed"], true);
+        with_mounts(&fake, json!({"pending": pending, "finished": 7}));
+        assert_eq!(call(&fake, "clients", false)["changed"], false);
+        let last = call(&fake, "clients-refreshed", false);
+        assert!(last["next"].to_string().contains("All keys are new"), "{last:?}");
+    }
+}
+
+#[test]
+fn the_lockbox_key_of_a_destroyed_osd_delays_only_the_restriction_of_ciphers() {
+    let (fake, answers) = cluster();
+    call(&fake, "daemons", false);
+    let with_lockbox = |uuid: &str| {
+        let mut answers = answers.lock().unwrap();
+        let secrets = answers["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap();
+        secrets.retain(|secret| !secret["entity"]["id"].to_string().contains("lockbox"));
+        let entity = json!({"type_str": "client", "id": format!("osd-lockbox.{uuid}")});
+        secrets.extend(
+            (!uuid.is_empty()).then(|| json!({"entity": entity, "auth": {"key": {"type_str": "aes"}}})),
+        );
+    };
+    let existing = answers.lock().unwrap()["osd dump"]["osds"][0]["uuid"].as_str().unwrap().to_owned();
+    with_lockbox(&existing);
+    assert_eq!(call(&fake, "daemons", true)["changed"], true);
+    with_lockbox("1234");
+    assert_eq!(call(&fake, "daemons", true)["changed"], false);
+    for step in ["clients", "clients-refreshed"] {
+        let result = call(&fake, step, false);
+        assert!(result["next"].to_string().contains("ceph auth rm client.osd-lockbox.1234"), "{result:?}");
+    }
+    assert_eq!(options(&fake)[2], "--confirm-all-clients-refreshed");
+    with_lockbox("");
+    call(&fake, "clients-refreshed", false);
+    assert_eq!(options(&fake)[3], "--restrict-ciphers");
+}
+
 #[test]
 fn a_busy_mount_is_named_and_keeps_the_old_key_valid() {
     let (fake, _) = cluster();
     for step in ["daemons", "clients"] {
         call(&fake, step, false);
     }
-    fake.write(JOURNAL, r#"{"client_refresh": {"client.admin": {}}, "mount_refresh": {"client.admin": {}}}"#);
+    with_mounts(&fake, json!({"pending": {"cephfs": {"pve2": 1}}}));
     let again = call(&fake, "clients", false);
     assert!(again["next"][0].to_string().contains("eject its ISOs"), "{again:?}");
     assert!(refusal(&fake, "clients-refreshed").contains("a CephFS is busy"));
