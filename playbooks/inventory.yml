@@ -11,6 +11,10 @@
     # As ssh takes it: ADDRESS or USER@ADDRESS.
     __pve_login: "{{ (['root'] + pve_from.split('@'))[-2:] }}"
   tasks:
+    - name: Check the names of the variables
+      sddc.pve.pve_site:
+        step: begin
+
     - name: Name the member
       ansible.builtin.add_host:
         name: member

@@ -1,6 +1,6 @@
 ---
 # Every playbook begins with this one. Without it, a group or inventory that is misspelt would end well with nothing done.
-# It warns of misspelt variables, too.
+# It also warns of misspelt variables, and refuses a value that -e has truncated at a space.
 - name: Find the nodes in the inventory
   # localhost is there for an inventory that has no host at all.
   hosts: all,localhost

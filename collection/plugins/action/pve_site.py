@@ -12,6 +12,7 @@ import json
 import secrets
 from typing import Any
 
+from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible_collections.sddc.pve.plugins.plugin_utils import _inventory
@@ -101,7 +102,7 @@ class ActionModule(BinaryAction):
         return latest if latest.get("failed") else with_each_diff_once(first, self._task, args["host"])
 
     def _begin(self, named: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Warn of misspelt variables, and fail where groups of nodes are named and leave no node."""
+        """Warn of misspelt variables, and fail on a truncated -e or where the named groups leave no node."""
         groups = task_vars["groups"]
         hosts = [host for group in (*named, *OTHER_GROUPS) for host in groups.get(group, [])] if named else []
         lack = _inventory.lack_of_nodes(named, task_vars) if named else None
@@ -114,7 +115,8 @@ class ActionModule(BinaryAction):
             names = {*variables, *of_play}
             ignored = variables.get(IGNORED) or self._templar.template(of_play.get(IGNORED))
             misses_of[host] = _inventory.near_misses(names, names, ignored)
-        result = {"failed": True, "msg": lack} if lack else {"changed": False}
+        refusal = _inventory.truncated_value(context.CLIARGS.get("extra_vars") or ()) or lack
+        result = {"failed": True, "msg": refusal} if refusal else {"changed": False}
         return {**result, "warnings": _inventory.warnings(misses_of)}
 
     def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:

@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is wrong with an inventory before any host is reached: no nodes, or variables that are nearly ours.
+"""What is wrong before any host is reached: no nodes, misspelt variables, or values that -e has truncated.
 
 The binary runs on nodes only, so this is found here. Which mistakes stop a run is the plan's to decide.
 """
@@ -9,11 +9,13 @@ The binary runs on nodes only, so this is found here. Which mistakes stop a run 
 from __future__ import annotations
 
 import functools
+import itertools
 import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ansible.module_utils.common.yaml import yaml_load
+from ansible.parsing.splitter import parse_kv, split_args
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
@@ -27,6 +29,8 @@ OF_OTHER_ROLES = frozenset({"pve_groups", "pve_port"})
 OTHER_NAMES = {"pve_cluster_name": "cluster_name"}
 # From so many letters on, a name with two slips is not another word.
 LONG = 17
+# Where Ansible puts the words of -e that are not NAME=VALUE.
+LEFT_OVER = "_raw_params"
 # What Ansible reads where no inventory is named.
 DEFAULT_SOURCES = ["/etc/ansible/hosts"]
 
@@ -110,6 +114,31 @@ def warnings(misses_of: Mapping[str, Mapping[str, str]]) -> list[str]:
         f"If it is meant for something else, set pve_spelling_ignore={name}"
         for (name, meant), hosts in sorted(hosts_of.items())
     ]
+
+
+def truncated_value(arguments: Iterable[str]) -> str | None:
+    """Return why one of our variables has lost part of its value, given the arguments of -e.
+
+    Ansible splits `a=x, y` at the space: `a` is `x,`, and `y` goes into a variable that nothing reads.
+    The message has no values, since one may be a password.
+    """
+    ours = our_variables()
+    for argument in arguments:
+        if not argument or argument.startswith(("@", "{", "[")):
+            continue
+        words = [pair for word in split_args(argument) for pair in parse_kv(word).items()]
+        for (name, value), (following, _) in itertools.pairwise(words):
+            # With a space before the equals sign, the name itself is left over.
+            variable = value if name == LEFT_OVER else name
+            is_known = following in ours or following.startswith("ansible_")
+            if variable in ours and (following == LEFT_OVER or (value.endswith(",") and not is_known)):
+                return (
+                    "nothing was changed: Ansible splits -e at spaces, "
+                    f"so the value of {variable} is incomplete. "
+                    f"Write it without spaces, as in -e {variable}=A,B, "
+                    f"""or as JSON: -e '{{"{variable}": "A B"}}'"""
+                )
+    return None
 
 
 def lack_of_nodes(named: list[str], task_vars: Mapping[str, Any]) -> str | None:

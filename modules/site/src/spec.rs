@@ -132,7 +132,7 @@ const TABLE: Spec = Spec {
             "The step V(plan) makes one document of the facts and variables of all nodes: who acts, and in which order. \
              The other steps do what lies between the role's tasks that check, create, join and validate.",
             "Every playbook begins with the step V(begin), which reaches no host: the controller warns of misspelt variables, and \
-             fails if O(node_groups) leaves no node to work on.",
+             fails if C(-e) has truncated a value at a space, or O(node_groups) leaves no node to work on.",
             "For these two roles and the collection's playbooks only: options and results may change in any release. In a role of your own, use the other modules.",
         ],
     )

@@ -2,10 +2,12 @@
 """What is said of an inventory before any host is reached."""
 
 import os
+import re
 import subprocess
 import sys
 
 import pytest
+from ansible_collections.sddc.pve.plugins.plugin_utils import _inventory
 from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import (
     COLLECTION,
     near_misses,
@@ -94,3 +96,50 @@ def test_each_near_miss_is_warned_of_once_wherever_it_stands(begin, tmp_path, ca
 def test_without_nodes_the_remedy_fits_the_cause(begin, arguments, remedy):
     code, output = begin(*arguments)
     assert (code, remedy in output) == (2, True), output
+
+
+@pytest.mark.parametrize(
+    ("argument", "variable"),
+    [
+        ("pve_reinstate=pve2, pve3", "pve_reinstate"),
+        ("pve_restore_only=101 ,storage:backup", "pve_restore_only"),
+        ("other=1 pve_gone=pve3 pve4", "pve_gone"),
+        ("pve_remove = pve3", "pve_remove"),
+        ("pve_link1=10.0.0.1, priority=5", "pve_link1"),
+    ],
+)
+def test_a_value_that_ansible_cuts_at_a_space_is_found(argument, variable):
+    assert f"value of {variable} " in _inventory.truncated_value([argument, "pve_probe=false"])
+
+
+@pytest.mark.parametrize(
+    "argument",
+    [
+        "pve_gone=pve3,pve4,",
+        'pve_gone="pve3, pve4" pve_recover=apply',
+        "pve_gone=pve3, pve_recover=apply",
+        "pve_gone={{ groups.old | join(', ') }}",
+        '{"pve_gone": "pve3, pve4"}',
+        "{a: b pve_gone=c d}",
+        "@my pve_gone=x vars.yml",
+        "pve_gone=pve3 greeting=hello world",
+        "",
+    ],
+)
+def test_complete_values_and_variables_of_others_pass(argument):
+    assert _inventory.truncated_value([argument]) is None
+
+
+def test_a_truncated_value_stops_the_run_and_is_not_shown(begin):
+    arguments = ("-i", "a,b", "-e", "pve_group=all", "-e", "pve_archive_password=correct horse")
+    code, output = begin(*arguments)
+    assert (code, output.count("PLAY [")) == (2, 1), output
+    assert "value of pve_archive_password" in " ".join(output.split())
+    assert "horse" not in output
+
+
+def test_every_playbook_checks_its_variables_first():
+    first = re.compile(r"import_playbook: (nodes|provision)\.yml|step: begin")
+    playbooks = [*COLLECTION.glob("playbooks/*.yml")]
+    assert playbooks
+    assert [path.name for path in playbooks if not first.search(path.read_text())] == []
