@@ -7,6 +7,8 @@ typed 'ha-manager crm-command disarm-ha freeze'; await 'ha-manager status | grep
 typed 'ha-manager crm-command arm-ha'; await 'ha-manager status | grep -q "fencing armed"'
 typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager set SID --state ignored' SID=vm:100
+typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]
+ha-manager set vm:100 --state ignored
 typed 'ha-manager set {} --state ignored' {}=ct:101; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 2 ]
 typed 'ha-manager remove vm:100'; [ "$(grep -c 'vm: 100' /etc/pve/ha/resources.cfg)" = 0 ]
 typed 'systemctl restart pve-ha-lrm'

@@ -5,13 +5,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use host::paths::HA_DISARMED;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use operation::Deferred;
 use operation::audit::{self, Entry, utc};
 use operation::journal::unix_seconds;
-use tools::lrm::{self, DISARM, Manager};
+use tools::lrm::{self, DISARM, Manager, UNFREEZE};
 use tools::{names, packages, services};
 
 use super::{Config, TOOL};
@@ -145,6 +145,7 @@ fn online(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Members with resources that went offline while it was disarmed. No watchdog has reset them, so their guests may still run: an
 /// armed manager would take their locks for proof of that reset, and start the guests a second time (PVE/HA/NodeStatus.pm, `fence_node`).
+/// pve-ha-manager 5.2.0 leaves frozen resources alone, but its manual promises their recovery, so that is not relied on.
 fn unfenced(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<String>> {
     if !Manager::read(node)?.is_disarmed() {
         return Ok(Vec::new());
@@ -221,11 +222,12 @@ fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
 /// Arms it, unless one of `unwatched` is offline: members that may have run guests while it was disarmed.
 pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> anyhow::Result<()> {
     let unfenced = unfenced(node, unwatched)?.join(", ");
-    ensure!(
-        unfenced.is_empty(),
-        "{unfenced} went offline without a watchdog, and may still run its guests: bring it back. Only if it is switched off, \
-         run \"ha-manager crm-command arm-ha\""
-    );
+    if !unfenced.is_empty() {
+        bail!(
+            "{unfenced} went offline without a watchdog, and may still run its guests: {}",
+            offline_remedy(&Manager::read(node)?)
+        );
+    }
     // Also where it seems armed: the manager may be about to take up the command that disarms it.
     command(node, &["arm-ha"])?;
     deadline.wait(node, "high availability to be armed", LOOK, || {
@@ -236,6 +238,41 @@ pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> a
             (false, true) => Progress::Pending("it is disarmed".to_owned()),
         })
     })
+}
+
+/// What to do about an offline node whose resources the manager does not recover, because it is disarmed or they are frozen.
+pub fn offline_remedy(manager: &Manager) -> String {
+    let arm = "run \"ha-manager crm-command arm-ha\"";
+    let steps = match (manager.is_disarmed(), manager.is_frozen()) {
+        (true, true) => format!("{arm}; then {UNFREEZE}"),
+        (true, false) => arm.to_owned(),
+        (false, _) => UNFREEZE.to_owned(),
+    };
+    format!("bring the node back. Only if it is powered off, {steps}")
+}
+
+/// Describes the frozen resources of these offline nodes; `None` if they have none.
+pub fn frozen(manager: &Manager, offline: &[String]) -> Option<String> {
+    let by_node = offline.iter().map(|name| (manager.frozen_on(name).join(", "), name));
+    let found = by_node.filter(|(resources, _)| !resources.is_empty());
+    let found = Vec::from_iter(found.map(|(resources, name)| format!("{resources} on {name}")));
+    (!found.is_empty())
+        .then(|| format!("frozen HA resources of an offline node are not recovered: {}", found.join("; ")))
+}
+
+/// A warning, with its remedy, about resources that arming has left frozen. Without quorum, it is not known which nodes are offline.
+pub fn left_frozen(node: &Node) -> anyhow::Result<Option<String>> {
+    if !observe::is_pmxcfs_quorate(node)? {
+        return Ok(None);
+    }
+    let (manager, online) = (Manager::read(node)?, online(node)?);
+    let mut offline = node.pmxcfs().list("/etc/pve/nodes")?;
+    offline.extend(
+        observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name),
+    );
+    let offline =
+        Vec::from_iter(BTreeSet::from_iter(offline).into_iter().filter(|name| !online.contains(name)));
+    Ok(frozen(&manager, &offline).map(|text| format!("{text}: {}", offline_remedy(&manager))))
 }
 
 /// Disarms it so that its guests are started and shut down as any other. Nothing arms it again but [`rearm`].
@@ -265,7 +302,9 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     };
     // Nobody asked for it, so nobody is informed where no line can be written.
     let _ = audit::append(node, entry);
-    Ok("high availability is armed again".to_owned())
+    // An error here would make the unit run again, with nothing left to arm.
+    let frozen = left_frozen(node).ok().flatten().map(|warning| format!("; {warning}"));
+    Ok(format!("high availability is armed again{}", frozen.unwrap_or_default()))
 }
 
 #[cfg(test)]

@@ -16,6 +16,12 @@ pub const DISARM: &str = "run \"ha-manager crm-command disarm-ha freeze\", wait 
                           run \"ha-manager crm-command arm-ha\" afterwards (before pve-ha-manager 5.1.3: \"ha-manager set SID \
                           --state ignored\" for each HA resource, then \"systemctl restart pve-ha-lrm\")";
 
+/// How the frozen resources of a dead node are recovered. A resource leaves the state `freeze` only when its node's LRM reports the
+/// mode `active`, and no node is fenced for a frozen one. An ignored resource is forgotten, and starts afresh when it is added again
+/// (PVE/HA/Manager.pm, `manage`). Deleting `lrm_status` does not help: the mode is then `unknown` (PVE/HA/Config.pm).
+pub const UNFREEZE: &str = "for each frozen resource run \"ha-manager set SID --state ignored\", wait 30 seconds, and run \
+                            \"ha-manager set SID --state started\"";
+
 /// The HA manager's record: where each resource is, and what became of each node.
 pub struct Manager(Value);
 
@@ -59,6 +65,11 @@ impl Manager {
     pub fn placed_on(&self, name: &str) -> Vec<String> {
         let services = self.0["service_status"].as_object().into_iter().flatten();
         services.filter(|(_, service)| service["node"] == name).map(|(id, _)| id.clone()).collect()
+    }
+
+    /// The resources on a node that are in the state `freeze`.
+    pub fn frozen_on(&self, name: &str) -> Vec<String> {
+        self.placed_on(name).into_iter().filter(|sid| self.state_of(sid) == Some("freeze")).collect()
     }
 
     /// Whether a master is at work that starts all resources of a node elsewhere once that node is fenced: neither one in error

@@ -7,8 +7,8 @@ use formats::check::{Check, describe};
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
 use formats::room::Room;
-use ha::Config;
 use ha::checks::{CHECKS, Subject};
+use ha::{Config, disarm};
 use host::Node;
 use tools::lrm::Manager;
 
@@ -19,7 +19,8 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 /// What can only be checked once high availability is in use.
 const MANAGER: Check<Look> = Check::error(
     "ha-manager",
-    "The manager of high availability is active and armed, has picked up every resource, and has given up on none.",
+    "The manager of high availability is active and armed, has picked up every resource, has given up on none, and has none frozen on an \
+     offline node.",
     manager,
 );
 
@@ -58,11 +59,24 @@ fn table() -> Vec<Check<Look>> {
 
 fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let manager = Manager::read(node)?;
+    let offline = cluster.offline();
     if manager.is_disarmed() {
+        let mut unwatched = offline;
+        unwatched.retain(|name| !manager.placed_on(name).is_empty());
+        let hint = match unwatched.is_empty() {
+            true => "ha-manager crm-command arm-ha".to_owned(),
+            false => {
+                format!("{} may still run guests: {}", unwatched.join(", "), disarm::offline_remedy(&manager))
+            }
+        };
         return Finding::failed(
             "high availability is disarmed: nothing is started elsewhere when a node fails",
-            "ha-manager crm-command arm-ha",
+            hint,
         );
+    }
+    // Not attributed to the offline node, since the report would then omit the resources and this remedy.
+    if let Some(frozen) = disarm::frozen(&manager, &offline) {
+        return Finding::failed(frozen, disarm::offline_remedy(&manager));
     }
     if !manager.is_at_work(node) {
         return Finding::failed(
@@ -106,9 +120,15 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(9);
     const NOW: u64 = 1_795_359_600;
 
+    fn member() -> Fake {
+        Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"))
+    }
+
     fn look(resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
-        let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-        let fake = Fake::member("pve1", "10.88.0.11", &conf);
+        look_on(&member(), resources, status, expected)
+    }
+
+    fn look_on(fake: &Fake, resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
         fake.machine().put_guest(100, "lxc", "pve1", "memory: 900\n");
         fake.write("/etc/pve/ha/resources.cfg", resources);
         fake.write("/etc/pve/ha/manager_status", status);
@@ -157,5 +177,26 @@ mod tests {
         assert!(memory(None).contains("not known"));
         assert_eq!(memory(Some(vec![view("pve2", 1000)])), "");
         assert!(memory(Some(vec![view("pve2", 800)])).contains("no room for ct:100 (900 MiB)"));
+    }
+
+    #[test]
+    fn frozen_resources_of_an_offline_node_are_a_finding_of_their_own() {
+        let check = |home: &str, disarm: &str| {
+            let fake = member();
+            fake.machine().online = Some(["pve2".to_owned()].into());
+            let services = format!(r#""service_status":{{"ct:100":{{"node":"{home}","state":"freeze"}}}}"#);
+            let status = format!(r#"{{"timestamp":{NOW},{services}{disarm}}}"#);
+            look_on(&fake, "ct: 100\n\n", &status, &Expected::default()).remove(0)
+        };
+        assert!(!check("pve2", "").is_fatal());
+        let frozen = check("pve3", "");
+        assert!(
+            frozen.finding.contains("ct:100 on pve3") && frozen.hint.contains("--state ignored"),
+            "{frozen:?}"
+        );
+        // With a node to blame, the report would fold it into that node's failure.
+        assert!(frozen.is_fatal() && frozen.about.is_empty());
+        let disarmed = check("pve3", r#","disarm":{"mode":"freeze","state":"disarmed"}"#);
+        assert!(disarmed.hint.contains("Only if it is powered off"), "{disarmed:?}");
     }
 }

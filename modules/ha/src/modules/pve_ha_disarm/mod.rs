@@ -92,7 +92,12 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::R
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     // An audit trail that takes no line is no reason to leave it disarmed.
-    if !steps.attempt(node, "arm high availability", || disarm::arm(node, deadline))? {
+    let has_armed = steps.attempt(node, "arm high availability", || disarm::arm(node, deadline))?;
+    // The node's timer or an administrator may have armed it before this task.
+    let frozen = disarm::left_frozen(node)
+        .unwrap_or_else(|error| Some(format!("cannot check for frozen HA resources: {error:#}")));
+    steps.warnings.extend(frozen);
+    if !has_armed {
         return Ok(Outcome::unchanged("it was not disarmed from here").with("disarmed", false));
     }
     let entry =

@@ -52,6 +52,8 @@ const TABLE: Spec = Spec {
         "Guests keep running where they are, and none is started elsewhere meanwhile (C(ha-manager crm-command disarm-ha freeze)).",
         "The node that disarms also arms: at the end of O(lifetime) and after a reboot, as soon as there is quorum and no operation of \
          this collection runs there. Any other member arms with O(state=absent) too.",
+        "If a member with resources goes offline meanwhile, high availability stays disarmed until it is back, or until you arm it. Its \
+         resources then stay frozen: O(state=absent) warns of them, and says how to recover them.",
         "A node in no cluster has no quorum to lose, and is left as it is.",
         "Needs pve-ha-manager 5.1.3 on every node. Where somebody else has disarmed high availability, it stays so.",
     ],

@@ -227,3 +227,36 @@ fn it_stays_disarmed_while_a_member_that_may_run_its_guests_is_cut_off() {
         assert!(!is_disarmed(&fake));
     }
 }
+
+#[test]
+fn resources_that_stay_frozen_after_arming_are_reported_with_what_recovers_them() {
+    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second()).unwrap();
+    let links = [(0, "10.88.0.13".to_owned())].into();
+    conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
+    let fake = member();
+    fake.write("/etc/pve/corosync.conf", conf.render());
+    fake.write("/etc/corosync/corosync.conf", conf.render());
+    fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve3", "type": "qemu"}}}"#);
+    fake.write(MANAGER, r#"{"service_status": {"vm:100": {"node": "pve3", "state": "freeze"}}}"#);
+    seen(&fake);
+    call(&fake, "present");
+    fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
+    seen(&fake);
+    let refusal = call(&fake, "absent")["msg"].to_string();
+    assert!(refusal.contains("arm-ha") && refusal.contains("--state ignored"), "{refusal}");
+
+    manage(&mut fake.machine(), &["crm-command", "arm-ha"]);
+    let logged = arm_as_unit(&fake.node()).unwrap();
+    assert!(logged.contains("vm:100 on pve3"), "{logged}");
+    let warnings = || {
+        let args = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "absent"}));
+        called(run, &fake.node(), &args).unwrap().warnings.concat()
+    };
+    assert!(
+        warnings().contains("vm:100 on pve3") && warnings().contains("--state started"),
+        "{}",
+        warnings()
+    );
+    quorate(&fake, true);
+    assert_eq!(warnings(), "");
+}
