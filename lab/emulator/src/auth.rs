@@ -80,8 +80,11 @@ pub fn needs_second_factor(host: &Host, user: &str, password: &str) -> bool {
 }
 
 /// A password, or a ticket of the same user in its place. Only users that user.cfg lists and enables may log in,
-/// and root@pam always.
+/// and root@pam unless user.cfg disables it.
 pub fn check_password(host: &Host, user: &str, password: &str) -> bool {
+    if user == "root@pam" && UserCfg::load(host).is_blocked(user) {
+        return false;
+    }
     if password.starts_with("PVE:") && check_ticket(host, password).as_deref() == Some(user) {
         return true;
     }

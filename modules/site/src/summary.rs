@@ -106,7 +106,10 @@ fn verdict(step: &Step<'_>, plan: &Plan, facts: &NodeFacts) -> Result<(String, &
         let next = "Run sddc.pve.check on all nodes, without --limit.";
         (format!("is not proven healthy: this run did not validate {}", names_or_all(&unchecked)), next)
     } else {
-        let next = "Log in there as root. sddc.pve.check checks the cluster at any time.";
+        let next = match facts.root_pam_problem {
+            None => "Log in there as root. sddc.pve.check checks the cluster at any time.",
+            Some(_) => "Log in there with your own account: root@pam is disabled or has expired.",
+        };
         ("is healthy".to_owned(), next)
     })
 }

@@ -200,6 +200,11 @@ impl UserCfg {
         });
     }
 
+    /// Whether a user is there, but switched off or expired.
+    pub fn is_blocked(&self, user: &str) -> bool {
+        self.find("user", user).is_some() && !self.is_valid(user)
+    }
+
     /// Whether a user or token is there, switched on, and not expired.
     pub fn is_valid(&self, who: &str) -> bool {
         let is_in_time = |field: &str| field.parse::<u64>().is_ok_and(|end| end == 0 || end >= epoch());

@@ -55,6 +55,10 @@ pub struct NodeFacts {
     pub host_keys: Vec<HostKey>,
     /// Keys that the shared authorized_keys lets run one command only, by fingerprint, with the number of their line.
     pub forced_keys: BTreeMap<String, u32>,
+    /// Fingerprints of the ssh keys with which root logs in from this node.
+    pub root_keys: Vec<String>,
+    /// Why root@pam cannot log in to the API; `None` if it can.
+    pub root_pam_problem: Option<String>,
     /// Guests configured on this node.
     pub guests: Vec<Guest>,
     /// MiB of memory that guests could still take; `None` where the node does not report.

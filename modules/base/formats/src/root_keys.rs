@@ -62,6 +62,11 @@ pub fn key_of(line: &str) -> Option<&str> {
     options_and_key(line.trim()).map(|(_, key)| key)
 }
 
+/// The comment of a line with a key. ssh-keygen's default is `USER@HOST`.
+pub fn comment_of(line: &str) -> Option<&str> {
+    line.split_once(key_of(line)?).map(|(_, comment)| comment.trim())
+}
+
 fn options_and_key(text: &str) -> Option<(&str, &str)> {
     if text.starts_with('#') {
         return None;

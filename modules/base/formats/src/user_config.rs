@@ -87,9 +87,30 @@ impl UserConfig {
     }
 }
 
+/// Why root@pam cannot log in at `now`, in seconds since 1970 (PVE/AccessControl.pm, `check_user_enabled`). Without an entry, it can.
+pub fn root_problem(text: &str, now: u64) -> Option<&'static str> {
+    let entry = text.lines().find_map(|line| line.trim_start().strip_prefix("user:root@pam:"))?;
+    let mut fields = entry.split(':').map(str::trim);
+    if matches!(fields.next(), None | Some("" | "0")) {
+        return Some("root@pam is disabled");
+    }
+    let expires: u64 = fields.next()?.parse().ok()?;
+    (1..now).contains(&expires).then_some("root@pam has expired")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn root_can_be_disabled_or_expire() {
+        let problem = |entry: &str| root_problem(&format!("user:a@pve:0:0:::\n{entry}\n"), 100);
+        assert_eq!(problem("user:root@pam:0:0:::a@example.com:::"), Some("root@pam is disabled"));
+        assert_eq!(problem("user:root@pam:1:99::::::"), Some("root@pam has expired"));
+        for entry in ["", "user:root@pam:1:0::::::", "user:root@pam:1:100::::::"] {
+            assert_eq!(problem(entry), None, "{entry}");
+        }
+    }
 
     #[test]
     fn one_line_grants_several_roles_to_several() {

@@ -102,7 +102,7 @@ impl<'a> Peer<'a> {
         if code == 401 {
             bail!(
                 "{address} refuses root@pam's {what} ({reason}): nothing was changed; correct the {what}, or use method \
-                 brokered, which needs none"
+                 brokered, which needs none and also works if root@pam is disabled"
             );
         }
         let data = data_of(&reply, "/access/ticket", address)?;

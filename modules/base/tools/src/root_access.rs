@@ -1,19 +1,22 @@
-//! Finds and revokes public keys in every file that authorises root's logins on this node (sshd_config(5), `AuthorizedKeysFile`).
+//! Who can log in as root on this node: finds and revokes public keys in every file that sshd reads (sshd_config(5), `AuthorizedKeysFile`).
 //! Keys are compared by their base64 text, so options and comments make no difference. The cluster's shared file is read here, but
 //! never written: that needs a cluster lock.
 
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use formats::root_keys::{self, SHARED};
-use host::Node;
+use formats::user_config;
+use host::{Cmd, Node};
 
-use crate::sshd;
+use crate::{ssh_keys, sshd};
 
 /// Proxmox VE merges this file into the shared one on the next `pvecm updatecerts` (PVE/Cluster/Setup.pm, `ssh_merge_keys`).
 const PENDING_MERGE: &str = "/root/.ssh/authorized_keys.org";
 /// As many links as Linux follows (path_resolution(7)).
 const MAX_LINKS: usize = 40;
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The files that authorise root's logins on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,29 +73,94 @@ pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
 }
 
 impl KeyFiles {
-    /// The files that authorise one of these keys. Changes nothing.
-    pub fn authorising(&self, node: &Node, keys: &[String]) -> anyhow::Result<Vec<String>> {
-        let mut found = Vec::new();
-        for path in &self.paths {
-            let content = read(node, path)?;
-            if String::from_utf8_lossy(&content).lines().any(|line| authorises(line, keys)) {
-                found.push(path.clone());
-            }
-        }
-        Ok(found)
+    /// Each file's path and content.
+    pub fn contents(&self, node: &Node) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+        self.paths.iter().map(|path| Ok((path.clone(), read(node, path)?))).collect()
     }
 
-    /// The keys that these files have in the form in which Proxmox VE shares a node's key: no options, and the comment `root@NAME`.
-    pub fn keys_of_node(&self, node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-        let mut keys = BTreeSet::new();
-        for path in &self.paths {
-            let content = read(node, path)?;
-            let text = String::from_utf8_lossy(&content);
-            let lines = text.lines().filter(|line| root_keys::is_of_node(line, name));
-            keys.extend(lines.filter_map(root_keys::key_of).map(str::to_owned));
+    /// Every line with a key.
+    pub fn entries(&self, node: &Node) -> anyhow::Result<Vec<Entry>> {
+        let mut entries = Vec::new();
+        for (path, content) in self.contents(node)? {
+            entries.extend(String::from_utf8_lossy(&content).lines().filter_map(|line| {
+                let (key, comment) = (root_keys::key_of(line)?, root_keys::comment_of(line)?);
+                Some(Entry { path: path.clone(), key: key.to_owned(), comment: comment.to_owned() })
+            }));
         }
-        Ok(Vec::from_iter(keys))
+        Ok(entries)
     }
+
+    /// The files that authorise one of these keys. Changes nothing.
+    pub fn authorising(&self, node: &Node, keys: &[String]) -> anyhow::Result<Vec<String>> {
+        let entries = self.entries(node)?.into_iter().filter(|entry| keys.contains(&entry.key));
+        Ok(Vec::from_iter(BTreeSet::from_iter(entries.map(|entry| entry.path))))
+    }
+
+    /// The keys that have the comment `root@NAME` in one of these files.
+    pub fn keys_of_node(&self, node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
+        let entries = self.entries(node)?.into_iter().filter(|entry| entry.host() == Some(name));
+        Ok(Vec::from_iter(BTreeSet::from_iter(entries.map(|entry| entry.key))))
+    }
+}
+
+/// A line that authorises a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The file.
+    pub path: String,
+    /// The key, in base64.
+    pub key: String,
+    /// The comment, which may be empty.
+    pub comment: String,
+}
+
+impl Entry {
+    /// The host on which root generated the key, according to the comment.
+    pub fn host(&self) -> Option<&str> {
+        self.comment.strip_prefix("root@")
+    }
+
+    /// The fingerprint, as `ssh-keygen -l` prints it; `None` if the key is not valid base64.
+    pub fn fingerprint(&self) -> Option<String> {
+        ssh_keys::fingerprint_of(&self.key)
+    }
+}
+
+/// The content of a key file without these keys. Other lines may be in any encoding, and stay as they are.
+pub fn without(content: &[u8], keys: &[String]) -> Vec<u8> {
+    let lines = content.split_inclusive(|byte| *byte == b'\n');
+    lines.filter(|line| !authorises(&String::from_utf8_lossy(line), keys)).flatten().copied().collect()
+}
+
+/// Fingerprints of root's own keys on the node `name`: the one that Proxmox VE shares, whatever its comment, and others that were
+/// generated here. Any other file `*.pub` may be an administrator's.
+pub fn own_fingerprints(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
+    let mut fingerprints = Vec::new();
+    for file in node.list("/root/.ssh")?.iter().filter(|file| file.ends_with(".pub")) {
+        let line = node.read(&format!("/root/.ssh/{file}"))?.unwrap_or_default();
+        let host = root_keys::comment_of(&line).and_then(|comment| comment.strip_prefix("root@"));
+        if file == "id_rsa.pub" || host.and_then(|host| host.split('.').next()) == Some(name) {
+            fingerprints.extend(root_keys::key_of(&line).and_then(ssh_keys::fingerprint_of));
+        }
+    }
+    Ok(fingerprints)
+}
+
+/// The fingerprint of the key with which root opened a connection (ssh(1), `SSH_CONNECTION`), if sshd has logged it.
+pub fn login_fingerprint(node: &Node, connection: &str) -> Option<String> {
+    let mut words = connection.split_whitespace();
+    let login = format!("Accepted publickey for root from {} port {} ", words.next()?, words.next()?);
+    let pattern = format!("--grep={}", regex::escape(&login));
+    let args =
+        ["--boot", "--output=cat", "--lines=1", "--identifier=sshd", "--identifier=sshd-session", &pattern];
+    let log = node.run(&Cmd::new("journalctl", args, TIMEOUT)).ok()?.stdout;
+    log.split_whitespace().find(|word| word.starts_with("SHA256:")).map(str::to_owned)
+}
+
+/// Why root@pam cannot log in to the API, with a password or with a ticket.
+pub fn api_problem(node: &Node) -> anyhow::Result<Option<&'static str>> {
+    let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    Ok(user_config::root_problem(&node.read("/etc/pve/user.cfg")?.unwrap_or_default(), now))
 }
 
 /// Removes every line of these keys from the files other than the shared one, then reads all files again. A file that cannot be
@@ -103,11 +171,7 @@ pub fn revoke(node: &Node, keys: &[String], sources: &[String]) -> anyhow::Resul
         Revocation { unverified: Vec::from_iter(files.unverified.clone()), ..Revocation::default() };
     let mut failed = Vec::new();
     for path in files.authorising(node, keys)?.into_iter().filter(|path| path != SHARED) {
-        // Other lines may be in any encoding, and stay as they are.
-        let content = read(node, &path)?;
-        let lines = content.split_inclusive(|byte| *byte == b'\n');
-        let kept = lines.filter(|line| !authorises(&String::from_utf8_lossy(line), keys));
-        match node.rewrite(&path, &Vec::from_iter(kept.flatten().copied())) {
+        match node.rewrite(&path, &without(&read(node, &path)?, keys)) {
             Ok(_) => revocation.changed.push(path),
             Err(error) => failed.push((path, error)),
         }
@@ -264,5 +328,15 @@ mod tests {
             revoked(&with_sshd("authorizedkeyscommand /usr/bin/keys %u\n")).unverified,
             ["sshd also accepts keys from AuthorizedKeysCommand /usr/bin/keys %u"]
         );
+    }
+
+    #[test]
+    fn a_nodes_own_keys_exclude_those_that_were_copied_to_it() {
+        let fake = with_sshd("");
+        fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAnode root@template\n");
+        fake.write("/root/.ssh/sync.pub", "ssh-ed25519 AAAAsync root@pve2.example.com\n");
+        fake.write("/root/.ssh/admin.pub", "ssh-ed25519 AAAAdesk root@desk\n");
+        let expected = ["AAAAnode", "AAAAsync"].map(|key| ssh_keys::fingerprint_of(key).unwrap());
+        assert_eq!(own_fingerprints(&fake.node(), "pve2").unwrap(), expected);
     }
 }

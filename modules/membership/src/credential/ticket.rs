@@ -3,13 +3,16 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use host::{Cmd, Node};
 use secrecy::SecretString;
 use sha2::{Digest, Sha256};
+use tools::root_access;
 
 /// How long PVE takes a ticket; it can't be ended earlier.
 pub const LIFE: u64 = 7200;
+/// The remedy where root@pam cannot log in to the API.
+pub const ENABLE_ROOT: &str = "use method brokered, which does not need that account, or run \"pveum user modify root@pam --enable 1 --expire 0\" on a member";
 const CODE: &str = r#"print PVE::AccessControl::assemble_ticket("root\@pam")"#;
 
 /// A ticket and what it is called in records.
@@ -22,6 +25,9 @@ pub struct Ticket {
 
 /// Makes a ticket of root.
 pub fn mint(node: &Node) -> anyhow::Result<Ticket> {
+    if let Some(problem) = root_access::api_problem(node)? {
+        bail!("{problem}, so its ticket would be refused: {ENABLE_ROOT}");
+    }
     let cmd = Cmd::new("perl", ["-MPVE::AccessControl", "-e", CODE], Duration::from_secs(20));
     let output = node.run(&cmd)?;
     let text = zeroize::Zeroizing::new(output.stdout);

@@ -86,6 +86,27 @@ pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
 }
 
+pub(super) fn root_enabled(context: &Context<'_>) -> anyhow::Result<Finding> {
+    let Some(method) = context.wanted.method.as_deref() else {
+        return Finding::skipped("the method of joining is not known");
+    };
+    if !matches!(method, "api" | "expect" | "auto" | "ticket") {
+        return Finding::skipped(format!("method {method} does not log in as root@pam"));
+    }
+    if context.purpose == Purpose::Join {
+        return Finding::skipped("applies only to members that admit nodes");
+    }
+    let listed = || context.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let is_joining = context.peers().any(|peer| !listed().any(|member| member.name == peer.name));
+    match &context.facts.root_pam_problem {
+        None => Finding::passed("root@pam is enabled"),
+        Some(_) if !is_joining => Finding::skipped("no node joins"),
+        Some(problem) => {
+            Finding::failed(format!("{problem}, but method {method} logs in with it"), ticket::ENABLE_ROOT)
+        }
+    }
+}
+
 pub(super) fn root_without_second_factor(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(method) = context.wanted.method.as_deref() else {
         return Finding::skipped("the method of joining is not known");

@@ -236,6 +236,11 @@ pub(super) const CHECKS: &[Check<Look>] = &[
         membership::no_replication,
     ),
     Check::error(
+        "root-enabled",
+        "root@pam on the member that admits others is enabled and has not expired where O(method) logs in to the API.",
+        membership::root_enabled,
+    ),
+    Check::error(
         "root-without-second-factor",
         "root@pam on the member that admits others has no second factor where O(method) gives a password.",
         membership::root_without_second_factor,

@@ -72,6 +72,12 @@ fn a_cluster_whose_members_all_agree_is_healthy() {
 }
 
 #[test]
+fn a_disabled_root_login_is_not_advised() {
+    let text = summary(validated, |facts| facts["root_pam_problem"] = json!("root@pam is disabled"));
+    assert!(!text.contains("as root") && text.contains("root@pam is disabled"), "{text}");
+}
+
+#[test]
 fn no_other_cluster_is_called_healthy() {
     let says = |see: fn(&mut Run), text: &str| {
         assert_eq!(headline(&summary(see, |_| {})), format!("The cluster oracle is not {text}."));

@@ -25,7 +25,7 @@ use formats::{certificate, hosts_file, inventory};
 use host::Node;
 use host::threads::Started;
 use tools::cfgtool::{self, LinkStatus};
-use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, services, ssh_keys};
+use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, root_access, services, ssh_keys};
 
 use crate::replicas;
 
@@ -68,6 +68,9 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.version = keep(version(node), problems);
     facts.host_keys = keep(ssh_keys::host_keys(node), problems);
     facts.forced_keys = keep(forced_keys(node), problems);
+    // Other users may gather facts too, and cannot read root's home directory.
+    facts.root_keys = root_access::own_fingerprints(node, &facts.node).unwrap_or_default();
+    facts.root_pam_problem = root_access::api_problem(node).ok().flatten().map(str::to_owned);
     read_pmxcfs(node, &mut facts, problems);
     let conf = configuration(node, facts.pmxcfs.mounted);
     facts.cluster_problem = conf.as_ref().err().map(|error| format!("{error:#}"));

@@ -158,6 +158,11 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. A key is always the
         Ret::new("forced_keys", Kind::Dict, &["Keys that C(/etc/pve/priv/authorized_keys) lets run one command only, by \
                                                fingerprint, with the number of their line; none of tokens or cloud-init."])
             .sample(r#"{"SHA256:lWpe…": 3}"#),
+        Ret::new("root_keys", Kind::List, &["Fingerprints of C(/root/.ssh/id_rsa.pub), and of other keys there that root generated on this node."])
+            .elements(Kind::Str)
+            .sample(r#"["SHA256:lWpe…"]"#),
+        Ret::new("root_pam_problem", Kind::Str, &["Why root@pam cannot log in to the API; C(null) if it can."])
+            .sample(r#""root@pam is disabled""#),
         Ret::new("guests", Kind::List, &["Guests of this node."])
             .elements(Kind::Dict)
             .sample(r#"[{"vmid": 100, "kind": "qemu"}]"#),

@@ -91,7 +91,9 @@ pub struct Listed {
 /// What prevents a temporary password here.
 pub fn faults(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut faults = Vec::new();
-    if !ticket::second_factors(node)?.is_empty() {
+    if let Some(problem) = tools::root_access::api_problem(node)? {
+        faults.push(format!("{problem}, so its password would be refused: {}", ticket::ENABLE_ROOT));
+    } else if !ticket::second_factors(node)?.is_empty() {
         faults.push(
             "root@pam has a second factor, so a password alone is not enough: use method ticket, which needs none"
                 .to_owned(),

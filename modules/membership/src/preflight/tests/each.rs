@@ -187,6 +187,12 @@ const CASES: &[Case] = &[
         fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
     }),
     Case(
+        "root-enabled",
+        Member,
+        |_, wanted| (wanted.method, wanted.nodes[2].name) = (Some("ticket".into()), "pve4".into()),
+        |fake, _| fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n"),
+    ),
+    Case(
         "root-without-second-factor",
         Member,
         |_, wanted| wanted.method = Some("api".into()),

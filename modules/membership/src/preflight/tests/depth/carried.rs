@@ -104,3 +104,38 @@ fn what_a_member_or_a_joiner_carries_along() {
     let finding = "replication is set up (local: 100-0): joining replaces that by the cluster's";
     reports(jobs, "no-replication", Severity::Warning, finding);
 }
+
+#[test]
+fn a_disabled_root_refuses_the_methods_that_log_in_to_the_api() {
+    let fails = |method: &str, conf: &str| {
+        let (_, mut wanted) = among_known();
+        (wanted.cluster_name, wanted.method) = ("oracle".into(), Some(method.into()));
+        let fake = Fake::member("pve1", "10.88.0.11", conf);
+        fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n");
+        let node = fake.node();
+        let found = crate::preflight::run(&node, &gather(&node, TIMEOUT), &wanted, Purpose::Member, TIMEOUT);
+        found.unwrap().iter().any(|check| check.is_fatal() && check.finding.contains("root@pam is disabled"))
+    };
+    let alone = golden::file_in("05-single-node/files/corosync-conf-pve");
+    for method in ["ticket", "auto", "api", "expect"] {
+        assert!(fails(method, &alone), "{method}");
+    }
+    for method in ["brokered", "ssh", "token"] {
+        assert!(!fails(method, &alone), "{method}");
+    }
+    assert!(
+        !fails("ticket", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")),
+        "no node joins"
+    );
+}
+
+#[test]
+fn a_disabled_root_gets_no_ticket_and_no_temporary_password() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n");
+    let ticket = crate::credential::ticket::mint(&fake.node()).err().map(|error| error.to_string());
+    assert!(ticket.unwrap_or_default().contains("root@pam is disabled"));
+    assert!(
+        crate::credential::password::faults(&fake.node()).unwrap().concat().contains("root@pam is disabled")
+    );
+}
