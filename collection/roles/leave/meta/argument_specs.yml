@@ -29,7 +29,7 @@ argument_specs:
       pve_leave_ignore:
         type: list
         elements: str
-        choices: [node-answers, replication, ceph-services, shared-storages]
+        choices: [node-answers, replication, ceph-services, shared-storages, login-key]
         default: []
         description: >-
           Refusals to ignore, see M(sddc.pve.pve_cluster_member) and M(sddc.pve.pve_cluster_reset). Those that guard

@@ -21,7 +21,8 @@
   sddc.pve.pve_leave_plan_info:
     cluster_name: "{{ cluster_name }}"
     nodes: >-
-      {{ (__pve_answering | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of, only=['node', 'state', 'cluster', 'ha'])).values() | list }}
+      {{ (__pve_answering | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of, only=['node', 'state', 'cluster', 'ha', 'root_keys']))
+      .values() | list }}
     # By their own names, whatever they were called.
     leave: "{{ pve_leave_nodes | map('extract', __pve_found) }}"
     unknown: "{{ __pve_inventory.unknown | list }}"
@@ -54,6 +55,7 @@
     nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
     guests: "{{ pve_leave_guests }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
+    member_keys: "{{ __pve_leave_plan.member_keys }}"
     # What the cluster has not noticed yet of a node that was just switched off is waited for.
     timeout: "{{ pve_leave_timeout }}"
   check_mode: true
@@ -139,6 +141,32 @@
   delegate_to: "{{ __pve_leave_member_host }}"
   run_once: true
   any_errors_fatal: true
+
+# A member may have identified a key that the members before it could not, or Proxmox VE may have merged one back.
+- name: Search the members for keys of the removed nodes
+  sddc.pve.pve_cluster_member:
+    cluster_name: "{{ cluster_name }}"
+    state: absent
+    nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
+    ignore: "{{ __pve_leave_plan.removal_ignores }}"
+    member_keys: "{{ __pve_leave_plan.member_keys }}"
+  check_mode: true
+  changed_when: false
+  delegate_to: "{{ item }}"
+  loop: "{{ __pve_leave_plan.members }}"
+  register: __pve_leave_keys
+  when: not ansible_check_mode
+  run_once: true
+
+- name: Check that the removed nodes cannot log in
+  ansible.builtin.assert:
+    that: __pve_leave_open | length == 0
+    fail_msg: >-
+      The nodes were removed, but can still log in as root on {{ __pve_leave_open | map(attribute='item') | join(', ') }}:
+      run this again, or delete their keys from {{ __pve_leave_open | map(attribute='key_files') | flatten | unique | join(', ') }}
+    quiet: true
+  when: not ansible_check_mode
+  run_once: true
 
 - name: Validate the remaining cluster
   sddc.pve.pve_cluster_validate:

@@ -18,6 +18,7 @@
     nodes: ["{{ __pve_turn.node | combine({'proven_stopped': __pve_separation.node is defined}) }}"]
     guests: "{{ pve_leave_guests }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
+    member_keys: "{{ __pve_leave_plan.member_keys }}"
     timeout: "{{ pve_leave_timeout }}"
   when: not __pve_leave_is_pretended
   delegate_to: "{{ __pve_leave_member_host }}"

@@ -11,3 +11,6 @@ __pve_leave_unknown: >-
 __pve_separation: "{{ hostvars[__pve_turn.host].__pve_left | default({}) if __pve_turn.host else {} }}"
 # In check mode it is still a member, or the quorum device is still there, and no member would take it off the list.
 __pve_leave_is_pretended: "{{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string) }}"
+
+# The results of the members that still accept a key of a removed node.
+__pve_leave_open: "{{ __pve_leave_keys.results | selectattr('key_files', 'defined') | selectattr('key_files') | list }}"

@@ -12,6 +12,7 @@ use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, stop_at_step};
 
 const CLUSTER: &str = "sddc-cluster";
+const OWN_KEYS: &str = "/root/.ssh/authorized_keys2";
 const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve4\n";
 
 /// Four become three.
@@ -26,6 +27,11 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
     offline(scene, &nodes)?;
 
     ensure!(!traces(scene, first, gone)?.is_empty(), "there is nothing that could be left");
+    // A second line for the node's key, in a file of one member.
+    let copy = format!(
+        "sed -n 's/^\\(.*\\) root@{gone}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{OWN_KEYS}"
+    );
+    scene.sh(nodes[1], &format!("{copy}; grep -q ' sync$' {OWN_KEYS}"))?;
     quorum_watch::start(&scene.lab, staying, quorum_watch::OFTEN)?;
     struck(scene, first)?;
     let version = scene.config_version(first)?;
@@ -35,6 +41,7 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
     println!("  removed after kill -9 in {:.1} s, config version was {version}", run.elapsed.as_secs_f64());
     removed(scene, staying, gone)?;
     quorum_watch::proven(&scene.lab, staying)?;
+    scene.sh(nodes[1], &format!("! grep ' sync$' {OWN_KEYS}"))?;
     kept(scene, first)?;
     let again = scene.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
@@ -202,7 +209,7 @@ fn struck(scene: &Scene<'_>, member: Node) -> Result<()> {
     })
 }
 
-/// Files that name a node or an address of it, but pmxcfs's own, the names that node_prepare keeps, and logs.
+/// Files that name a node or an address of it, but pmxcfs's own, the record of revoked keys, the names that node_prepare keeps, and logs.
 fn traces(scene: &Scene<'_>, on: Node, of: Node) -> Result<String> {
     let words: String = [LINKS[0], LINKS[1]]
         .iter()
@@ -212,7 +219,7 @@ fn traces(scene: &Scene<'_>, on: Node, of: Node) -> Result<String> {
         on,
         &format!(
             "ls -d /etc/pve/nodes/{of} 2>/dev/null; grep -rlsw -e {of}{words} /etc/pve /etc/corosync /root/.ssh /etc/ssh \
-             | grep -v '/etc/pve/\\.' || true"
+             | grep -v -e '/etc/pve/\\.' -e /revoked-keys || true"
         ),
     )
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use formats::root_keys;
 use host::{Cmd, FileMode, Node, Replaced};
 
-use crate::names;
+use crate::{names, root_access};
 
 /// Root's file that PVE makes a link into pmxcfs.
 pub const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
@@ -141,6 +141,10 @@ pub fn keep_own_keys(node: &Node) -> anyhow::Result<String> {
 
 /// The same but for the keys of these lines, which let in anyway.
 pub fn keep_keys_but(node: &Node, others: &str) -> anyhow::Result<String> {
+    keep_keys_except(node, others, &[])
+}
+
+fn keep_keys_except(node: &Node, others: &str, dropped: &[String]) -> anyhow::Result<String> {
     let Some(settings) = settings_for_neighbours(node)? else { return Ok("no sshd on this node".to_owned()) };
     let own = node.read(OWN_KEYS)?.unwrap_or_default();
     let authorised = read_through_link(node, AUTHORIZED_KEYS)?;
@@ -150,7 +154,8 @@ pub fn keep_keys_but(node: &Node, others: &str) -> anyhow::Result<String> {
     let lets_in = |word: &str| others.iter().any(|line| line.key == word && line.command.is_none());
     let missing_in = |own: &str| {
         let mut missing = missing_keys(&authorised, own, &node_key);
-        missing.retain(|line| !line.split_whitespace().any(lets_in));
+        missing
+            .retain(|line| !line.split_whitespace().any(lets_in) && !root_access::authorises(line, dropped));
         missing
     };
     if missing_in("").is_empty() {
@@ -224,9 +229,9 @@ fn let_sshd_read(node: &Node, settings: &Settings) -> anyhow::Result<&'static st
 
 /// Makes root's file a link to the keys that the cluster shares. Left to PVE, every key of the file would become root on all
 /// members: it moves the file away and then merges that one (PVE/Cluster/Setup.pm, `ssh_merge_keys`). So keys of this node
-/// alone are kept for it alone first, and the file as it was beside it.
-pub fn link_to_shared_keys(node: &Node, shared: &str) -> anyhow::Result<()> {
-    keep_keys_but(node, &node.read(shared)?.unwrap_or_default())?;
+/// alone are kept for it alone first, except for the keys in `dropped` (base64), and the file as it was beside it.
+pub fn link_to_shared_keys(node: &Node, shared: &str, dropped: &[String]) -> anyhow::Result<()> {
+    keep_keys_except(node, &node.read(shared)?.unwrap_or_default(), dropped)?;
     if let Some(content) = node.read_bytes(AUTHORIZED_KEYS)? {
         node.write(BEFORE, &content, FileMode::Private)?;
     }

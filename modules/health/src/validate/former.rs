@@ -1,9 +1,11 @@
-//! What nodes leave that left the cluster: directories, and keys by which they are still root on every member.
+//! Leftovers of former members, their directories and root's keys, and the link without which a member keeps accepting such keys.
 
 use std::collections::BTreeSet;
 
 use formats::finding::Finding;
-use formats::root_keys::keys_of_former_nodes;
+use formats::root_keys::SHARED;
+use membership::revoked_keys::{self, RECORD};
+use tools::sshd::AUTHORIZED_KEYS;
 
 use super::Subject;
 
@@ -20,12 +22,20 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
             with_guests.push(format!("{} in /etc/pve/nodes/{name}", guest.vmid));
         }
     }
-    let keys = subject.node.read("/etc/pve/priv/authorized_keys")?.unwrap_or_default();
-    let keys = keys_of_former_nodes(&keys, &listed, &observe::nodes_ever(subject.node)?);
-    found.extend(keys.iter().map(|comment| format!("a key of {comment} in /etc/pve/priv/authorized_keys")));
+    let keys = revoked_keys::still_authorised(subject.node, &listed)?;
+    found.extend(keys.iter().map(|key| format!("a key of root@{} in {}", key.node, key.entry.path)));
     found.dedup();
     if found.is_empty() {
         return Finding::passed("nothing is left of nodes that the cluster does not list");
+    }
+    // Removing a node of that name would remove the current member.
+    if keys.iter().any(|key| listed.contains(key.node.as_str())) {
+        return Finding::failed(
+            format!("left of former members or installations: {}", found.join(", ")),
+            format!(
+                "delete the keys whose fingerprints are in {RECORD}: whoever has such a key can log in as root"
+            ),
+        );
     }
     let finding = format!("left of nodes that the cluster does not list: {}", found.join(", "));
     if !with_guests.is_empty() {
@@ -36,5 +46,33 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
         );
         return Finding::failed(finding, remedy);
     }
-    Finding::failed(finding, "remove them: with such a key that machine is root on every member")
+    Finding::failed(
+        finding,
+        "run sddc.pve.remove -e pve_remove=NAME for each: with such a key, that machine can log in as root",
+    )
+}
+
+pub(super) fn root_keys_linked(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let node = subject.node;
+    let state = match std::fs::read_link(node.path(AUTHORIZED_KEYS)) {
+        Ok(target)
+            if target.as_os_str() == SHARED || node.resolved(AUTHORIZED_KEYS).as_deref() == Some(SHARED) =>
+        {
+            return Finding::passed(format!("a link to {SHARED}"));
+        }
+        Ok(target) => {
+            return Finding::failed(
+                format!("{AUTHORIZED_KEYS} is a link to {}, not to {SHARED}", target.display()),
+                "copy your keys to /root/.ssh/authorized_keys2, delete the link, and run sddc.pve.trust",
+            );
+        }
+        Err(_) if node.exists(AUTHORIZED_KEYS) => "a regular file",
+        Err(_) => "missing",
+    };
+    Finding::failed(
+        format!(
+            "{AUTHORIZED_KEYS} is {state}, not a link to {SHARED}: keys that the cluster adds or revokes have no effect here"
+        ),
+        "run sddc.pve.trust, which restores the link and keeps this node's own keys",
+    )
 }

@@ -22,7 +22,7 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, wanted: &str) -> anyhow::Result<
         ),
         None => Finding::failed(
             format!("the node is not in a cluster, expected {wanted:?}"),
-            "let it join with pve_cluster_join",
+            "join a new node with sddc.pve.site; bring a reinstalled member back with sddc.pve.reinstate",
         ),
     }
 }

@@ -250,4 +250,4 @@ pub fn wait_until_good(
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -73,6 +73,11 @@ pub(super) const CHECKS: &[Check<Look>] = &[
         former::no_former_members,
     ),
     Check::warning(
+        "root-keys-linked",
+        "C(/root/.ssh/authorized_keys) is a link to the cluster's file.",
+        former::root_keys_linked,
+    ),
+    Check::warning(
         "guests-released",
         "No shutdown, restore or reinstatement holds guests, scheduled jobs or HA back, and no guest failed to start after one.",
         system::guests_released,

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::root_keys::{self, KeyLine, SHARED, TOKEN_MARK, is_of_node, token_id};
+use formats::root_keys::{self, KeyLine, SHARED, TOKEN_MARK, token_id};
 use host::{Deadline, FileMode, Node};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
@@ -118,11 +118,6 @@ fn lock(node: &Node) -> anyhow::Result<ClusterLock<'_>> {
 pub fn listed(node: &Node) -> anyhow::Result<Vec<String>> {
     let text = node.pmxcfs().read(SHARED)?.unwrap_or_default();
     Ok(text.lines().filter_map(token_id).map(str::to_owned).collect())
-}
-
-/// Removes every line of a node's own key.
-pub fn forget_node(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
-    forget(node, |line| is_of_node(line, name), deadline)
 }
 
 /// Removes these public keys (base64) from the cluster's file and from this node's own files, then reports what still authorises

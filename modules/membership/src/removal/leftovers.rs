@@ -4,16 +4,15 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use formats::known_hosts;
-use formats::root_keys;
 use host::paths::NONCES;
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
-use tools::sshd;
 
-use super::Request;
+use super::{Keys, Request, keys};
 use crate::credential::authorized_keys;
+use crate::revoked_keys;
 
 /// HA's own lists of nodes: rules since PVE 9, groups before.
 const HA_FILES: [&str; 2] = ["/etc/pve/ha/rules.cfg", "/etc/pve/ha/groups.cfg"];
@@ -35,6 +34,8 @@ pub struct Leftovers {
     pub nonce: Option<String>,
     /// Files that name it.
     pub edits: Vec<Edit>,
+    /// Its ssh keys among those that root accepts.
+    pub keys: Keys,
     /// What is reported and not removed.
     pub notes: Vec<String>,
 }
@@ -53,7 +54,7 @@ pub struct Edit {
 impl Leftovers {
     /// Whether there is nothing to remove.
     pub fn is_clean(&self) -> bool {
-        self.directory.is_none() && self.nonce.is_none() && self.edits.is_empty()
+        self.paths().is_empty()
     }
 
     /// Whether anything of it lies in /etc/pve, which takes quorum to remove.
@@ -61,27 +62,30 @@ impl Leftovers {
         self.paths().iter().any(|path| path.starts_with("/etc/pve/"))
     }
 
+    /// Every change of a file.
+    pub fn all_edits(&self) -> impl Iterator<Item = &Edit> {
+        self.keys.files.iter().chain(&self.keys.record).chain(&self.edits)
+    }
+
     /// Where it is.
     pub fn paths(&self) -> Vec<&str> {
-        let files = self.edits.iter().map(|edit| edit.path.as_str());
+        let files = self.all_edits().map(|edit| edit.path.as_str());
         let own = self.directory.as_ref().map(|(path, _)| path.as_str()).into_iter();
         own.chain(self.nonce.as_deref()).chain(files).collect()
     }
 }
 
 /// Looks for what is left of a node with these addresses.
-pub(super) fn find(node: &Node, name: &str, addresses: &[String]) -> anyhow::Result<Leftovers> {
-    let mut found = Leftovers::default();
+pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyhow::Result<Leftovers> {
+    let name = request.name.as_str();
+    let keys = keys::find(node, request, addresses)?;
+    let mut found = Leftovers { notes: keys.notes.clone(), keys, ..Leftovers::default() };
     let directory = format!("/etc/pve/nodes/{name}");
     if node.exists(&directory) {
         let content = node.list(&directory)?;
         found.directory = Some((directory, content));
     }
     found.nonce = Some(format!("{NONCES}/{name}")).filter(|path| node.exists(path));
-    let is_other = |line: &str| !root_keys::is_of_node(line, name);
-    for path in [root_keys::SHARED, sshd::OWN_KEYS] {
-        found.consider(node, path, |text| lines(text, is_other))?;
-    }
     let names: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
     for path in known_hosts::FILES {
@@ -128,7 +132,11 @@ impl Leftovers {
 
 /// Removes what is left of a node; returns what.
 pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
-    let found = find(node, &request.name, &request.addresses)?;
+    let found = find(node, request, &request.addresses)?;
+    // The record comes first: once the shared file has lost a key, the other members may have no other way to identify it.
+    revoked_keys::record(node, &request.name, &found.keys.revoked)?;
+    let revocation =
+        authorized_keys::revoke(node, &found.keys.revoked, &keys::sources(&request.addresses), deadline)?;
     if let Some((path, _)) = &found.directory {
         std::fs::remove_dir_all(node.path(path)).with_context(|| format!("cannot remove {path:?}"))?;
     }
@@ -137,19 +145,22 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
     }
     let is_ha = |edit: &&Edit| HA_FILES.contains(&edit.path.as_str());
     for edit in found.edits.iter().filter(|edit| !is_ha(edit)) {
-        match edit.path == root_keys::SHARED {
-            // PVE writes it too, at any time.
-            true => authorized_keys::forget_node(node, &request.name, deadline)?,
-            false => write(node, edit)?,
-        }
+        write(node, edit)?;
     }
     if found.edits.iter().any(|edit| is_ha(&edit)) {
         let lock = ClusterLock::take(node, HA_LOCK, deadline.within(node, Duration::from_secs(30)))?;
-        for edit in find(node, &request.name, &request.addresses)?.edits.iter().filter(is_ha) {
+        for edit in find(node, request, &request.addresses)?.edits.iter().filter(is_ha) {
             write(node, edit)?;
         }
         drop(lock);
     }
+    ensure!(
+        revocation.remaining.is_empty(),
+        "{:?} can still log in as root on {}: delete its key from {}, and run this again",
+        request.name,
+        request.own_name,
+        revocation.remaining.join(", ")
+    );
     Ok(found.paths().into_iter().map(str::to_owned).collect())
 }
 
@@ -160,14 +171,6 @@ fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
         .mode();
     let mode = if mode & 0o004 == 0 { FileMode::Private } else { FileMode::Public };
     node.write(&edit.path, &edit.after, mode).map(drop)
-}
-
-fn lines(content: &[u8], is_kept: impl Fn(&str) -> bool) -> Option<Vec<u8>> {
-    // What others wrote may be in any encoding, and stays as it is.
-    let lines = content.split_inclusive(|byte| *byte == b'\n');
-    let kept: Vec<u8> =
-        lines.filter(|line| is_kept(&String::from_utf8_lossy(line))).flatten().copied().collect();
-    (kept != content).then_some(kept)
 }
 
 /// A section file without a node in its lists of nodes (`nodes pve1:2,pve2`), and the headings of sections that name no

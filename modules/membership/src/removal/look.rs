@@ -34,6 +34,8 @@ pub struct Facts {
     pub guests: Vec<u32>,
     /// HA resources that the HA manager has placed on it.
     pub ha_placed: Vec<String>,
+    /// Some of them are frozen, and so are not recovered.
+    pub is_ha_frozen: bool,
     /// The HA manager is about to start all of them elsewhere.
     pub is_ha_recovering: bool,
     /// Its local resource manager may hold the watchdog still, or the HA manager is fencing it.
@@ -42,6 +44,8 @@ pub struct Facts {
     pub is_ha_silent: bool,
     /// Ceph's daemons on it; the caller asks for them.
     pub ceph: Vec<String>,
+    /// The caller has logged in with one of the keys that are revoked; the caller finds that out.
+    pub has_login_key: bool,
     /// Jobs that replicate guests to it.
     pub replication: Vec<String>,
     /// Nodes that are listed and have never come up, this one apart.
@@ -83,7 +87,7 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
             &node.pmxcfs().read("/etc/pve/replication.cfg")?.unwrap_or_default(),
             name,
         ),
-        leftovers: leftovers::find(node, name, &addresses)?,
+        leftovers: leftovers::find(node, request, &addresses)?,
         addresses,
         ..Facts::default()
     };
@@ -99,6 +103,7 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         facts.pending = others.filter(|other| !has_been_up(other)).cloned().collect();
         let manager = lrm::Manager::read(node)?;
         facts.ha_placed = manager.placed_on(name);
+        facts.is_ha_frozen = !is_online && !manager.frozen_on(name).is_empty();
         facts.is_ha_recovering = manager.is_recovering(node, name);
         facts.is_ha_silent = lrm::has_sign(node, name)?;
         // "unknown" in the HA manager's record is no proof: it comes a minute before fencing begins (PVE/HA/NodeStatus.pm).

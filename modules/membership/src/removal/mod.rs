@@ -4,6 +4,7 @@
 //!
 //! Every phase may be repeated, so a removal that was cut off is taken up where it stood; nothing of it is undone.
 
+mod keys;
 mod leftovers;
 mod look;
 mod refusals;
@@ -22,6 +23,7 @@ use tools::quorumtool;
 
 use crate::admission::LOCK;
 use crate::{delist, reload};
+pub use keys::Keys;
 pub use leftovers::{Edit, Leftovers};
 pub use look::{Facts, answers, look};
 pub use refusals::{IGNORABLE, refusals, will_end};
@@ -52,6 +54,15 @@ pub struct Request {
     pub guests: Vec<u32>,
     /// Refusals that are to be none.
     pub ignore: Vec<String>,
+    /// Fingerprints of root's keys on it, as far as the caller knows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub root_keys: Vec<String>,
+    /// Fingerprints of root's keys on the remaining members.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub member_keys: Vec<String>,
+    /// It joins again at once, so `root_keys` stay authorised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rejoins: bool,
 }
 
 impl Request {

@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::{mounts, names, services, sshd};
 
-use crate::qdevice;
 use crate::separation::separate;
+use crate::{qdevice, revoked_keys};
 
 /// Where copies of /etc/pve are kept, each of the time before its reset.
 const COPIES: &str = "/var/lib/sddc-pve/resets";
@@ -235,6 +235,7 @@ fn forget_cluster(node: &Node, request: &Request) -> anyhow::Result<()> {
     for path in [paths::TOKENS, paths::MAINTENANCE, NONCES] {
         remove_tree(node, path)?;
     }
+    node.remove(revoked_keys::RECORD)?;
     node.remove(paths::HA_DISARMED)?;
     node.remove(paths::QDEVICE_PAUSED)?;
     filter(node, KEYS, |line| !is_key_of(line, others) && !root_keys::is_token(line))?;

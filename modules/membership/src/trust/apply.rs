@@ -34,7 +34,7 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
     if !todo.keys.is_empty() || todo.certificate.is_some() {
         lock.renew();
         if !node.path(sshd::AUTHORIZED_KEYS).is_symlink() {
-            sshd::link_to_shared_keys(node, root_keys::SHARED)?;
+            sshd::link_to_shared_keys(node, root_keys::SHARED, &facts.former_keys)?;
         }
         if todo.certificate.as_ref().is_some_and(|fault| fault.id == BAD_KEY) {
             node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", facts.own))?;

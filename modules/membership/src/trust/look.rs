@@ -1,5 +1,6 @@
 //! What a member is trusted by at present. Reads only.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -11,11 +12,12 @@ use formats::root_keys;
 use formats::root_keys::keys_of_former_nodes;
 use host::{Deadline, Node};
 use observe::node_certificate::{self, EXPIRING};
-use tools::sshd::AUTHORIZED_KEYS;
+use tools::sshd::{AUTHORIZED_KEYS, OWN_KEYS};
 use tools::{api, names, packages, quorumtool, services, ssh_keys};
 
 use super::{Api, Facts, KnownHosts, Request};
 use crate::credential::authorized_keys;
+use crate::revoked_keys;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// For some seconds after a reload, workers from before it go on with the old certificate.
@@ -40,7 +42,9 @@ pub(super) fn look_at_files(node: &Node, request: &Request) -> anyhow::Result<Fa
     let own = names::own_name(node)?;
     let members = members(node, &own, &request.cluster_name)?;
     let (identities, unverified) = identities(node, request, &own, &members)?;
-    let (key_faults, key_notes) = root_keys(node, &own, &members, &identities)?;
+    let (key_faults, mut key_notes) = root_keys(node, &own, &members, &identities)?;
+    let (former_keys, relink_notes) = keys_in_own_file(node, &members)?;
+    key_notes.extend(relink_notes);
     let certificate = node_certificate::look(node, &own, request.renew_days, TOOL_TIMEOUT)?;
     let files = known_hosts_files(node, &members)?;
     Ok(Facts {
@@ -50,6 +54,7 @@ pub(super) fn look_at_files(node: &Node, request: &Request) -> anyhow::Result<Fa
         files,
         key_faults,
         key_notes,
+        former_keys,
         shadows: authorized_keys::shadows(node)?,
         certificate,
         authority_fault: None,
@@ -193,6 +198,45 @@ fn root_keys(
     }));
     faults.extend(unpublished(node, own, identities)?);
     Ok((faults, notes))
+}
+
+/// Where root's file is not a link: the keys of former members in it, and notes on which keys are dropped and which are kept.
+fn keys_in_own_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<String>, Vec<String>)> {
+    if link_target(node, AUTHORIZED_KEYS).is_some() {
+        return Ok((Vec::new(), Vec::new()));
+    }
+    let members = members.iter().map(|member| member.name.as_str()).collect();
+    let mut former = revoked_keys::still_authorised(node, &members)?;
+    let own = node.read(AUTHORIZED_KEYS)?.unwrap_or_default();
+    let has_key = |text: &str, key: &str| text.lines().any(|line| root_keys::key_of(line) == Some(key));
+    former.retain(|found| has_key(&own, &found.entry.key));
+    let dropped = Vec::from_iter(former.iter().map(|found| found.entry.key.clone()));
+
+    let mut elsewhere = String::new();
+    for path in [root_keys::SHARED, OWN_KEYS, ROOT_KEY] {
+        elsewhere = format!("{elsewhere}\n{}", node.read(path)?.unwrap_or_default());
+    }
+    let is_moved = |key: &str| !has_key(&elsewhere, key) && !dropped.iter().any(|other| other == key);
+    let moved = own.lines().filter(|line| root_keys::key_of(line).is_some_and(is_moved));
+    let comments = moved.filter_map(root_keys::comment_of);
+    let moved =
+        Vec::from_iter(comments.map(|comment| if comment.is_empty() { "(no comment)" } else { comment }));
+
+    let mut notes = Vec::new();
+    if !moved.is_empty() {
+        notes.push(format!(
+            "the keys {} move from {AUTHORIZED_KEYS} to {OWN_KEYS}: delete any there that should not have root access",
+            moved.join(", ")
+        ));
+    }
+    if !former.is_empty() {
+        let names = BTreeSet::from_iter(former.iter().map(|found| found.node.as_str()));
+        notes.push(format!(
+            "{AUTHORIZED_KEYS} has keys of the former members {}, which are not kept",
+            Vec::from_iter(names).join(", ")
+        ));
+    }
+    Ok((dropped, notes))
 }
 
 /// The own host key is not where the other nodes look for it. Before PVE 9 the file may be unknown to the node.

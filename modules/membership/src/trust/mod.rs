@@ -43,6 +43,8 @@ pub struct Facts {
     pub key_faults: Vec<String>,
     /// What of root's keys somebody should look at.
     pub key_notes: Vec<String>,
+    /// Keys of former members, in base64, that are in root's own file and must not be kept when it becomes a link.
+    pub former_keys: Vec<String>,
     /// Lines of the shared keys that keep a key of this node from letting root in.
     pub shadows: Vec<Shadow>,
     /// The own certificate.

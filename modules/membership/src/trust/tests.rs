@@ -17,6 +17,7 @@ fn facts() -> Facts {
         files: Vec::new(),
         key_faults: Vec::new(),
         key_notes: Vec::new(),
+        former_keys: Vec::new(),
         shadows: Vec::new(),
         certificate: State { end: "some day".into(), fault: None },
         authority_fault: None,

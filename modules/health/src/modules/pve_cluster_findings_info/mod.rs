@@ -137,6 +137,7 @@ mod tests {
     fn findings(others: Value, more: Value) -> Map<String, Value> {
         let fake =
             Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
+        crate::validate::tests::link_root_keys(&fake);
         let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
         let call = invocation(
             &crate::modules::pve_cluster_validate::MODULE,

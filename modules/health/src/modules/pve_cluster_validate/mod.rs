@@ -174,6 +174,7 @@ mod tests {
     fn member() -> Fake {
         let fake =
             Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
+        crate::validate::tests::link_root_keys(&fake);
         // The first program lets pmxcfs show what follows from the files.
         let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
         fake
@@ -187,7 +188,7 @@ mod tests {
         let result = fields(called(run, &fake.node(), &call));
         assert_eq!(
             result["msg"],
-            "cluster \"oracle\" has 1 members, all online: 14 checks passed on \"pve1\""
+            "cluster \"oracle\" has 1 members, all online: 15 checks passed on \"pve1\""
         );
         assert_eq!(
             (&result["ok"], &result["looks"], &result["changed"]),
@@ -211,7 +212,7 @@ mod tests {
             lines[0].starts_with("cluster \"oracle\" is not healthy, seen from \"pve1\" after "),
             "{lines:?}"
         );
-        assert!(lines[0].ends_with(" in 3 of 3 s: 1 of 18 checks failed"), "{lines:?}");
+        assert!(lines[0].ends_with(" in 3 of 3 s: 1 of 19 checks failed"), "{lines:?}");
         assert_eq!(
             lines[1],
             "[ERROR members-complete] not listed: pve2 (bring the nodes up, let them join, or take \

@@ -112,3 +112,29 @@ fn what_is_left_of_nodes_that_left_is_a_warning() {
         "{hint}"
     );
 }
+
+#[test]
+fn a_copy_in_place_of_the_link_to_the_shared_keys_is_a_warning() {
+    let fake = healthy("pve1", "10.88.0.11");
+    std::fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap();
+    fake.write("/root/.ssh/authorized_keys", "ssh-rsa AAAA root@pve2\n");
+    assert!(unmet(&fake, &expected(&ALL), Finding::is_unmet).contains_key("root-keys-linked"));
+    assert!(fatal(&fake, &expected(&ALL)).is_empty());
+}
+
+#[test]
+fn a_revoked_key_is_found_in_any_file_unless_its_node_has_rejoined() {
+    let fake = healthy("pve1", "10.88.0.11");
+    let found = || unmet(&fake, &expected(&ALL), Finding::is_unmet).remove("no-former-members");
+    let fingerprint = tools::ssh_keys::fingerprint_of("AAAAgone").unwrap();
+    fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{fingerprint} pve3\n"));
+    assert_eq!(found(), None);
+    fake.write("/root/.ssh/authorized_keys2", "no-pty ssh-rsa AAAAgone backup\n");
+    assert!(
+        found().unwrap_or_default().contains("root@pve3 in /root/.ssh/authorized_keys2"),
+        "{:?}",
+        found()
+    );
+    fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAgone root@pve3\n");
+    assert_eq!(found(), None);
+}

@@ -56,6 +56,9 @@ const CASES: &[Case] = &[
         fake.write("/etc/pve/priv/known_hosts", "pve9 ssh-rsa EEEE\n");
         fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAA root@pve9\n");
     }),
+    Case("root-keys-linked", |fake, _| {
+        std::fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap()
+    }),
     Case("guests-released", |fake, _| servicing::outage::Hold::default().place(&fake.node()).unwrap()),
     Case("sdn-loaded", |fake, _| {
         fake.write(tools::sdn::APPLIED, r#"{"version": 2, "vnets": {"ids": {"vn1": {}}}}"#)

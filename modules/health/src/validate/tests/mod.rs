@@ -26,7 +26,14 @@ fn member(name: &str, address: &str, conf: &str) -> Fake {
         fake.write(&format!("/etc/pve/nodes/{node}/pve-ssl.key"), "key");
     }
     fake.write("/etc/pve/pve-root-ca.pem", pem("BBBB"));
+    link_root_keys(&fake);
     fake
+}
+
+/// Links root's keys to the shared file, as Proxmox VE does.
+pub(crate) fn link_root_keys(fake: &Fake) {
+    std::fs::create_dir_all(fake.path("/root/.ssh")).unwrap();
+    std::os::unix::fs::symlink(formats::root_keys::SHARED, fake.path(tools::sshd::AUTHORIZED_KEYS)).unwrap();
 }
 
 fn expected(names: &[&str]) -> Expected {

@@ -1,6 +1,6 @@
 //! `state: absent`: half members of a join that failed, members that are to go, and what is left of those that went.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Outcome};
@@ -11,7 +11,7 @@ use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use operation::{Journal, Operation};
 use shell::operating::Session;
-use tools::ceph;
+use tools::{ceph, root_access, ssh_keys};
 
 use super::spec::{Args, Asked};
 use crate::removal::{self, Facts, Leftovers};
@@ -61,7 +61,7 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     let deadline = Deadline::after(node, session.deadline().left(node).saturating_sub(reserve));
     let observed =
         session.look("check whether they may go", |node| look_patiently(node, args, &own, deadline))?;
-    let Observed { steps, faults, notes, diffs, mut removed, clean, .. } = observed;
+    let Observed { steps, faults, notes, diffs, mut removed, clean, key_files, .. } = observed;
     if !faults.is_empty() {
         let texts: Vec<String> = faults.iter().map(Finding::to_string).collect();
         let ids: Vec<&str> = faults.iter().map(|fault| fault.id.as_str()).collect();
@@ -100,7 +100,7 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
         outcome = outcome.diff(super::conf_diff(before, after));
     }
     outcome = diffs.into_iter().fold(outcome, Outcome::diff);
-    let outcome = outcome.with("removed", removed).with("clean", clean);
+    let outcome = outcome.with("removed", removed).with("clean", clean).with("key_files", key_files);
     Ok(outcome.with("copies", copies).with("config_version", version))
 }
 
@@ -114,6 +114,8 @@ struct Observed {
     removed: Vec<String>,
     /// Nodes that are not listed, and of which nothing is left.
     clean: Vec<String>,
+    /// Files that authorise a key of one of the nodes.
+    key_files: BTreeSet<String>,
     /// Nodes of which something is to be waited for.
     late: Vec<String>,
 }
@@ -180,6 +182,8 @@ fn look_at_all(
         if ceph::has_osd(&facts.ceph) {
             with_osds.push(asked.name.as_str());
         }
+        facts.has_login_key = has_logged_in_with(node, &facts.leftovers.keys.revoked);
+        observed.key_files.extend(facts.leftovers.keys.files.iter().map(|edit| edit.path.clone()));
         let faults = removal::refusals(&facts, &request);
         match removal::will_end(&facts, &request, &faults, waited) {
             true => observed.late.push(asked.name.clone()),
@@ -203,6 +207,13 @@ fn look_at_all(
         observed.late.clear();
     }
     Ok(observed)
+}
+
+/// Whether the ssh connection of this task was authenticated with one of these keys.
+fn has_logged_in_with(node: &Node, keys: &[String]) -> bool {
+    let connection = operation::audit::connection(node).filter(|_| !keys.is_empty());
+    let login = connection.and_then(|connection| root_access::login_fingerprint(node, &connection));
+    login.is_some() && keys.iter().any(|key| ssh_keys::fingerprint_of(key) == login)
 }
 
 /// Whether an operation is about one of the nodes.
@@ -249,6 +260,9 @@ fn removal_request(args: &Args, own: &str, asked: &Asked) -> removal::Request {
         also_stopped: stopped(args),
         guests: args.guests.clone(),
         ignore: args.ignore.clone(),
+        root_keys: asked.root_keys.clone(),
+        member_keys: args.member_keys.clone(),
+        rejoins: asked.rejoins,
     }
 }
 
@@ -283,7 +297,7 @@ fn leftover_diffs(leftovers: &Leftovers) -> Vec<Diff> {
         let listing: String = content.iter().map(|name| format!("{name}\n")).collect();
         diffs.push(Diff::text(path, listing, ""));
     }
-    for edit in &leftovers.edits {
+    for edit in leftovers.all_edits() {
         let (before, after) = (String::from_utf8_lossy(&edit.before), String::from_utf8_lossy(&edit.after));
         diffs.push(Diff::text(&edit.path, before, after));
     }

@@ -53,8 +53,14 @@ pub struct Args {
     /// V(replication): jobs that replicate guests to the node stay, and fail from now on.
     ///
     /// V(ceph-services): Ceph has daemons on the node. Of several nodes with OSDs, one is removed at a time anyway.
+    ///
+    /// V(login-key): this task has logged in with an ssh key of the node, and cannot log in with it afterwards.
     #[option(choices = IGNORABLE, default = [])]
     pub ignore: Vec<String>,
+    /// Fingerprints of root's ssh keys on the remaining members. O(state=absent) does not revoke them, even if a removed node
+    /// has the same key.
+    #[option(default = [], not_secret)]
+    pub member_keys: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: Audit,
     /// Seconds for the whole operation. Each admission takes two to three seconds.
@@ -98,6 +104,13 @@ pub struct Asked {
     /// Number of nodes that the cluster had before that node's join, as RV(sddc.pve.pve_cluster_join#module:nodes_before)
     /// of a failed join says. For O(state=absent).
     pub nodes_before: Option<usize>,
+    /// Fingerprints of root's ssh keys on that node, from RV(sddc.pve.pve_cluster_info#module:info.root_keys). O(state=absent)
+    /// revokes them, in addition to keys with the comment C(root@NAME).
+    #[option(default = [], not_secret)]
+    pub root_keys: Vec<String>,
+    /// The node joins again at once, so O(nodes[].root_keys) stay authorised. For O(state=absent).
+    #[option(default = false)]
+    pub rejoins: bool,
 }
 
 impl Asked {
@@ -155,6 +168,9 @@ const TABLE: Spec = Spec {
         )
         .elements(Kind::Str)
         .returned("with O(state=absent)"),
+        Ret::new("key_files", Kind::List, &["Files on this member that authorised a key of the nodes when the task began."])
+            .elements(Kind::Str)
+            .returned("with O(state=absent)"),
         Ret::new("refusals", Kind::List, &["Ids of the reasons for which it refused."])
             .elements(Kind::Str)
             .returned("when O(state=absent) is refused")
@@ -177,14 +193,16 @@ const TABLE: Spec = Spec {
         "Removal is refused, by id: V(own-node); V(node-online), which would come back with its old configuration, and \
          V(node-answers) unless O(nodes[].proven_stopped); V(no-quorum), and V(quorum-forecast) of a node that is online; \
          V(guests); V(ha-resources) that the HA manager has placed on the node, and V(ha-active) while the node may still run \
-         them; V(ceph-services); V(replication); V(qdevice), as pvecm(1) has it; V(pending-admission) of another node.",
+         them; V(ceph-services); V(replication); V(login-key); V(qdevice), as pvecm(1) has it; V(pending-admission) of another node.",
         "Where nothing answers at the addresses of a node, the module waits for the cluster to notice: corosync, up to 45 \
          seconds, and high availability, up to O(timeout). So a node may be removed right after it was switched off.",
         "Of these O(ignore) takes only what costs neither data nor quorum, and guests must be named one by one. The \
          rest can't be overridden: a lost quorum looks the same as a partition, and a guest that HA may still run \
          elsewhere must not be forgotten.",
         "Removal runs as a transient systemd unit with a journal, as every operation. It goes forward only: one that was \
-         interrupted is continued by the next run. Run it on every other member too: each has host keys of its own.",
+         interrupted is continued by the next run. Run it on every other member too: each has key files of its own.",
+        "A node's ssh keys are revoked in every file that sshd reads for root, whatever options or comment a line has. Their \
+         fingerprints are recorded in C(/etc/pve/priv/sddc-pve/revoked-keys), so that the other members can identify them later.",
         "A rule or group of HA that names no other node stays, with a warning, as do names in C(storage.cfg), C(jobs.cfg) and \
          C(replication.cfg).",
         "A node of a wave is removed from the cluster only when every other node that is listed and was never online \

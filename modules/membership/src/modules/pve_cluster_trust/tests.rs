@@ -412,3 +412,20 @@ fn a_line_that_could_not_be_written_is_reported() {
         }
     }
 }
+
+#[test]
+fn a_former_members_key_is_not_kept_as_an_administrators() {
+    let link = "/root/.ssh/authorized_keys";
+    let fake = member();
+    fs::remove_file(fake.path(link)).unwrap();
+    // sddc.pve.remove has removed pve4; "pvecm delnode" has left the directory of pve5.
+    let removed = tools::ssh_keys::fingerprint_of("AAAAfour").unwrap();
+    fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{removed} pve4\n"));
+    fake.write("/etc/pve/nodes/pve5/pve-ssl.pem", "");
+    let desk = "ssh-ed25519 AAAAdesk root@desk\n";
+    fake.write(link, format!("no-pty ssh-rsa AAAAfour backup\n{desk}ssh-rsa AAAAfive root@pve5\n"));
+    let preview = call(&fake, true)["notes"].to_string();
+    assert_eq!(call(&fake, false)["changed"], true);
+    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), desk);
+    assert!(preview.contains("root@desk") && preview.contains("former members pve4, pve5"), "{preview}");
+}

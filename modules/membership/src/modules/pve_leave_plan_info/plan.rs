@@ -1,5 +1,7 @@
 //! Who separates itself, which member removes it, and which refusals do not apply.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
 use formats::inventory::WantedNode;
@@ -27,6 +29,10 @@ pub(super) struct Plan {
     separated: Vec<String>,
     members: Vec<String>,
     staying: Vec<String>,
+    member_keys: BTreeSet<String>,
+    /// Remaining nodes that take no part in this run.
+    #[serde(skip)]
+    pub(super) unreached: Vec<String>,
     lost: Vec<String>,
     foreseen: Vec<&'static str>,
     removal_ignores: Vec<String>,
@@ -52,7 +58,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let is_ignored = |id: &str| ignored.iter().any(|ignored| ignored == id);
     let stays = args.nodes.iter().filter(|node| !leavers.contains(&node.name));
     let members: Vec<(&WantedNode, &ClusterConfig)> =
-        stays.filter_map(|node| Some((node, cluster_of(node, &args.cluster_name)?))).collect();
+        stays.clone().filter_map(|node| Some((node, cluster_of(node, &args.cluster_name)?))).collect();
     let (_, cluster) = members.first().with_context(|| {
         format!(
             "no quorate member of {} other than {} can be reached: sddc.pve.recover says what is wrong",
@@ -61,7 +67,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         )
     })?;
 
-    let turns: Vec<Turn> = leavers.iter().map(|name| turn(name, &args.nodes)).collect();
+    let turns: Vec<Turn> = leavers.iter().map(|name| turn(name, args)).collect();
     let silent: Vec<String> =
         turns.iter().filter(|turn| turn.host.is_none()).map(|turn| turn.name.clone()).collect();
     ensure!(
@@ -93,11 +99,16 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let mut foreseen = if all_separate { SETTLED_BY_SEPARATION.to_vec() } else { Vec::new() };
     foreseen.extend(device.map(|_| "qdevice"));
     let listed = cluster.nodes.iter().map(|node| node.name.clone());
+    let staying = Vec::from_iter(listed.filter(|name| !leavers.contains(name)));
+    let takes_part = |name: &&String| members.iter().any(|(node, _)| node.name == **name);
+    let remaining = stays.filter(|node| staying.contains(&node.name)).filter_map(WantedNode::facts);
     Ok(Plan {
+        member_keys: remaining.flat_map(|facts| facts.root_keys.clone()).collect(),
+        unreached: staying.iter().filter(|name| !takes_part(name)).cloned().collect(),
         separated: turns.iter().filter_map(|turn| turn.host.clone()).collect(),
         turns,
         members: members.iter().map(|(node, _)| host_of(node)).collect(),
-        staying: listed.filter(|name| !leavers.contains(name)).collect(),
+        staying,
         lost,
         foreseen,
         device,
@@ -148,14 +159,15 @@ fn cluster_of<'n>(node: &'n WantedNode, name: &str) -> Option<&'n ClusterConfig>
     facts.cluster.as_ref().filter(|cluster| cluster.name == name)
 }
 
-fn turn(name: &str, nodes: &[WantedNode]) -> Turn {
-    let known = nodes.iter().find(|node| node.name == name);
-    Turn {
-        name: name.to_owned(),
-        host: known.filter(|node| node.facts().is_some()).map(host_of),
-        node: known
-            .map_or_else(|| json!({ "name": name }), |node| json!(WantedNode { host: None, ..node.clone() })),
+fn turn(name: &str, args: &Args) -> Turn {
+    let known = args.nodes.iter().find(|node| node.name == name);
+    let mut node = known
+        .map_or_else(|| json!({ "name": name }), |node| json!(WantedNode { host: None, ..node.clone() }));
+    if let Some(facts) = known.and_then(WantedNode::facts).filter(|facts| !facts.root_keys.is_empty()) {
+        node["root_keys"] = json!(facts.root_keys);
+        node["rejoins"] = json!(args.returns);
     }
+    Turn { name: name.to_owned(), host: known.filter(|node| node.facts().is_some()).map(host_of), node }
 }
 
 fn host_of(node: &WantedNode) -> String {

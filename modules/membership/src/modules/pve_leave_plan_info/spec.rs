@@ -63,6 +63,7 @@ const TABLE: Spec = Spec {
         names("separated", &["Hosts that separate themselves."]),
         names("members", &["Hosts of the quorate members that stay. The first one removes the nodes."]),
         names("staying", &["Nodes of the cluster afterwards, including those that have not answered."]),
+        names("member_keys", &["Fingerprints of root's ssh keys on the nodes that stay."]),
         names("lost", &["Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph."]),
         names("foreseen", &["Refusals of the removal that end with the separation."]),
         names("removal_ignores", &["Refusals that M(sddc.pve.pve_cluster_member) ignores."]),

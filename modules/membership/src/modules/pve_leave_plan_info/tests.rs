@@ -109,3 +109,32 @@ fn a_quorum_device_makes_way_where_the_others_have_a_majority_without_it() {
     assert!(call(&nodes, json!({"leave": ["pve4"]}))["msg"].to_string().contains("pve_ha_disarm=true"));
     assert_eq!(call(&nodes, json!({"leave": ["pve4"], "disarm": true}))["disarm"], true);
 }
+
+fn warnings(nodes: &Value, mut args: Value) -> String {
+    args["cluster_name"] = "prod".into();
+    args["nodes"] = nodes.clone();
+    run(invocation(&MODULE, args).args().unwrap()).unwrap().warnings.concat()
+}
+
+#[test]
+fn members_whose_keys_cannot_be_cleaned_are_named() {
+    let mut nodes = nodes();
+    assert_eq!(warnings(&nodes, json!({"leave": ["pve4"]})), "");
+    assert_eq!(warnings(&nodes, json!({"leave": ["pve3"], "returns": true})), "");
+    // pve2 is not in the inventory, and pve4 is off.
+    nodes.as_array_mut().unwrap().remove(1);
+    let text = warnings(&nodes, json!({"leave": ["pve3"]}));
+    assert!(text.contains("on pve2, pve4") && text.contains("-e pve_remove=pve3"), "{text}");
+}
+
+#[test]
+fn the_keys_of_a_leaving_node_and_of_the_remaining_ones_are_passed_on() {
+    let mut nodes = nodes();
+    nodes[0]["info"]["root_keys"] = json!(["SHA256:one"]);
+    nodes[2]["info"]["root_keys"] = json!(["SHA256:three"]);
+    let plan = call(&nodes, json!({"leave": ["pve3"]}));
+    assert_eq!(plan["turns"][0]["node"]["root_keys"], json!(["SHA256:three"]));
+    assert_eq!(plan["member_keys"], json!(["SHA256:one"]));
+    let rejoin = call(&nodes, json!({"leave": ["pve3"], "returns": true}));
+    assert_eq!(rejoin["turns"][0]["node"]["rejoins"], true);
+}

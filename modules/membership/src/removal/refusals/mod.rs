@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use formats::finding::Finding;
-use tools::ceph;
+use tools::{ceph, lrm};
 
 use super::{Facts, Request};
 
 /// Ids that a caller may ignore.
-pub const IGNORABLE: [&str; 3] = ["node-answers", "replication", "ceph-services"];
+pub const IGNORABLE: [&str; 4] = ["node-answers", "replication", "ceph-services", "login-key"];
 /// corosync takes a node for online until its token and the consensus without it have timed out: 5 s for three nodes, half a
 /// minute for thirty.
 const NOTICE: Duration = Duration::from_secs(45);
@@ -29,6 +29,7 @@ pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
         ha_armed(facts, request),
         ceph_services(facts, request),
         replication(facts, request),
+        login_key(facts, request),
         qdevice(facts),
         pending(facts),
     ];
@@ -160,6 +161,15 @@ fn answers(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
     (!facts.ha_placed.is_empty()).then_some(())?;
+    if facts.is_ha_frozen {
+        let (name, resources) = (&request.name, facts.ha_placed.join(", "));
+        let text = format!(
+            "high availability has {resources} on node \"{name}\", and recovers none that is frozen. If the node is powered off \
+             and HA is armed, {}",
+            lrm::UNFREEZE
+        );
+        return fault("ha-resources", text);
+    }
     fault(
         "ha-resources",
         format!(
@@ -213,6 +223,18 @@ fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
              a VM without a second job can no longer migrate",
             name = request.name,
             jobs = facts.replication.join(", ")
+        ),
+    )
+}
+
+fn login_key(facts: &Facts, request: &Request) -> Option<Finding> {
+    facts.has_login_key.then_some(())?;
+    fault(
+        "login-key",
+        format!(
+            "this run logs in with an ssh key of node \"{name}\", which is revoked on every member: log in with another key, or \
+             ignore this (pve_leave_ignore of the playbooks)",
+            name = request.name
         ),
     )
 }

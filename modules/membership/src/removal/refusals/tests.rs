@@ -32,7 +32,7 @@ fn ids(facts: &Facts, request: &Request) -> Vec<String> {
 }
 
 #[test]
-fn each_reason_has_its_id_and_only_three_may_be_ignored() {
+fn each_reason_has_its_id_and_only_some_may_be_ignored() {
     assert!(ids(&facts(), &request()).is_empty());
     type Change = fn(&mut Facts);
     let cases: [(&str, Change); 10] = [

@@ -318,3 +318,123 @@ fn all_nodes_are_looked_at_before_one_is_removed() {
     assert_eq!(result["refusals"], json!(["quorum-forecast", "node-online"]), "{result:?}");
     assert_unchanged(&fake, &before);
 }
+
+const ROOT_FILE: &str = "/root/.ssh/authorized_keys";
+const SECOND_FILE: &str = "/root/.ssh/authorized_keys2";
+const TOOL_KEY: &str = "command=\"true\",no-pty ssh-ed25519 AAAAtool root@pve1\n";
+
+fn fingerprint(key: &str) -> String {
+    tools::ssh_keys::fingerprint_of(key).unwrap()
+}
+
+/// A member on which a tool has replaced the link to the shared keys with a copy.
+fn member_with_copied_keys() -> Fake {
+    let fake = member();
+    fake.write(KEYS, "ssh-rsa AAAAgone root@pve3\nrestrict ssh-rsa AAAAgone backup\n");
+    fake.write(ROOT_FILE, format!("ssh-rsa AAAAgone root@pve3\n{TOOL_KEY}"));
+    fake.write(SECOND_FILE, "from=\"10.88.0.13\" ssh-rsa AAAAgone zfs sync\n");
+    fake
+}
+
+fn key_files(fake: &Fake) -> [String; 3] {
+    [KEYS, ROOT_FILE, SECOND_FILE].map(|path| fake.machine().read(path))
+}
+
+#[test]
+fn a_removed_nodes_key_is_revoked_in_every_file_whatever_its_options_and_comment() {
+    let fake = member_with_copied_keys();
+    let preview =
+        fields(called(super::super::run, &fake.node(), &checked(invocation(&MODULE, args()), true)));
+    call(&fake, args());
+    assert_eq!(key_files(&fake), ["", TOOL_KEY, ""]);
+    assert_eq!(preview["key_files"], json!([KEYS, ROOT_FILE, SECOND_FILE]));
+    let again = call(&fake, args());
+    assert_eq!((&again["changed"], &again["key_files"]), (&json!(false), &json!([])), "{again:?}");
+}
+
+/// As on every member but the first, and on one that was offline.
+#[test]
+fn a_key_is_still_recognised_after_the_shared_file_has_lost_it() {
+    let fake = member_with_copied_keys();
+    call(&fake, args());
+    fake.write(SECOND_FILE, "ssh-rsa AAAAgone backup\n");
+    assert_eq!(call(&fake, args())["changed"], true);
+    assert_eq!(fake.machine().read(SECOND_FILE), "");
+}
+
+#[test]
+fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown() {
+    let with = |root_keys: Value| {
+        let fake = member();
+        fake.write(KEYS, "ssh-rsa AAAAgone root@template\n");
+        let mut args = args();
+        if !root_keys.is_null() {
+            args["nodes"][0]["root_keys"] = root_keys;
+        }
+        let outcome = called(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+        (fake.machine().read(KEYS).is_empty(), outcome.warnings.concat().contains("no ssh key of"))
+    };
+    assert_eq!(with(Value::Null), (false, true));
+    assert_eq!(with(json!([fingerprint("AAAAgone")])), (true, false));
+}
+
+/// Nodes that were cloned from one image have the same key.
+#[test]
+fn a_key_that_a_remaining_member_uses_stays_and_is_reported() {
+    type Share = fn(&Fake, &mut Value);
+    let cases: [Share; 3] = [
+        |fake, _| fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAgone root@pve3\n"),
+        |fake, _| fake.write(SECOND_FILE, "ssh-rsa AAAAgone root@pve2\n"),
+        |_, args| args["member_keys"] = json!([fingerprint("AAAAgone")]),
+    ];
+    for share in cases {
+        let (fake, mut args) = (member_with_copied_keys(), args());
+        share(&fake, &mut args);
+        let before = key_files(&fake);
+        let outcome = called(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+        assert_eq!(key_files(&fake), before);
+        assert!(outcome.warnings.concat().contains("can still log in"), "{:?}", outcome.warnings);
+    }
+}
+
+#[test]
+fn the_key_with_which_this_run_logs_in_is_revoked_only_on_request() {
+    let fake = member_with_copied_keys();
+    fake.write("/proc/self/status", "Uid:\t0\t0\t0\t0\nPPid:\t7\n");
+    fake.write("/proc/7/environ", "SSH_CONNECTION=10.88.0.1 50000 10.88.0.11 22\0");
+    fake.on(|_, cmd| {
+        let stdout = format!(
+            "Accepted publickey for root from 10.88.0.1 port 50000 ssh2: RSA {}\n",
+            fingerprint("AAAAgone")
+        );
+        let is_asked = cmd.program == "journalctl" && cmd.line().contains("port 50000 ");
+        is_asked.then(|| Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
+    });
+    assert_eq!(call(&fake, args()).get("refusals"), Some(&json!(["login-key"])));
+    let mut ignoring = args();
+    ignoring["ignore"] = json!(["login-key"]);
+    assert_eq!(call(&fake, ignoring)["removed"], json!(["pve3"]));
+}
+
+#[test]
+fn frozen_resources_are_not_expected_to_recover_by_themselves() {
+    let fake = member();
+    fake.write(
+        "/etc/pve/ha/manager_status",
+        r#"{"service_status":{"vm:100":{"node":"pve3","state":"freeze"}}}"#,
+    );
+    let text = call(&fake, args())["msg"].to_string();
+    assert!(text.contains("--state ignored") && !text.contains("wait until they are recovered"), "{text}");
+}
+
+#[test]
+fn a_node_that_rejoins_keeps_its_current_key_and_loses_older_ones() {
+    let fake = member_with_copied_keys();
+    let before = key_files(&fake);
+    fake.write(SECOND_FILE, format!("{}ssh-rsa AAAAolde root@pve3\n", before[2]));
+    let mut args = args();
+    args["nodes"] = json!([{"name": "pve3", "root_keys": [fingerprint("AAAAgone")], "rejoins": true}]);
+    let outcome = called(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+    assert_eq!(key_files(&fake), before);
+    assert!(!outcome.warnings.concat().contains("key"), "{:?}", outcome.warnings);
+}

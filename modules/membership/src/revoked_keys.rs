@@ -1,0 +1,87 @@
+//! The cluster's record of the root keys that were revoked with their nodes. It identifies such a key after the shared
+//! authorized_keys has lost it: in a member's own files, on a member that was offline, or after `pvecm updatecerts` has merged it back.
+
+use std::collections::BTreeSet;
+
+use formats::root_keys::SHARED;
+use host::{FileMode, Node};
+use tools::root_access::{self, Entry};
+use tools::{names, ssh_keys};
+
+/// One line for each key: its fingerprint, and the name of its node.
+pub const RECORD: &str = "/etc/pve/priv/sddc-pve/revoked-keys";
+
+/// A key of a former member that this node still accepts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerKey {
+    /// The former member.
+    pub node: String,
+    /// Where the key is authorised.
+    pub entry: Entry,
+}
+
+/// Adds keys (base64) of the node `name` to the record. Call it before they are revoked, from one member at a time.
+pub fn record(node: &Node, name: &str, keys: &[String]) -> anyhow::Result<()> {
+    let before = read(node)?;
+    let after = with_keys(&before, name, keys);
+    if after != before {
+        node.create_private_dir("/etc/pve/priv/sddc-pve")?;
+        node.write(RECORD, after.as_bytes(), FileMode::Private)?;
+    }
+    Ok(())
+}
+
+/// The keys of former members that this node accepts: recorded ones, and those whose comment names a node that was deleted by hand.
+/// `members` are the cluster's current nodes.
+pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result<Vec<FormerKey>> {
+    let record = read(node)?;
+    let mut deleted = observe::nodes_ever(node)?;
+    deleted.retain(|name| !members.contains(name.as_str()));
+    if record.is_empty() && deleted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let own_name = names::own_name(node)?;
+    let own_keys = root_access::own_fingerprints(node, &own_name)?;
+    let entries = root_access::key_files(node, &[])?.entries(node)?;
+    let former_owner = |entry: &Entry| {
+        let fingerprint = entry.fingerprint().unwrap_or_default();
+        if own_keys.contains(&fingerprint) {
+            return None;
+        }
+        // A node may join again with the same key. Only that node can distinguish it from the key of its former installation.
+        let is_shared = || entries.iter().any(|other| other.path == SHARED && other.key == entry.key);
+        let has_rejoined = |name: &str| name != own_name && members.contains(name) && is_shared();
+        let recorded = lines(&record).filter(|(known, _)| *known == fingerprint).last();
+        let recorded = recorded.map(|(_, name)| name).filter(|name| !has_rejoined(name));
+        recorded.or(entry.host().filter(|host| deleted.contains(*host))).map(str::to_owned)
+    };
+    Ok(entries
+        .iter()
+        .filter_map(|entry| Some(FormerKey { node: former_owner(entry)?, entry: entry.clone() }))
+        .collect())
+}
+
+/// The text of the record.
+pub(crate) fn read(node: &Node) -> anyhow::Result<String> {
+    Ok(node.pmxcfs().read(RECORD)?.unwrap_or_default())
+}
+
+/// The fingerprint and the node of each line.
+pub(crate) fn lines(record: &str) -> impl Iterator<Item = (&str, &str)> {
+    record.lines().filter_map(|line| {
+        let mut words = line.split_whitespace();
+        Some((words.next()?, words.next()?))
+    })
+}
+
+/// The record with these keys of a node.
+pub(crate) fn with_keys(record: &str, name: &str, keys: &[String]) -> String {
+    let mut text = record.to_owned();
+    for fingerprint in keys.iter().filter_map(|key| ssh_keys::fingerprint_of(key)) {
+        if !lines(&text).any(|known| known == (fingerprint.as_str(), name)) {
+            let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+            text.push_str(&format!("{separator}{fingerprint} {name}\n"));
+        }
+    }
+    text
+}
