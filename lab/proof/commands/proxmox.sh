@@ -3,6 +3,8 @@ typed 'pvenode cert info'; says 'pve-ssl.pem'; says 'fingerprint'
 typed 'pve-firewall compile'; says 'firewall'
 typed 'ifreload -a'
 typed 'pve8to9 --full'; says SUMMARY
+pveum user modify root@pam --enable 0
+typed 'pveum user modify root@pam --enable 1 --expire 0'; grep -q '^user:root@pam:1:0:' /etc/pve/user.cfg
 
 pvesm add dir typed --path /srv/typed --content images,rootdir
 pvesm add dir former --path /srv/former --content images,rootdir
@@ -44,3 +46,7 @@ pvesh create /cluster/sdn/zones --zone typed --type simple; pvesh create /cluste
 typed 'pvesh set /cluster/sdn'; await 'ip link show typed1'
 rm /etc/network/interfaces.d/sdn; ifreload -a
 typed 'pvesh set /nodes/{}/network' {}="$(hostname)"; ip link show typed1
+systemctl stop pve-cluster
+echo damaged >/var/lib/pve-cluster/config.db
+typed 'mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged'
+systemctl start pve-cluster; [ -e /etc/pve/.members ]

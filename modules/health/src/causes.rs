@@ -114,6 +114,9 @@ pub fn problems(observed: &[Observed], ignore: &[String]) -> Vec<Problem> {
         }
     }
     links::merge(&mut found, observed);
+    for problem in found.iter_mut().filter(|problem| problem.id == "in-cluster") {
+        advise_reinstating(problem, observed);
+    }
     found.sort_by_key(|problem| ORDER.iter().position(|id| *id == problem.id).unwrap_or(ORDER.len()));
     let mut causes: Vec<Problem> = Vec::new();
     for problem in found {
@@ -152,6 +155,33 @@ fn add(found: &mut Vec<Problem>, node: &str, check: &Finding) {
             follows: Vec::new(),
             about: check.about.iter().cloned().collect(),
         }),
+    }
+}
+
+/// A reinstalled member looks like a new node to itself. Only the other members know that it has been one of them.
+fn advise_reinstating(problem: &mut Problem, observed: &[Observed]) {
+    let facts = || observed.iter().filter_map(|node| node.facts.as_ref());
+    let is_fresh = |name: &str| {
+        facts().any(|own| {
+            own.node == name && own.cluster.is_none() && own.remnants.is_empty() && own.problems.is_empty()
+        })
+    };
+    let was_member = |name: &str| {
+        let mut listed =
+            facts().filter_map(|other| other.cluster.as_ref()).flat_map(|cluster| &cluster.nodes);
+        listed.any(|listed| listed.name == name && listed.has_certificate)
+    };
+    let (reinstalled, others): (Vec<&str>, Vec<&str>) =
+        problem.seen_by.iter().map(String::as_str).partition(|name| is_fresh(name) && was_member(name));
+    if reinstalled.is_empty() {
+        return;
+    }
+    let names = reinstalled.join(",");
+    problem.hint = format!(
+        "the cluster still lists {names}: after a reinstallation, run sddc.pve.reinstate -e pve_reinstate={names}"
+    );
+    if !others.is_empty() {
+        problem.hint.push_str(&format!("; then join {} with sddc.pve.site", others.join(", ")));
     }
 }
 

@@ -271,3 +271,15 @@ fn of_a_page_that_ssh_writes_the_last_line_is_reported() {
     let found = problems(&observed, &[]);
     assert!(found[0].finding.ends_with("can't log in: Host key verification failed."), "{found:?}");
 }
+
+#[test]
+fn a_reinstalled_member_is_sent_to_reinstate_and_a_new_node_is_not() {
+    for was_member in [true, false] {
+        let mut observed = cluster();
+        observed[0].facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes[2].has_certificate = was_member;
+        observed[2].facts.as_mut().unwrap().cluster = None;
+        fails(&mut observed[2], "in-cluster", "the node is not in a cluster", &[]);
+        let hint = problems(&observed, &[]).remove(0).hint;
+        assert_eq!(hint.contains("sddc.pve.reinstate -e pve_reinstate=pve3"), was_member, "{hint}");
+    }
+}

@@ -5,6 +5,7 @@ use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts};
 use tools::services::OF_A_MEMBER;
 
 use super::{Action, DUPLICATE, Picture, names, online};
+use crate::pmxcfs_down;
 
 /// What stands in the way of services that are down, so that starting them is no remedy.
 const BEFORE_SERVICES: [&str; 2] = ["address-not-local", DUPLICATE];
@@ -233,20 +234,19 @@ pub(super) fn listed_node(
         |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE);
     let stopped: Vec<&str> =
         OF_A_MEMBER.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
-    if stopped.contains(&"pve-cluster") && !facts.pmxcfs.in_the_way.is_empty() && facts.operation.is_none() {
-        let files = facts.pmxcfs.in_the_way.join(", ");
-        let finding = format!("pve-cluster not running, and it does not start while /etc/pve has {files}");
-        diagnosis.add(
-            Action::Person,
-            "service-down",
-            name,
-            finding,
-            "move that to another folder, and run this again",
-        );
+    let obstacle = pmxcfs_down::obstacle(facts)
+        .filter(|_| stopped.contains(&"pve-cluster") && facts.operation.is_none());
+    if let Some((finding, remedy)) = obstacle {
+        let (finding, remedy) =
+            (format!("pve-cluster not running, and {finding}"), format!("{remedy}, and run this again"));
+        diagnosis.add(Action::Person, "service-down", name, finding, remedy);
     } else if !stopped.is_empty() && facts.operation.is_none() {
         let stopped = stopped.join(" ");
-        let (finding, remedy) = (format!("{stopped} not running"), format!("systemctl start {stopped}"));
-        diagnosis.add(Action::Start, "service-down", name, finding, remedy);
+        let mut remedy = format!("systemctl start {stopped}");
+        if facts.services.get("pve-cluster").is_some_and(|service| service.active == "failed") {
+            remedy = format!("{remedy}; {}", pmxcfs_down::DATABASE);
+        }
+        diagnosis.add(Action::Start, "service-down", name, format!("{stopped} not running"), remedy);
     } else if !is_online && is_active("corosync") {
         let down = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
         let down: Vec<&str> = down.map(|link| link.address.as_str()).collect();

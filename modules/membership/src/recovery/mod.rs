@@ -15,6 +15,7 @@ use formats::inventory::WantedNode;
 use formats::network::is_same;
 use observe::standing::Standing;
 
+use crate::pmxcfs_down;
 pub use apply::apply;
 use members::{duplicates, listed_node, lost_key, no_quorum};
 
@@ -55,10 +56,49 @@ impl Picture {
     }
 }
 
-/// Diagnoses a cluster.
+/// Diagnoses a cluster. A remedy comes before those that depend on it: quorum first, and pmxcfs first on each node.
 pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
+    let mut diagnosis = find_problems(cluster, nodes);
+    for facts in nodes.iter().filter_map(WantedNode::facts) {
+        pmxcfs_first(&mut diagnosis, facts);
+    }
+    diagnosis.diagnoses.sort_by_key(|found| found.id != "no-quorum");
+    diagnosis
+}
+
+/// Reports a stopped pmxcfs before the node's manual remedies, which would be refused without it.
+fn pmxcfs_first(diagnosis: &mut Picture, facts: &NodeFacts) {
+    let is_down =
+        facts.services.get("pve-cluster").is_some_and(|unit| unit.is_installed() && !unit.is_active());
+    let is_reported =
+        diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "service-down");
+    if !is_down || is_reported || facts.operation.is_some() {
+        return;
+    }
+    let is_manual = |found: &Finding| found.node == facts.node && found.action == Action::Person;
+    if let Some(first) = diagnosis.diagnoses.iter().position(is_manual) {
+        diagnosis.add(
+            Action::Person,
+            "service-down",
+            &facts.node,
+            "pve-cluster not running",
+            pmxcfs_down::remedy(facts),
+        );
+        diagnosis.diagnoses[first..].rotate_right(1);
+    }
+}
+
+fn find_problems(cluster: &str, nodes: &[WantedNode]) -> Picture {
     let mut diagnosis = Picture::default();
     let known: Vec<&NodeFacts> = nodes.iter().filter_map(WantedNode::facts).collect();
+    // sddc.pve.remove needs a quorate member.
+    let is_in_cluster = |facts: &&&NodeFacts| facts.cluster.as_ref().is_some_and(|conf| conf.name == cluster);
+    let states = Vec::from_iter(known.iter().filter(is_in_cluster).map(|facts| facts.state));
+    let if_gone = |name: &str| match states.contains(&ClusterState::Member) {
+        true => format!("if it is gone for good: sddc.pve.remove -e pve_remove={name}"),
+        false if states.is_empty() => "if all members are lost: sddc.pve.restore".to_owned(),
+        false => "if it is gone for good, restore quorum first".to_owned(),
+    };
     for node in nodes.iter().filter(|node| node.facts().is_none()) {
         diagnosis.add(
             Action::Person,
@@ -67,8 +107,8 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             "it can't be reached, so nothing is known about it",
             format!(
                 "bring it up; where it is up and only ssh is lost, as after a join that hangs: on its console, put your public \
-                 key into /root/.ssh/authorized_keys2; if it is gone for good: sddc.pve.remove -e pve_remove={}",
-                node.name
+                 key into /root/.ssh/authorized_keys2; {}",
+                if_gone(&node.name)
             ),
         );
     }
@@ -138,10 +178,7 @@ pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
             "unknown-node",
             &listed.name,
             "the cluster lists it, it is not online, and it is not in the inventory",
-            format!(
-                "bring it up and put it into the inventory, or sddc.pve.remove -e pve_remove={}",
-                listed.name
-            ),
+            format!("bring it up and put it into the inventory; {}", if_gone(&listed.name)),
         );
     }
     for (listed, has) in conf.behind() {

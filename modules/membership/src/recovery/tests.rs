@@ -132,7 +132,7 @@ fn without_quorum_the_newest_configuration_counts_only_when_no_node_is_silent() 
     let facts = || vec![member("pve1", &newest, &[]), member("pve2", &older, &[])];
     let partly = picture(facts(), &["pve3"]);
     assert_eq!((partly.newest, partly.diagnoses.len()), (None, 3));
-    let text = &partly.diagnoses[1];
+    let text = &partly.diagnoses[0];
     assert_eq!((text.id.as_str(), text.action), ("no-quorum", Action::Person));
     let commands = "sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3";
     assert!(text.hint.ends_with(commands), "{text:?}");
@@ -329,4 +329,32 @@ fn a_duplicate_node_id_is_repaired_only_where_nothing_is_guessed() {
     assert_eq!(repairs(|nodes| nodes[0].fingerprint = None), "");
     assert_eq!(repairs(|nodes| nodes[1].fingerprint = Some("AB".into())), "");
     assert_eq!(repairs(|nodes| nodes[1].operation = Some(UnendedOperation::default())), "");
+}
+
+#[test]
+fn without_quorum_its_remedy_comes_first_and_remove_is_not_advised() {
+    // pve2 does not answer, and pve3 is not in the inventory.
+    let diagnoses = picture(vec![member("pve1", &golden::file_in(THREE), &[])], &["pve2"]).diagnoses;
+    let ids = Vec::from_iter(diagnoses.iter().map(|found| found.id.as_str()));
+    assert_eq!(ids, ["no-quorum", "unreachable", "unknown-node"]);
+    assert!(diagnoses.iter().all(|found| !found.hint.contains("sddc.pve.remove")), "{diagnoses:?}");
+}
+
+#[test]
+fn a_failed_pmxcfs_is_diagnosed_before_remedies_that_need_it() {
+    let failed = |fake: Fake| {
+        fake.machine().stop("pve-cluster.service");
+        fake.machine().units.get_mut("pve-cluster.service").unwrap().active = "failed".into();
+        gather(&fake.node(), std::time::Duration::from_secs(1))
+    };
+    let remnant = Fake::standalone("pve1", "10.88.0.11");
+    remnant.write("/etc/corosync/authkey", "key");
+    for fake in [remnant, Fake::member("pve1", "10.88.0.11", &conf(1, &["pve1"]))] {
+        let diagnoses = picture(vec![failed(fake)], &[]).diagnoses;
+        let first = diagnoses.iter().find(|found| found.node == "pve1").unwrap();
+        assert!(
+            first.id == "service-down" && first.hint.contains("mv /var/lib/pve-cluster "),
+            "{diagnoses:?}"
+        );
+    }
 }

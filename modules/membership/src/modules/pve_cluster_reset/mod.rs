@@ -29,8 +29,13 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     let name = session.facts.node.clone();
     let what = format!("node {name:?} can't be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
-    let dependents =
-        dependents::look(node, &session.facts, others_stay).map_err(|error| session.failure(error))?;
+    let dependents = match session.facts.pmxcfs.mounted {
+        true => {
+            dependents::look(node, &session.facts, others_stay).map_err(|error| session.failure(error))?
+        }
+        // The plan refuses such a node, and knows the remedy.
+        false => dependents::Dependents::default(),
+    };
     let plan =
         plan::plan(&session.facts, &dependents, &args).map_err(|faults| session.refusal(&what, &faults))?;
     // Without the cluster's configuration only the journal of a reset that failed shows who the others were.

@@ -6,6 +6,7 @@ use tools::ceph;
 
 use super::spec::{Args, Scope};
 use crate::dependents::Dependents;
+use crate::pmxcfs_down;
 use crate::reset::{Other, Request};
 
 /// What is to be done.
@@ -64,7 +65,9 @@ fn is_only_unfinished(facts: &NodeFacts) -> bool {
 fn unknown(facts: &NodeFacts) -> Option<String> {
     match facts.pmxcfs.mounted {
         true => facts.ensure_known(&["guests", "ha"]).err().map(|error| error.to_string()),
-        false => Some(host::pmxcfs::Unavailable::NotMounted.to_string()),
+        false => {
+            Some(format!("/etc/pve is not mounted, and a reset needs it: {}", pmxcfs_down::remedy(facts)))
+        }
     }
 }
 

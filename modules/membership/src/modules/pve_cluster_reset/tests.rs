@@ -519,3 +519,23 @@ fn high_availability_goes_on_with_the_guests_that_stay_only() {
     );
     assert!(fake.machine().is_active("pve-ha-crm.service"));
 }
+
+#[test]
+fn a_node_without_pmxcfs_is_given_the_remedy_for_its_cause_and_can_be_reset_afterwards() {
+    let fake = member();
+    fake.machine().stop("pve-cluster.service");
+    let refusal = || call(&fake, args())["msg"].to_string();
+    assert!(refusal().contains("mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged"), "{}", refusal());
+    let hosts = fake.machine().read("/etc/hosts");
+    fake.write("/etc/hosts", "127.0.1.1 pve1\n");
+    assert!(refusal().contains("/etc/hosts") && !refusal().contains("mv "), "{}", refusal());
+    fake.write("/etc/hosts", hosts);
+    fake.write("/etc/pve/stray", "");
+    assert!(refusal().contains("/etc/pve has stray"), "{}", refusal());
+    fake.node().remove("/etc/pve/stray").unwrap();
+    // pmxcfs creates a new database, and imports the local corosync.conf.
+    fake.node().remove("/var/lib/pve-cluster/config.db").unwrap();
+    fake.machine().cluster_files.insert("/etc/pve/corosync.conf".into(), golden::file_in(THREE).into());
+    fake.machine().start("pve-cluster.service");
+    assert!(refusal().contains("can join again"));
+}
