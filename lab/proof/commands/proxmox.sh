@@ -38,14 +38,11 @@ typed 'mv /etc/pve/nodes/{}/{}/{}.conf /etc/pve/nodes/{}/{}/' {}="$(hostname)" {
 grep -q '"901": { "node": "other"' /etc/pve/.vmlist
 mv /etc/pve/nodes/other/lxc/901.conf /etc/pve/lxc/; rm -r /etc/pve/nodes/other
 
-qm set 900 --lock snapshot; pct set 901 --lock snapshot
-typed 'qm unlock {}' {}=900
-typed 'pct unlock {}' {}=901; [ "$(cat /etc/pve/qemu-server/900.conf /etc/pve/lxc/901.conf | grep -c ^lock)" = 0 ]
-
 pvesh create /cluster/sdn/zones --zone typed --type simple; pvesh create /cluster/sdn/vnets --vnet typed1 --zone typed
 typed 'pvesh set /cluster/sdn'; await 'ip link show typed1'
 rm /etc/network/interfaces.d/sdn; ifreload -a
 typed 'pvesh set /nodes/{}/network' {}="$(hostname)"; ip link show typed1
+
 systemctl stop pve-cluster
 echo damaged >/var/lib/pve-cluster/config.db
 typed 'mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged'

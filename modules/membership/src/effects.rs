@@ -23,6 +23,7 @@ pub const OF_JOIN: &[&str] = &[
     "/etc/pve/user.cfg, /etc/pve/priv/authorized_keys: the cluster's get this node's key, and a group or a key while a join needs one\n",
     "/etc/corosync/: the cluster's corosync.conf and key\n",
     "/root/.ssh/: the cluster's keys let root in here too, the node's own stay in authorized_keys2; a key pair and config where missing\n",
+    "/etc/network/interfaces.d/sdn: only if the cluster uses SDN; its applied networks, loaded by a network reload on this node\n",
     "/etc/ssh/ssh_known_hosts: a file, where it was a link\n",
     "/etc/cron.d/vzdump: a link to the cluster's backup jobs\n",
     "/etc/ssh/sshd_config: only \"PermitRootLogin no\" may change, to prohibit-password: members log in to each other\n",

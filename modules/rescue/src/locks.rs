@@ -16,9 +16,8 @@ pub fn without_backup_lock(config: &[u8]) -> Vec<u8> {
 pub fn warning(vmid: u32, directory: &str, config: &[u8]) -> Option<String> {
     let lock = guest_config::parse(&String::from_utf8_lossy(config)).lock;
     let lock = lock.filter(|lock| !["backup", "suspended"].contains(&lock.as_str()))?;
-    let remedy =
-        if directory == "lxc" { format!("\"pct unlock {vmid}\"") } else { format!("\"qm unlock {vmid}\"") };
+    let program = if directory == "lxc" { "pct" } else { "qm" };
     Some(format!(
-        "guest {vmid} was locked ({lock}) when the archive was taken, and does not start: check its disks, then run {remedy}"
+        "guest {vmid} was locked ({lock}) when the archive was taken, and does not start: check its disks, then run \"{program} unlock {vmid}\""
     ))
 }

@@ -60,6 +60,12 @@ fn table() -> Vec<Check<Look>> {
 fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let manager = Manager::read(node)?;
     let offline = cluster.offline();
+    if manager.is_disarmed() && node.exists(host::paths::OUTAGE) {
+        return Finding::failed(
+            "high availability is still disarmed since the shutdown: nothing is started elsewhere when a node fails",
+            "sddc.pve.start arms it once its guests run, and shows those that do not",
+        );
+    }
     if manager.is_disarmed() {
         let mut unwatched = offline;
         unwatched.retain(|name| !manager.placed_on(name).is_empty());

@@ -292,6 +292,10 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     ssh::forget(run.node)?;
     ssh::forget_files(run.node)?;
     snapshot::discard(run.node, run.id())?;
+    // The node is a member either way, and the check `sdn-loaded` repeats the warning.
+    if let Err(error) = tools::sdn::load(run.node) {
+        run.warn(format!("{error:#}"));
+    }
     // Last, so that the guests start on a complete node.
     restart::after_reboot(run);
     Ok(result)

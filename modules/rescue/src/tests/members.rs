@@ -121,3 +121,23 @@ fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
     let changes = Vec::from_iter(fake.calls().into_iter().filter(|line| line.starts_with("ha-manager set")));
     assert_eq!(changes, ["ha-manager set vm:102 --failback 0", "ha-manager set vm:102 --delete failback"]);
 }
+
+#[test]
+fn a_former_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
+    let (fake, line) = (member(), "ssh-rsa AAAAB3Nz root@pve2\n");
+    fake.write("/etc/pve/priv/authorized_keys", line);
+    let fingerprint = tools::ssh_keys::fingerprint_of("AAAAB3Nz").unwrap();
+    let revoke = || step(&fake, json!({"step": "revoke", "names": ["pve2"], "root_keys": ["AAAAnew"]}));
+    let mut log =
+        Some(format!("Accepted publickey for root from 10.0.0.1 port 50000 ssh2: RSA {fingerprint}"));
+    fake.machine().variables.insert("SSH_CONNECTION".to_owned(), "10.0.0.1 50000 10.88.0.11 22".to_owned());
+    fake.on(move |_, cmd| {
+        (cmd.program == "journalctl").then(|| {
+            Ok(Output { code: Some(0), stdout: log.take().unwrap_or_default(), ..Output::default() })
+        })
+    });
+    assert_says(&revoke(), "log in with another key");
+    assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), line);
+    revoke();
+    assert_eq!(fake.machine().read(membership::revoked_keys::RECORD), format!("{fingerprint} pve2\n"));
+}

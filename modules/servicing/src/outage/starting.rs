@@ -182,11 +182,10 @@ fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> 
         ensure!(host == own, "it has moved to {host}, and is off there");
         let output = guests::start(node, *kind, *vmid, run.deadline.left(node))?;
         if !output.is_success() && !runs(node, own, guest)? {
-            let unlock = match (&lock, kind) {
-                (None, _) => String::new(),
-                (_, Kind::Qemu) => format!(" (if no task holds the lock, run \"qm unlock {vmid}\" on {own})"),
-                (_, Kind::Lxc) => format!(" (if no task holds the lock, run \"pct unlock {vmid}\" on {own})"),
-            };
+            let unlock = lock.map(|_| {
+                format!(" (if no task holds the lock, run \"{} unlock {vmid}\" on {own})", kind.program())
+            });
+            let unlock = unlock.unwrap_or_default();
             bail!("{}{unlock}", output.tail().replace('\n', " | "));
         }
     }

@@ -10,11 +10,13 @@ use anyhow::{Context, ensure};
 use formats::inventory::WantedNode;
 use host::{Deadline, Node};
 use membership::credential::authorized_keys;
+use membership::revoked_keys;
 use observe::gather::gather;
+use operation::cluster_lock::ClusterLock;
 use servicing::outage::{Hold, failback, hold_services, restored};
 use shell::audit::Entry;
 use shell::steps::Steps;
-use tools::{names, root_access};
+use tools::{names, root_access, ssh_keys};
 
 use crate::keys;
 use crate::reinstate::{self, Request};
@@ -161,10 +163,26 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
     if files.is_empty() {
         return Ok(Outcome::unchanged("no former key lets root in here"));
     }
+    let login = operation::audit::connection(node)
+        .and_then(|connection| root_access::login_fingerprint(node, &connection));
+    ensure!(
+        login.is_none() || former.iter().all(|key| ssh_keys::fingerprint_of(key) != login),
+        "Ansible logs in with a key of a former installation, which is about to be revoked: log in with another key, and run this again"
+    );
     if !is_check {
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, LOCK_TIME);
         let done = steps.attempt(node, "revoke the keys", || {
+            // So that `check` recognises a key that a member merges back later.
+            let lock = ClusterLock::take(node, "sddc-pve-revoked-keys", deadline)?;
+            for name in &names {
+                revoked_keys::record(
+                    node,
+                    name,
+                    &keys::former(node, std::slice::from_ref(name), &args.root_keys)?,
+                )?;
+            }
+            drop(lock);
             let remaining = authorized_keys::revoke(node, &former, &[], deadline)?.remaining;
             ensure!(
                 remaining.is_empty(),

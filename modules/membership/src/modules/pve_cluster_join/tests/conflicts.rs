@@ -428,3 +428,23 @@ mod accounting {
         }
     }
 }
+
+#[test]
+fn a_node_that_joins_loads_the_applied_sdn_configuration_or_says_why_not() {
+    let applied = ("sdn/.running-config", r#"{"version": 3, "vnets": {"ids": {"vn1": {}}}}"#);
+    for has_pending_changes in [false, true] {
+        let (fake, args) = prepared(&[applied], &[]);
+        fake.write("/etc/network/interfaces", "source /etc/network/interfaces.d/*\n");
+        if has_pending_changes {
+            fake.write("/etc/network/interfaces.new", "");
+        }
+        fake.on(|machine, cmd| {
+            (cmd.line() == "pvesh set /nodes/pve2/network")
+                .then(|| machine.write(tools::sdn::GENERATED, "#version:3\n"))?;
+            Some(Ok(host::Output { code: Some(0), ..Default::default() }))
+        });
+        let result = call(&fake, args);
+        assert_eq!(fake.path(tools::sdn::GENERATED).exists(), !has_pending_changes, "{result:?}");
+        assert_eq!(warnings(&result).contains("has not loaded the cluster's SDN"), has_pending_changes);
+    }
+}
