@@ -106,12 +106,14 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     for (node, vmid, storage) in [(0, 100, "shared"), (1, 101, "local"), (2, 102, "shared")] {
         guest(scene, nodes[node], vmid, storage)?;
     }
-    scene.sh(nodes[0], "ha-manager add ct:102 && pveum user add anna@pve")?;
+    scene.sh(nodes[0], "ha-manager add ct:102 && pveum user add anna@pve && echo A=1 >/etc/pve/.env")?;
+    scene
+        .sh(nodes[0], "pvesh create /cluster/backup --id nightly --all 1 --storage local --schedule 02:00")?;
     let token =
         scene.sh(nodes[0], "pveum user token add root@pam before --privsep 0 --output-format json")?;
     let token =
         serde_json::from_str::<serde_json::Value>(&token)?["value"].as_str().context("no token")?.to_owned();
-    let kept = "cd /etc/pve; sha256sum pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
+    let kept = "cd /etc/pve; sha256sum .env pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
     let (before, old_key) =
         (scene.sh(nodes[1], kept)?, scene.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
     let file = back_up(scene, scene.play("backup.yml", "backup"))?;
@@ -158,7 +160,9 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     scene.lab.start(nodes[0])?;
     scene.until(nodes[0], "systemctl is-active pve-guests")?;
     same("guests before the start", &vec![String::new(); 3], &running(scene, &nodes)?)?;
+    scene.sh(nodes[0], "! grep -s nightly /etc/pve/jobs.cfg && ! systemctl is-active pvescheduler")?;
     let started = scene.play("start.yml", "start").succeed()?;
+    scene.until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
     ensure!(
         started.output.contains("container 101 on pve2 stays off"),
         "the guest without its disk is not named"
@@ -282,6 +286,9 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
         "pct stop 102 && sed -i /onboot/d /etc/pve/local/lxc/101.conf && ha-manager add ct:103",
     )?;
     scene.until(nodes[0], "ha-manager status | grep 'ct:103 (pve3, started)'")?;
+    // Two orders on two nodes, and a lock that a backup has left behind.
+    scene.sh(nodes[0], "printf 'startup: order=2\\nlock: backup\\n' >>/etc/pve/local/lxc/100.conf")?;
+    scene.sh(nodes[1], "echo 'startup: order=1,up=5' >>/etc/pve/local/lxc/101.conf")?;
     let before = running(scene, &nodes)?;
     let is_as_before = || {
         same("guests", &before, &running(scene, &nodes)?)?;
@@ -294,11 +301,19 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
     };
 
     killed(scene, scene.play("shutdown.yml", "killed"), nodes[0], "shutdown", "shut the guests down")?;
-    scene.play("shutdown.yml", "shutdown").succeed()?;
+    let output = scene.play("shutdown.yml", "shutdown").succeed()?.output;
+    ensure!(
+        !output.contains("by force") && !output.contains("order was not kept"),
+        "the shutdown was not clean"
+    );
     await_off(&nodes)?;
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
-    scene.play("start.yml", "start").succeed()?;
+    scene.play("start.yml", "start").args(["--forks", "1"]).succeed()?;
     is_as_before()?;
+    let started = |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
+    let (first, second): (u64, u64) =
+        (started("pve2/101")?.trim().parse()?, started("pve1/100")?.trim().parse()?);
+    ensure!(second >= first + 4, "100 started at {second}, before the delay of 101 after {first} was over");
 
     // Neither way needs a controller.
     scene.play("shutdown.yml", "prepare").args(["-e", "pve_shutdown_prepare=true"]).succeed()?;

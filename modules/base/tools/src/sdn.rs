@@ -90,7 +90,7 @@ fn ensure_safe(node: &Node) -> anyhow::Result<()> {
     };
     ensure!(
         file.sources().iter().any(includes),
-        "{INTERFACES} lacks the line \"source /etc/network/interfaces.d/*\""
+        "{INTERFACES} lacks the line that sources /etc/network/interfaces.d/*"
     );
     for own in network::addresses(node, RELOAD)? {
         let (Ok(address), Some(interface)) = (own.address.parse::<IpAddr>(), file.all.get(&own.interface))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use formats::storages;
 use host::paths::{OUTAGE, RUNTIME_DIR};
-use host::{Deadline, Node, Progress};
+use host::{Deadline, FileMode, Node, Progress};
 use operation::audit::Entry;
 use operation::{Deferred, Operation, Run};
 use serde::{Deserialize, Serialize};
@@ -36,6 +36,8 @@ pub(super) const AT_BOOT: Deferred = Deferred {
 };
 /// The unit and a module may come at the same moment.
 const LOCK: &str = "/run/sddc-pve/start.lock";
+/// The warnings of the unit's start, until a module has shown them.
+const WARNINGS: &str = "/run/sddc-pve/start.warnings";
 /// For missing members and OSDs, and again for storages: servers differ by minutes in how long they boot.
 pub(super) const PATIENCE: Duration = Duration::from_secs(600);
 /// For so long a guest is tried again, whose storage may come later than the nodes.
@@ -246,6 +248,12 @@ pub fn await_cluster(node: &Node, deadline: Deadline) -> anyhow::Result<Vec<Stri
     })
 }
 
+/// The warnings of a start that the unit has finished, once. The caller holds the [`lock`].
+pub fn take_warnings(node: &Node) -> anyhow::Result<Vec<String>> {
+    let warnings = node.read(WARNINGS)?.unwrap_or_default().lines().map(str::to_owned).collect();
+    node.remove(WARNINGS).map(|_| warnings)
+}
+
 /// Whether the unit is starting this node's guests.
 pub fn is_unit_running(node: &Node) -> anyhow::Result<bool> {
     Ok(services::query(node, &[AT_BOOT.unit], TOOL_TIMEOUT)?[AT_BOOT.unit].is_active())
@@ -283,7 +291,10 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
             })
         });
         Ok(match attempt {
-            Ok(warnings) => Progress::Done([warnings, vec!["the guests are started".to_owned()]].concat()),
+            Ok(warnings) => {
+                node.write(WARNINGS, warnings.join("\n").as_bytes(), FileMode::Private)?;
+                Progress::Done([warnings, vec!["the guests are started".to_owned()]].concat())
+            }
             Err(error) if is_last => {
                 let warnings =
                     error.downcast_ref::<operation::Failed>().map(|failed| failed.journal.warnings.clone());

@@ -38,9 +38,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let deadline = Deadline::after(node, timeout);
     let missing = if acts { start::await_cluster(node, deadline)? } else { Vec::new() };
-    let _lock = acts.then(|| start::lock(node)).transpose()?;
+    let _lock = (!is_check).then(|| start::lock(node)).transpose()?;
     let mut session = Session::begin(node, WORK.as_secs(), is_check, start::KIND, start::target)?;
     session.audit = args.audit;
+    if !is_check {
+        session.warnings.extend(start::take_warnings(node)?);
+    }
     session.warnings.extend(missing.iter().map(|what| format!("{own} has not waited any longer: {what}")));
     if !start::is_due(node, true)? {
         let outcome =

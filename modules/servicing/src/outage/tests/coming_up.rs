@@ -247,3 +247,13 @@ fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
     start::at_boot(&fake.node()).unwrap();
     assert_eq!(running(&fake), [100]);
 }
+
+#[test]
+fn warnings_of_the_start_at_boot_are_shown_once() {
+    let fake = member();
+    shut_down(&fake, false);
+    fake.write(VM_100, "lock: backup\n");
+    start::at_boot(&fake.node()).unwrap();
+    assert_eq!(start(&fake, &[])["warnings"], json!(["a left-over backup lock was removed from VM 100"]));
+    assert!(!start(&fake, &[]).contains_key("warnings"));
+}
