@@ -145,7 +145,7 @@ mod tests {
         }
         assert_eq!(command("vzdump --all 1").unwrap(), "vzdump");
         assert_eq!(command("pct create 100 --password secret").unwrap(), "pct create 100");
-        assert_eq!(command("qm start 100 --skiplock=1").unwrap(), "qm start 100 with the parameter skiplock");
+        assert_eq!(command("qm start 100 --machine=q35").unwrap(), "qm start 100 with the parameter machine");
     }
 
     #[test]

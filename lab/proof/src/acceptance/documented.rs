@@ -202,6 +202,11 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
         &["recover", "member-absent"],
     ),
     (
+        "HA guests of a dead node stay in `freeze`",
+        "ansible-playbook -i hosts.ini sddc.pve.check",
+        &["ha-frozen"],
+    ),
+    (
         "a join failed or was interrupted",
         "ansible-playbook -i hosts.ini sddc.pve.site",
         &["full-disk", "join-killed", "join-power-lost"],

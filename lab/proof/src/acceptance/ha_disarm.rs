@@ -29,11 +29,44 @@ const IN_JOIN: usize = 6;
 /// The step of a reset that separates the node.
 const IN_RESET: usize = 3;
 
-pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
-    name: "ha-disarm",
-    what: "a join, a reset and a rejoin disarm high availability when they may, and it is armed again after a kill",
-    run: all,
-}];
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "ha-disarm",
+        what: "a join, a reset and a rejoin disarm high availability when they may, and it is armed again after a kill",
+        run: all,
+    },
+    Scenario {
+        name: "ha-frozen",
+        what: "a member dies while high availability is disarmed; check lists its frozen guest, and the documented steps recover it",
+        run: frozen,
+    },
+];
+
+fn frozen(scene: &Scene<'_>) -> Result<()> {
+    let nodes = scene.formed(3)?;
+    let (first, dead) = (nodes[0], nodes[2]);
+    scene.sh(dead, GUEST)?;
+    scene.until(first, "ha-manager status | grep 'ct:101 (pve3, started)'")?;
+    let run = scene.task(
+        "disarm",
+        first,
+        "pve_ha_disarm",
+        &json!({ "cluster_name": "sddc-cluster", "lifetime": 3600 }),
+        &[],
+    )?;
+    ensure!(run.is_success, "{}", run.messages());
+    scene.lab.kill(dead)?;
+    super::form::await_members(scene, first, 2)?;
+    scene.sh(first, "ha-manager crm-command arm-ha")?;
+    scene.until(first, "ha-manager status | grep 'fencing armed'")?;
+    let check = scene.play("check.yml", "check").args(["-e", "pve_validate_timeout=1"]).run()?;
+    super::scene::refused(&check, &["ct:101 on pve3", "--state ignored"])?;
+    scene.sh(first, "ha-manager set ct:101 --state ignored")?;
+    scene.until(first, "! grep ct:101 /etc/pve/ha/manager_status")?;
+    scene.sh(first, "ha-manager set ct:101 --state started")?;
+    scene.until(first, "ha-manager status | grep 'ct:101 (pve[12], started)'")?;
+    scene.lab.down(false)
+}
 
 /// One cluster grows from one node to three.
 fn all(scene: &Scene<'_>) -> Result<()> {

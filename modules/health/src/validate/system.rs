@@ -95,7 +95,9 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             "run sddc.pve.start on all members",
         );
     }
-    let waiting = node.list(outage::failback::HELD)?;
+    // A node that is online reports its own hold.
+    let mut waiting = node.list(outage::failback::HELD)?;
+    waiting.retain(|name| !subject.facts.pmxcfs.online.contains(name));
     if !waiting.is_empty() {
         let hint = format!(
             "finish sddc.pve.reinstate. If the node does not come back, switch failback on, and remove {}",
@@ -111,6 +113,9 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 
 pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let own = &subject.facts.node;
+    if !subject.node.is_pmxcfs_mounted() {
+        return Finding::skipped("/etc/pve is not mounted");
+    }
     match tools::sdn::is_outdated(subject.node)? {
         true => Finding::failed(
             "this node has not loaded the applied SDN configuration, so guests on VNets may not start here",

@@ -130,7 +130,7 @@ fn a_former_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
     let revoke = || step(&fake, json!({"step": "revoke", "names": ["pve2"], "root_keys": ["AAAAnew"]}));
     let mut log =
         Some(format!("Accepted publickey for root from 10.0.0.1 port 50000 ssh2: RSA {fingerprint}"));
-    fake.write("/proc/self/status", "PPid:\t7\n");
+    fake.write("/proc/self/status", "PPid:\t7\nUid:\t0\t0\t0\t0\n");
     fake.write("/proc/7/environ", "SSH_CONNECTION=10.0.0.1 50000 10.88.0.11 22\0");
     fake.on(move |_, cmd| {
         (cmd.program == "journalctl").then(|| {

@@ -38,8 +38,11 @@ pub fn act(node: &Node, words: &[String]) -> anyhow::Result<String> {
         }
         [part, osds] if part == "record" => {
             let own = names::own_name(node)?;
-            let mut notes = record_guests(node, &own, number(osds)?)?;
-            let orders = Stopping::new(node, &own, Deadline::after(node, TOOL_TIMEOUT)).orders()?;
+            let (now, mut notes) = record_guests(node, &own, number(osds)?)?;
+            let mut orders = BTreeSet::new();
+            for guest in now {
+                orders.insert(guests::config(node, &own, guest.kind, guest.vmid)?.startup.order());
+            }
             notes.push(orders.iter().fold(ORDERS.to_owned(), |line, order| format!("{line} {order}")));
             return Ok(notes.join("\n"));
         }
@@ -97,14 +100,14 @@ fn end_start(node: &Node) -> anyhow::Result<()> {
 fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<String> {
     let own = names::own_name(node)?;
     let mut stopping = Stopping::new(node, &own, deadline);
-    stopping.notes = record_guests(node, &own, osds)?;
+    (_, stopping.notes) = record_guests(node, &own, osds)?;
     stopping.shut_down_all()?;
     unmount_ceph(node)?;
     Ok(stopping.notes.join("\n"))
 }
 
-/// Ends scheduled jobs, and records the guests that run. Returns what the user should know.
-fn record_guests(node: &Node, own: &str, osds: u64) -> anyhow::Result<Vec<String>> {
+/// Ends scheduled jobs, and records the guests that run. Returns them, and what the user should know.
+fn record_guests(node: &Node, own: &str, osds: u64) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
     let mut notes = Vec::from_iter(
         hold::stop_scheduler(node).err().map(|error| format!("the scheduler was not stopped: {error:#}")),
     );
@@ -118,7 +121,7 @@ fn record_guests(node: &Node, own: &str, osds: u64) -> anyhow::Result<Vec<String
     if let Err(error) = remember(node, &now, osds) {
         notes.push(format!("the guests that run were not noted, so those with onboot will start: {error:#}"));
     }
-    Ok(notes)
+    Ok((now, notes))
 }
 
 fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {

@@ -10,7 +10,7 @@ use host::{Deadline, Node, Progress};
 use tools::guests::{self, Kind};
 
 use super::{LOOK, TOOL_TIMEOUT, resources};
-use crate::maintenance::{SHUTDOWN, Stopped, running};
+use crate::maintenance::{SHUTDOWN, Stopped};
 
 /// Each `qm` is a Perl process of 150 MB.
 const PARALLEL: usize = 16;
@@ -42,26 +42,17 @@ impl<'n> Stopping<'n> {
         Self { node, own, deadline, refused: BTreeMap::new(), notes: Vec::new() }
     }
 
-    /// The startup orders of the running guests.
-    pub(super) fn orders(&self) -> anyhow::Result<BTreeSet<u64>> {
-        Ok(self.running()?.iter().map(|guest| guest.config.startup.order()).collect())
-    }
-
     /// Asks the guests of one order to shut down, and waits until they are off, their `down` time is over, or `limit` is.
     pub(super) fn shut_down_order(&mut self, order: u64, limit: Deadline) -> anyhow::Result<()> {
         let node = self.node;
-        let mut group = self.running()?;
-        group.retain(|guest| guest.config.startup.order() == order);
+        let group = self.running(|guest| guest.config.startup.order() == order)?;
         let longest =
             group.iter().map(|guest| guest.config.startup.down.map_or(SHUTDOWN, Duration::from_secs)).max();
         let limit = limit.within(node, longest.unwrap_or_default());
-        self.request(&group, limit);
+        let pending = self.request(&group, limit);
         limit.wait(node, "the guests to shut down", LOOK, || {
-            let now = running(node, self.own)?;
-            let is_awaited = |guest: &Guest| {
-                now.contains(&(guest.id.vmid, guest.id.kind)) && !self.refused.contains_key(&guest.id.vmid)
-            };
-            let is_done = limit.is_over(node) || !group.iter().any(is_awaited);
+            let is_done =
+                limit.is_over(node) || self.running(|guest| pending.contains(&guest.id.vmid))?.is_empty();
             Ok(if is_done { Progress::Done(()) } else { Progress::Pending(String::new()) })
         })
     }
@@ -69,12 +60,17 @@ impl<'n> Stopping<'n> {
     /// Shuts all guests down, and stops those by force that still run at the deadline.
     pub(super) fn shut_down_all(&mut self) -> anyhow::Result<()> {
         let (node, deadline) = (self.node, self.deadline);
-        for (later, order) in self.orders()?.into_iter().enumerate().rev() {
+        let orders =
+            BTreeSet::from_iter(self.running(|_| true)?.iter().map(|guest| guest.config.startup.order()));
+        if orders.is_empty() {
+            return Ok(());
+        }
+        for (later, order) in orders.into_iter().enumerate().rev() {
             self.shut_down_order(order, deadline.within(node, share(deadline.left(node), later)))?;
         }
         let mut retry = Deadline::after(node, Duration::ZERO);
         let late = deadline.wait(node, "the guests to shut down", LOOK, || {
-            let mut left = self.running()?;
+            let mut left = self.running(|_| true)?;
             if left.is_empty() || deadline.is_over(node) {
                 return Ok(Progress::Done(left));
             }
@@ -88,19 +84,30 @@ impl<'n> Stopping<'n> {
         self.force(&late)
     }
 
-    fn running(&self) -> anyhow::Result<Vec<Guest>> {
-        let guest = |(vmid, kind)| {
-            Ok(Guest { id: Stopped { vmid, kind }, config: guests::config(self.node, self.own, kind, vmid)? })
-        };
-        running(self.node, self.own)?.into_iter().map(guest).collect()
+    /// The running guests among those that match. `qm` and `pct` take a second each, so only those that are needed are called.
+    fn running(&self, matches: impl Fn(&Guest) -> bool) -> anyhow::Result<Vec<Guest>> {
+        let mut all = Vec::new();
+        for guest in observe::all_guests(self.node)?.remove(self.own).unwrap_or_default() {
+            let id = Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) };
+            let guest = Guest { config: guests::config(self.node, self.own, id.kind, id.vmid)?, id };
+            all.extend(matches(&guest).then_some(guest));
+        }
+        for kind in [Kind::Qemu, Kind::Lxc] {
+            if all.iter().any(|guest| guest.id.kind == kind) {
+                let running = guests::running(self.node, kind, TOOL_TIMEOUT)?;
+                all.retain(|guest| guest.id.kind != kind || running.contains(&guest.id.vmid));
+            }
+        }
+        Ok(all)
     }
 
-    fn request(&mut self, group: &[Guest], limit: Deadline) {
+    /// Returns the guests that have accepted the request, and may not be off yet.
+    fn request(&mut self, group: &[Guest], limit: Deadline) -> BTreeSet<u32> {
         let (node, deadline) = (self.node, self.deadline);
         self.resume_paused(group);
         // If HA's state can't be read, `qm` can't hand a request to it either.
         let managed = resources::managed(node).unwrap_or_default();
-        let refusals = node.together(group, PARALLEL, |Guest { id, config }| {
+        let answers = node.together(group, PARALLEL, |Guest { id, config }| {
             let timeout = match () {
                 // The command returns at once, and HA uses force when the timeout is over.
                 () if managed.contains(&id.vmid) => deadline.left(node),
@@ -111,15 +118,21 @@ impl<'n> Stopping<'n> {
             let timed_out = Deadline::after(node, Duration::from_secs(timeout.as_secs()));
             let shut_down = if config.lock.is_some() { guests::shut_down_locked } else { guests::shut_down };
             match shut_down(node, id.kind, id.vmid, timeout) {
-                Ok(output) if output.is_success() || timed_out.is_over(node) => None,
-                Ok(output) => Some(output.tail().replace('\n', " | ")),
-                Err(error) => Some(format!("{error:#}")),
+                Ok(output) if output.is_success() => Ok(managed.contains(&id.vmid)),
+                Ok(_) if timed_out.is_over(node) => Ok(true),
+                Ok(output) => Err(output.tail().replace('\n', " | ")),
+                Err(error) => Err(format!("{error:#}")),
             }
         });
-        for (guest, refusal) in group.iter().zip(refusals) {
+        let mut pending = BTreeSet::new();
+        for (guest, answer) in group.iter().zip(answers) {
             self.refused.remove(&guest.id.vmid);
-            self.refused.extend(refusal.map(|why| (guest.id.vmid, why)));
+            match answer {
+                Ok(is_pending) => pending.extend(is_pending.then_some(guest.id.vmid)),
+                Err(why) => _ = self.refused.insert(guest.id.vmid, why),
+            }
         }
+        pending
     }
 
     /// Proxmox VE refuses to shut a paused VM down. If it can't be resumed, that refusal is reported.
@@ -147,7 +160,7 @@ impl<'n> Stopping<'n> {
         node.together(late, PARALLEL, |Guest { id, config }| {
             guests::stop(node, id.kind, id.vmid, config.lock.is_some()).is_ok()
         });
-        let left = Vec::from_iter(self.running()?.into_iter().map(|guest| guest.id));
+        let left = Vec::from_iter(self.running(|_| true)?.into_iter().map(|guest| guest.id));
         for Guest { id, .. } in late.iter().filter(|guest| !left.contains(&guest.id)) {
             self.notes.push(match self.refused.get(&id.vmid) {
                 Some(why) => format!(

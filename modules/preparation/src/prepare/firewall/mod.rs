@@ -111,6 +111,7 @@ pub fn look(node: &Node, ports: &Ports, sources: &[String], timeout: Duration) -
     };
     // Nodes that join to bring quorum back get through meanwhile: pve-firewall allows corosync between the listed nodes by itself.
     let is_postponed = changes.iter().any(|change| change.path == pve_firewall::PATH)
+        && node.exists(formats::corosync_conf::SHARED_CONF)
         && tools::pmxcfs::members_if_mounted(node)?
             .is_some_and(|members| members.is_quorate() == Some(false));
     if is_postponed {

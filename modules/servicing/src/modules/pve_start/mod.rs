@@ -70,7 +70,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut result = session.perform(request)?;
     let started: Vec<u32> = serde_json::from_value(result["started"].take()).unwrap_or_default();
     let waiting = result["waiting"].as_str().map(|text| format!("; {text}")).unwrap_or_default();
-    let msg = format!("{own} has started {}{waiting}", list(started.iter().copied()));
+    let msg = match started.is_empty() {
+        true => format!("{own} has no guest left to start{waiting}"),
+        false => format!("{own} has started {}{waiting}", list(started.iter().copied())),
+    };
     Ok(session.outcome(true, msg).with("started", started))
 }
 
