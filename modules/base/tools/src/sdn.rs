@@ -42,7 +42,17 @@ fn needs_frr(config: &Value) -> bool {
 pub fn is_outdated(node: &Node) -> anyhow::Result<bool> {
     let Some(config) = applied(node)? else { return Ok(false) };
     let wanted = format!("#version:{}", config["version"].to_string().trim_matches('"'));
-    Ok(node.read(GENERATED)?.unwrap_or_default().lines().next() != Some(&wanted))
+    if node.read(GENERATED)?.unwrap_or_default().lines().next() != Some(&wanted) {
+        return Ok(true);
+    }
+    // A reload writes that file first, and exits with 0 even if it fails afterwards, as when dnsmasq is missing.
+    let own = names::own_name(node)?;
+    let is_here = |vnet: &Value| {
+        let nodes = &config["zones"]["ids"][vnet["zone"].as_str().unwrap_or_default()]["nodes"];
+        nodes.is_null() || !nodes[&own].is_null()
+    };
+    let mut vnets = config["vnets"]["ids"].as_object().into_iter().flatten();
+    Ok(vnets.any(|(name, vnet)| is_here(vnet) && !node.exists(&format!("/sys/class/net/{name}"))))
 }
 
 /// Loads the applied configuration on this node only, so that no pending SDN change takes effect. Returns whether there is one.

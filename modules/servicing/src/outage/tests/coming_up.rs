@@ -221,11 +221,15 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
         fake.on(|machine, cmd| {
             (cmd.line() == "pvesh set /nodes/pve1/network")
                 .then(|| machine.write("/etc/network/interfaces.d/sdn", "#version:7\n"))?;
+            machine.write("/sys/class/net/vn1/flags", "0x1003\n");
             ended(0, "")
         });
         let result = start(&fake, &[]);
         match obstacle {
-            None => assert_in_order(&fake, &["/nodes/pve1/network", "start 100"]),
+            None => {
+                assert!(!result.contains_key("warnings"), "{result:?}");
+                assert_in_order(&fake, &["/nodes/pve1/network", "start 100"]);
+            }
             Some(words) => {
                 assert!(result["warnings"].to_string().contains(words), "{words}: {result:?}");
                 assert!(!fake.path("/etc/network/interfaces.d/sdn").exists());

@@ -431,20 +431,22 @@ mod accounting {
 
 #[test]
 fn a_node_that_joins_loads_the_applied_sdn_configuration_or_says_why_not() {
-    let applied = ("sdn/.running-config", r#"{"version": 3, "vnets": {"ids": {"vn1": {}}}}"#);
-    for has_pending_changes in [false, true] {
-        let (fake, args) = prepared(&[applied], &[]);
+    let applied = r#"{"version": 3, "zones": {"ids": {"z1": {}, "z2": {"nodes": {"pve1": 1}}}},
+        "vnets": {"ids": {"vn1": {"zone": "z1"}, "vn2": {"zone": "z2"}}}}"#;
+    // A reload exits with 0 even if it fails.
+    for error in ["", "missing 'dnsmasq' package"] {
+        let (fake, args) = prepared(&[("sdn/.running-config", applied)], &[]);
         fake.write("/etc/network/interfaces", "source /etc/network/interfaces.d/*\n");
-        if has_pending_changes {
-            fake.write("/etc/network/interfaces.new", "");
-        }
-        fake.on(|machine, cmd| {
+        fake.on(move |machine, cmd| {
             (cmd.line() == "pvesh set /nodes/pve2/network")
                 .then(|| machine.write(tools::sdn::GENERATED, "#version:3\n"))?;
-            Some(Ok(host::Output { code: Some(0), ..Default::default() }))
+            if error.is_empty() {
+                machine.write("/sys/class/net/vn1/flags", "0x1003\n");
+            }
+            Some(Ok(host::Output { code: Some(0), stdout: String::new(), stderr: error.to_owned() }))
         });
-        let result = call(&fake, args);
-        assert_eq!(fake.path(tools::sdn::GENERATED).exists(), !has_pending_changes, "{result:?}");
-        assert_eq!(warnings(&result).contains("has not loaded the cluster's SDN"), has_pending_changes);
+        let warnings = warnings(&call(&fake, args));
+        assert!(fake.path(tools::sdn::GENERATED).exists() && warnings.contains(error), "{warnings}");
+        assert_eq!(warnings.contains("has not loaded the cluster's SDN"), !error.is_empty(), "{warnings}");
     }
 }
