@@ -14,7 +14,7 @@ touch /srv/former/images/901/subvol-901-disk-0.subvol/kept
 printf 'arch: amd64\nostype: unmanaged\nrootfs: former:901/subvol-901-disk-0.subvol,size=0T\n' >/etc/pve/lxc/901.conf
 typed 'pct move-volume ID DISK TO' ID=901 DISK=rootfs TO=typed; grep -q '^rootfs: typed:' /etc/pve/lxc/901.conf
 [ -e /srv/typed/images/901/subvol-901-disk-0.subvol/kept ]
-qm create 900 --scsi0 former:0.01
+qm create 900 --scsi0 former:0.015625
 typed 'qm disk move ID DISK TO' ID=900 DISK=scsi0 TO=typed; grep -q '^scsi0: typed:' /etc/pve/qemu-server/900.conf
 qm set 900 --kvm 0 --memory 64; qm start 900; qm suspend 900
 typed 'qm resume {}' {}=900; [ "$(qm status 900)" = 'status: running' ]

@@ -216,6 +216,8 @@ fn lost_names<'s>(own: &'s Settings, cluster: Option<&'s Settings>) -> impl Iter
 /// The entries of [`LISTS`]. Comments and lines that are not understood count as the entry `text in PATH`.
 fn listed(node: &Node) -> anyhow::Result<Settings> {
     let mut texts = BTreeMap::<String, String>::new();
+    // The digest of a storage with a password among its properties would allow guessing it.
+    let mut secret = BTreeSet::new();
     let mut add = |name: String, text: &str| texts.entry(name).or_default().push_str(text);
     for file in LISTS {
         let path = format!("/etc/pve/{file}");
@@ -256,6 +258,11 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
             _ => continue,
         };
         for mut section in ha_config::parse_with_lists(text.as_bytes()) {
+            if kind == "storage"
+                && !section.values.iter().all(|(key, value)| crate::guests::is_public(key, value))
+            {
+                secret.insert(format!("{kind} {}", section.id));
+            }
             // Proxmox VE writes a list in any order.
             for value in section.values.values_mut() {
                 let mut parts: Vec<&str> = value.split(',').collect();
@@ -265,7 +272,9 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
             add(format!("{kind} {}", section.id), &format!("{section:?}"));
         }
     }
-    Ok(texts.into_iter().map(|(name, text)| (name, Some(certificate::digest(text.as_bytes())))).collect())
+    let digest =
+        |name: &String, text: String| (!secret.contains(name)).then(|| certificate::digest(text.as_bytes()));
+    Ok(texts.into_iter().map(|(name, text)| (name.clone(), digest(&name, text))).collect())
 }
 
 fn files(node: &Node, folder: &str, own: &[String], found: &mut Settings) -> anyhow::Result<()> {

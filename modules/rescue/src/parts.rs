@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use formats::certificate;
 use formats::section_config::{self, decode, encode};
+use formats::{certificate, replication};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use operation::journal::unix_seconds;
@@ -117,13 +117,14 @@ impl<'a> Plan<'a> {
             .remove(&vmid)
             .with_context(|| format!("the archive has no guest {vmid}"))?;
         let present = self.same_guest(vmid)?;
-        let (own, is_member) = (
-            names::own_name(node)?,
-            observe::shared_conf(node)?.is_some_and(|conf| conf.node(guest.node).is_some()),
-        );
+        let (own, members) = (names::own_name(node)?, observe::shared_conf(node)?.unwrap_or_default());
+        // A replicated guest may have moved since. On its former node, its job would overwrite the newer disks with the older ones.
+        let jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
+        let source = jobs.iter().filter(|job| job.vmid == vmid).find_map(|job| job.source.as_deref());
+        let last = source.unwrap_or(guest.node);
         let home = match &present {
             Some((name, _)) => name,
-            None if is_member => guest.node,
+            None if members.node(last).is_some() => last,
             None => &own,
         };
         // Its rules first, so that it never runs without them.

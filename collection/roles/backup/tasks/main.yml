@@ -54,12 +54,12 @@
   block:
     - name: Name the file by the controller's clock
       ansible.builtin.set_fact:
-        __pve_archive_file: "{{ __pve_archive_dir }}/{{ cluster_name }}-{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}.tar.gz.age"
+        __pve_backup_file: "{{ __pve_archive_dir }}/{{ cluster_name }}-{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}.tar.gz.age"
 
     - name: Write the file
       ansible.builtin.copy:
         content: "{{ __pve_backup.content }}"
-        dest: "{{ __pve_archive_file }}"
+        dest: "{{ __pve_backup_file }}"
         mode: "0600"
         force: false
       delegate_to: localhost
@@ -70,12 +70,12 @@
     - name: Check that the name was free
       ansible.builtin.assert:
         that: __pve_archive_written is changed
-        fail_msg: "no archive was written, because {{ __pve_archive_file }} exists: check the controller's clock, and run this again"
+        fail_msg: "no archive was written, because {{ __pve_backup_file }} exists: check the controller's clock, and run this again"
         quiet: true
 
     - name: Read the file back
       ansible.builtin.slurp:
-        src: "{{ __pve_archive_file }}"
+        src: "{{ __pve_backup_file }}"
       delegate_to: localhost
       vars: *controller
       register: __pve_archive_read
@@ -89,4 +89,4 @@
 
     - name: Show the archive
       ansible.builtin.debug:
-        msg: "{{ __pve_archive_file }} has {{ __pve_archive_opened.msg }}"
+        msg: "{{ __pve_backup_file }} has {{ __pve_archive_opened.msg }}"

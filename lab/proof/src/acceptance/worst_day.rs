@@ -99,6 +99,29 @@ fn opened_by_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
         + &fs::read_to_string(scene.dir().join("etc/pve/user.cfg"))?)
 }
 
+/// No archive is written with a password that YAML has read as a number, or over a file that exists.
+fn refused_backups(scene: &Scene<'_>) -> Result<()> {
+    let number = scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
+    refused(&number.run()?, &["put pve_archive_password in quotes"])?;
+    let dir = scene.dir().join("taken");
+    fs::create_dir(&dir)?;
+    let names = "seq $(date +%s) $(($(date +%s) + 3600)) | sed s/^/@/ | date -uf - +sddc-cluster-%Y%m%dT%H%M%SZ.tar.gz.age";
+    Cmd::new("sh").args(["-c", &format!("{names} | xargs touch")]).dir(&dir).read()?;
+    let play = scene.play("backup.yml", "name-taken").args([
+        "-e",
+        PASSWORD,
+        "-e",
+        &json!({"pve_archive_dir": dir}).to_string(),
+    ]);
+    refused(&play.run()?, &["no archive was written"])?;
+    same(
+        "overwritten files",
+        &"",
+        &Cmd::new("find").args([".", "-type", "f", "-size", "+0"]).dir(&dir).read()?.trim(),
+    )?;
+    Ok(fs::remove_dir_all(dir)?)
+}
+
 fn restore(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
@@ -116,6 +139,7 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     let kept = "cd /etc/pve; sha256sum .env pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
     let (before, old_key) =
         (scene.sh(nodes[1], kept)?, scene.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
+    refused_backups(scene)?;
     let file = back_up(scene, scene.play("backup.yml", "backup"))?;
     let text = opened_by_age(scene, &file)?;
     ensure!(text.contains("anna@pve") && text.contains("pve2"), "age opens something else: {text}");

@@ -20,6 +20,8 @@ pub struct Job {
     pub vmid: u32,
     /// Where to.
     pub target: String,
+    /// The node that had the guest when Proxmox VE last updated the job.
+    pub source: Option<String>,
     /// When, as a calendar event.
     pub schedule: String,
     /// It is neither disabled nor about to be removed.
@@ -32,6 +34,7 @@ pub fn jobs(bytes: &[u8]) -> Vec<Job> {
         Some(Job {
             vmid: section.id.split('-').next()?.parse().ok()?,
             target: section.value("target")?.to_owned(),
+            source: section.value("source").map(str::to_owned),
             schedule: section.value("schedule").unwrap_or("*/15").to_owned(),
             is_enabled: section.is_enabled() && section.value("remove_job").is_none(),
             id: section.id,

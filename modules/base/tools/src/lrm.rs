@@ -19,8 +19,8 @@ pub const DISARM: &str = "run \"ha-manager crm-command disarm-ha freeze\", wait 
 /// How the frozen resources of a dead node are recovered. A resource leaves the state `freeze` only when its node's LRM reports the
 /// mode `active`, and no node is fenced for a frozen one. An ignored resource is forgotten, and starts afresh when it is added again
 /// (PVE/HA/Manager.pm, `manage`). Deleting `lrm_status` does not help: the mode is then `unknown` (PVE/HA/Config.pm).
-pub const UNFREEZE: &str = "for each frozen resource run \"ha-manager set SID --state ignored\", wait 30 seconds, and run \
-                            \"ha-manager set SID --state started\"";
+pub const UNFREEZE: &str = "for each frozen resource run \"ha-manager set SID --state ignored\", wait 30 seconds, and set \
+                            its former state again, as with \"ha-manager set SID --state started\"";
 
 /// The HA manager's record: where each resource is, and what became of each node.
 pub struct Manager(Value);

@@ -80,10 +80,13 @@ impl KeyFiles {
 
     /// Every line with a key.
     pub fn entries(&self, node: &Node) -> anyhow::Result<Vec<Entry>> {
-        let mut entries = Vec::new();
+        let (mut entries, domain) = (Vec::new(), own_domain(node)?);
         for (path, content) in self.contents(node)? {
             entries.extend(String::from_utf8_lossy(&content).lines().filter_map(|line| {
                 let (key, comment) = (root_keys::key_of(line)?, root_keys::comment_of(line)?);
+                // A node with a fully qualified host name. The same name in another domain is another machine.
+                let short = domain.as_ref().and_then(|domain| comment.strip_suffix(domain.as_str()));
+                let comment = short.filter(|short| short.starts_with("root@")).unwrap_or(comment);
                 Some(Entry { path: path.clone(), key: key.to_owned(), comment: comment.to_owned() })
             }));
         }
@@ -103,6 +106,17 @@ impl KeyFiles {
     }
 }
 
+/// The domain of this node in /etc/hosts, with its leading dot.
+fn own_domain(node: &Node) -> anyhow::Result<Option<String>> {
+    let (own, hosts) = (crate::names::own_name(node)?, node.read_bytes("/etc/hosts")?.unwrap_or_default());
+    let hosts = String::from_utf8_lossy(&hosts);
+    let mut words =
+        hosts.lines().flat_map(|line| line.split('#').next().unwrap_or_default().split_whitespace());
+    Ok(words
+        .find_map(|word| word.strip_prefix(own.as_str()).filter(|rest| rest.starts_with('.')))
+        .map(str::to_owned))
+}
+
 /// A line that authorises a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -110,7 +124,7 @@ pub struct Entry {
     pub path: String,
     /// The key, in base64.
     pub key: String,
-    /// The comment, which may be empty.
+    /// The comment, which may be empty. This node's domain is removed from `root@HOST`.
     pub comment: String,
 }
 
@@ -319,6 +333,15 @@ mod tests {
             (vec!["/root/keys".into()], vec![SHARED.into()])
         );
         assert!(fake.path(sshd::AUTHORIZED_KEYS).is_symlink() && fake.path(sshd::OWN_KEYS).is_symlink());
+    }
+
+    #[test]
+    fn a_nodes_key_is_recognised_by_its_full_name_in_the_same_domain_only() {
+        let fake = with_sshd("");
+        fake.write("/etc/hosts", "10.88.0.12 pve2.a.test pve2\n");
+        fake.write(SHARED, "ssh-rsa AAAAgone root@pve4.a.test\nssh-rsa AAAAother root@pve4.b.test\n");
+        let node = fake.node();
+        assert_eq!(key_files(&node, &[]).unwrap().keys_of_node(&node, "pve4").unwrap(), ["AAAAgone"]);
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub fn is_outdated(node: &Node) -> anyhow::Result<bool> {
 pub fn load(node: &Node) -> anyhow::Result<bool> {
     let Some(config) = applied(node)? else { return Ok(false) };
     let own = names::own_name(node)?;
-    reload(node, &own, needs_frr(&config)).map(|()| true).map_err(|error| {
+    reload(node, &own, &config).map(|()| true).map_err(|error| {
         anyhow::anyhow!(
             "{own} has not loaded the cluster's SDN configuration, so guests on VNets can't start there: {error:#}. After \
              correcting that, run \"pvesh set /nodes/{own}/network\""
@@ -67,8 +67,8 @@ pub fn load(node: &Node) -> anyhow::Result<bool> {
     })
 }
 
-fn reload(node: &Node, own: &str, needs_frr: bool) -> anyhow::Result<()> {
-    ensure_safe(node)?;
+fn reload(node: &Node, own: &str, config: &Value) -> anyhow::Result<()> {
+    ensure_safe(node, config)?;
     let path = format!("/nodes/{own}/network");
     let mut args = vec!["set", &path];
     // Releases without this parameter always regenerate FRR's configuration; the first ones with it do so only on request.
@@ -78,7 +78,7 @@ fn reload(node: &Node, own: &str, needs_frr: bool) -> anyhow::Result<()> {
                 .is_some_and(|code| code.contains("regenerate-frr")),
         )
     };
-    if needs_frr && has_parameter()? {
+    if needs_frr(config) && has_parameter()? {
         args.extend(["--regenerate-frr", "1"]);
     }
     let output = node.run(&Cmd::new("pvesh", args, RELOAD))?;
@@ -91,7 +91,7 @@ fn reload(node: &Node, own: &str, needs_frr: bool) -> anyhow::Result<()> {
 }
 
 /// A reload also applies every other difference between the node's files and its running network.
-fn ensure_safe(node: &Node) -> anyhow::Result<()> {
+fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
     ensure!(!node.exists(PENDING), "a reload would also apply the pending changes in {PENDING}");
     let file = Interfaces::parse(&node.read(INTERFACES)?.unwrap_or_default())?;
     let includes = |pattern: &String| {
@@ -102,15 +102,22 @@ fn ensure_safe(node: &Node) -> anyhow::Result<()> {
         file.sources().iter().any(includes),
         "{INTERFACES} lacks the line that sources /etc/network/interfaces.d/*"
     );
-    for own in network::addresses(node, RELOAD)? {
+    let generated = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;
+    for own in network::addresses(node, RELOAD)?.iter().filter(|own| !own.address.starts_with("fe80:")) {
+        // A node that joins may use an SDN network of its own.
+        ensure!(
+            !generated.all.contains_key(&own.interface) || !config["vnets"]["ids"][&own.interface].is_null(),
+            "a reload may remove {}, which has the address {} and is not a VNet of the cluster",
+            own.interface,
+            own.address
+        );
         let (Ok(address), Some(interface)) = (own.address.parse::<IpAddr>(), file.all.get(&own.interface))
         else {
             continue;
         };
-        // The kernel assigns link-local and SLAAC addresses, both with a prefix of 64 bits.
+        // DHCP, or SLAAC with its prefix of 64 bits.
         let is_automatic = interface.methods[family(address)].is_some()
-            || address.is_ipv6() && own.prefix == 64 && interface.addresses[family(address)].is_empty()
-            || matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+            || address.is_ipv6() && own.prefix == 64 && interface.addresses[family(address)].is_empty();
         if !is_automatic && file.owner(address).is_none() {
             bail!(
                 "a reload would remove the address {address} from {}, because it is not in {INTERFACES}",

@@ -63,7 +63,7 @@ pub(super) fn root_keys_linked(subject: &Subject<'_>) -> anyhow::Result<Finding>
         Ok(target) => {
             return Finding::failed(
                 format!("{AUTHORIZED_KEYS} is a link to {}, not to {SHARED}", target.display()),
-                "copy your keys to /root/.ssh/authorized_keys2, delete the link, and run sddc.pve.trust",
+                "replace the link with a copy of that file, then run sddc.pve.trust",
             );
         }
         Err(_) if node.exists(AUTHORIZED_KEYS) => "a regular file",

@@ -95,12 +95,12 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             "run sddc.pve.start on all members",
         );
     }
-    // A node that is online reports its own hold.
+    // A node that is online reports for itself.
     let mut waiting = node.list(outage::failback::HELD)?;
-    waiting.retain(|name| !subject.facts.pmxcfs.online.contains(name));
+    waiting.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
     if !waiting.is_empty() {
         let hint = format!(
-            "finish sddc.pve.reinstate. If the node does not come back, switch failback on, and remove {}",
+            "run sddc.pve.start once that node is complete. If the node does not come back, switch failback on, and remove {}",
             outage::failback::HELD
         );
         return Finding::failed(

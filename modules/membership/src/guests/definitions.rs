@@ -96,6 +96,7 @@ pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>)
         let mapping = || Some(MAPPINGS.iter().find(|(of, ..)| *of == key)?.1);
         let (kind, id) = match key {
             "net" => ("the VNet", option("bridge")?),
+            raw if raw.starts_with("lxc.net.") && raw.ends_with(".link") => ("the VNet", value.trim()),
             "cpu" => ("the CPU model", option("cputype").or(bare).filter(|id| id.starts_with("custom-"))?),
             "virtiofs" => (mapping()?, option("dirid").or(bare)?),
             _ => (mapping()?, option("mapping")?),
@@ -227,6 +228,9 @@ fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Resu
             }
         }
     }
+    // The built-in IPAM exists whether or not its file has it (PVE/Network/SDN/Ipams.pm, `config`).
+    all.entry("the IPAM pve".to_owned()).or_default().properties =
+        Properties::from([("type".to_owned(), "pve".to_owned())]);
     for file in node.pmxcfs().list("/etc/pve/sdn/firewall")? {
         let vnet = file.strip_suffix(".fw").and_then(|id| all.get_mut(&format!("the VNet {id}")));
         let Some(vnet) = vnet else { continue };

@@ -141,7 +141,7 @@ impl Reader {
         for (heading, section) in config_sections(&text) {
             let names = definitions::references(settings(section));
             match heading {
-                "" | "PENDING" => self.depend_on(names, &user, false),
+                "" | "PENDING" | "pve:pending" => self.depend_on(names, &user, false),
                 special if special.starts_with("special:") => continue,
                 // It matters only after a rollback, and can't be edited.
                 snapshot => self.depend_on(names, &format!("the snapshot {snapshot} of {user}"), true),
@@ -282,5 +282,8 @@ fn config_sections(text: &str) -> Vec<(&str, &str)> {
 }
 
 fn settings(section: &str) -> impl Iterator<Item = (&str, &str)> {
-    section.lines().filter_map(|line| line.split_once(':')).map(|(key, value)| (key.trim(), value.trim()))
+    section
+        .lines()
+        .filter_map(|line| line.split_once([':', '=']))
+        .map(|(key, value)| (key.trim(), value.trim()))
 }

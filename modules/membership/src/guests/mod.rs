@@ -17,6 +17,7 @@ mod storages;
 pub use cluster::{Assessment, ClusterResources};
 pub use import::GuestImport;
 pub use secrets::Scope;
+pub(crate) use storages::is_public;
 
 const STORAGES: &str = "/etc/pve/storage.cfg";
 const JOBS: &str = "/etc/pve/jobs.cfg";

@@ -208,7 +208,8 @@ fn describe(difference: &Difference<'_>) -> String {
     }
 }
 
-fn is_public(key: &str, value: &str) -> bool {
+/// Whether a property of a storage is known to hold no secret.
+pub(crate) fn is_public(key: &str, value: &str) -> bool {
     // Mount options can include a password.
     let has_secret = key == "options" && (value.contains("pass") || value.contains("secret"));
     let mut known = [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT].into_iter().chain(OTHERS);
@@ -217,6 +218,7 @@ fn is_public(key: &str, value: &str) -> bool {
 
 fn replace_secrets(list: &str, replacement: impl Fn(&str) -> String) -> String {
     let line = |line: &str| match properties::entry(line) {
+        _ if line.trim_start().starts_with('#') => "# (hidden)".to_owned(),
         Some((key, value)) if !is_public(key, value) => format!("\t{key} {}", replacement(value)),
         _ => line.to_owned(),
     };

@@ -14,7 +14,11 @@ use crate::revoked_keys::{self, RECORD};
 pub struct Keys {
     /// The keys to revoke, in base64.
     pub revoked: Vec<String>,
-    /// The files that authorise them.
+    /// Those, and the ones that stay because a remaining member has them too.
+    pub unwanted: Vec<String>,
+    /// The files that authorise the ones that stay.
+    pub still_open: Vec<String>,
+    /// The files that authorise the revoked ones.
     pub files: Vec<Edit>,
     /// The change of the cluster's record of revoked keys, unless it has all of them.
     pub record: Option<Edit>,
@@ -38,18 +42,21 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         BTreeSet::from_iter(entries.iter().filter(|entry| is_wanted(entry)).map(|entry| entry.key.clone()))
     };
 
-    let mut known = request.root_keys.clone();
-    known.extend(
+    let recorded = Vec::from_iter(
         revoked_keys::lines(&record).filter(|(_, owner)| *owner == name).map(|(key, _)| key.to_owned()),
     );
+    let known = [&request.root_keys[..], &recorded].concat();
     let of_node = keys_where(&|entry| entry.host() == Some(name) || is_among(entry, &known));
     let retained = keys_where(&|entry| request.rejoins && is_among(entry, &request.root_keys));
     // Nodes that were cloned from one image have the same key.
     let in_use =
         [root_access::own_fingerprints(node, &request.own_name)?, request.member_keys.clone()].concat();
     let is_other_member = |host: &str| host != name && members.node(host).is_some();
-    let of_members =
-        keys_where(&|entry| entry.host().is_some_and(is_other_member) || is_among(entry, &in_use));
+    // After an earlier run, that member may have a new key. Then only the members' real keys count.
+    let is_retry = |entry: &Entry| !request.member_keys.is_empty() && is_among(entry, &recorded);
+    let of_members = keys_where(&|entry| {
+        entry.host().is_some_and(is_other_member) && !is_retry(entry) || is_among(entry, &in_use)
+    });
 
     let unwanted = &of_node - &retained;
     let mut keys = Keys { revoked: Vec::from_iter(&unwanted - &of_members), ..Keys::default() };
@@ -57,7 +64,9 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         let after = root_access::without(&before, &keys.revoked);
         keys.files.extend((after != before).then_some(Edit { path, before, after }));
     }
-    let extended = revoked_keys::with_keys(&record, name, &keys.revoked);
+    keys.unwanted =
+        if request.rejoins { keys.revoked.clone() } else { Vec::from_iter(unwanted.iter().cloned()) };
+    let extended = revoked_keys::with_keys(&record, name, &keys.unwanted);
     keys.record = (extended != record).then(|| Edit {
         path: RECORD.to_owned(),
         before: record.into(),
@@ -68,12 +77,15 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         return Ok(keys);
     }
     if !unwanted.is_disjoint(&of_members) {
+        keys.still_open = files.authorising(node, &Vec::from_iter(&unwanted & &of_members))?;
         keys.notes.push(format!(
             "{name:?} can still log in as root, because a remaining member has the same ssh key: give that member a new key, and \
              run this again"
         ));
     }
-    if of_node.is_empty() && known.is_empty() && members.node(name).is_some() {
+    let was_member =
+        members.node(name).is_some() || node.pmxcfs().exists(&format!("/etc/pve/nodes/{name}"))?;
+    if of_node.is_empty() && known.is_empty() && was_member {
         keys.notes.push(format!(
             "no ssh key of {name:?} was identified, so none is revoked: if /etc/pve/priv/authorized_keys has its key with a \
              comment other than root@{name}, delete that line"

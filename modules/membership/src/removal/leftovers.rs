@@ -134,7 +134,7 @@ impl Leftovers {
 pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     let found = find(node, request, &request.addresses)?;
     // The record comes first: once the shared file has lost a key, the other members may have no other way to identify it.
-    revoked_keys::record(node, &request.name, &found.keys.revoked)?;
+    revoked_keys::record(node, &request.name, &found.keys.unwanted)?;
     let revocation =
         authorized_keys::revoke(node, &found.keys.revoked, &keys::sources(&request.addresses), deadline)?;
     if let Some((path, _)) = &found.directory {

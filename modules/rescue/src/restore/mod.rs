@@ -66,7 +66,7 @@ pub fn is_member(node: &Node) -> anyhow::Result<bool> {
 pub type Files = BTreeMap<String, Option<Vec<u8>>>;
 
 /// What /etc/pve gets of an archive, apart from corosync.conf, and what the user should know of it.
-pub fn files(archive: &Archive) -> (Files, Vec<String>) {
+pub fn files(archive: &Archive, gone: &[&String]) -> (Files, Vec<String>) {
     let (mut files, mut notes) = (Files::new(), Vec::new());
     for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
         let is_of_node = matches!(Vec::from_iter(path.split('/'))[..], [_, _, "nodes", _, name] if OF_A_NODE.contains(&name));
@@ -81,6 +81,9 @@ pub fn files(archive: &Archive) -> (Files, Vec<String>) {
         notes.extend(locks::warning(vmid, guest.directory, guest.config));
     }
     notes.extend(restored::hold_back(&mut files));
+    let homeless =
+        archive.guests().into_iter().filter(|(_, guest)| gone.iter().any(|name| *name == guest.node));
+    notes.extend(restored::ignore_resources(&mut files, &Vec::from_iter(homeless.map(|(vmid, _)| vmid))));
     (files, notes)
 }
 

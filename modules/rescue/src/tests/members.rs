@@ -101,12 +101,17 @@ fn a_node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
 #[test]
 fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
     let fake = member();
-    fake.machine().put_guest(102, "qemu", "pve2", "");
+    fake.machine().put_guest(102, "qemu", "pve2", "scsi0: tank:vm-102-disk-0\n");
+    fake.machine().put_guest(104, "qemu", "pve2", "");
+    fake.write("/etc/pve/ha/manager_status", r#"{"service_status": {"vm:104": {"state": "error"}}}"#);
     fake.machine().put_guest(103, "qemu", "pve2", "");
-    fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n\nvm: 102\n\nvm: 103\n\tfailback 0\n");
+    fake.write(
+        "/etc/pve/ha/resources.cfg",
+        "vm: 100\n\nct: 101\n\nvm: 102\n\nvm: 104\n\nvm: 103\n\tfailback 0\n",
+    );
     fake.write(
         "/etc/pve/ha/rules.cfg",
-        "node-affinity: home\n\tnodes pve1:2,pve2:1\n\tresources vm:100,vm:102,vm:103\n",
+        "node-affinity: home\n\tnodes pve1:2,pve2:1\n\tresources vm:100,vm:102,vm:103,vm:104\n",
     );
     fake.on(|_, cmd| {
         (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))
@@ -117,7 +122,14 @@ fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
     );
     servicing::outage::Hold::default().place(&fake.node()).unwrap();
     let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
-    called(servicing::modules::pve_start::run, &fake.node(), &start).unwrap();
+    for (status, is_postponed) in [("", true), ("tank zfspool active 9 9 9 1%\n", false)] {
+        fake.answer("pvesm status", 0, status);
+        let outcome = called(servicing::modules::pve_start::run, &fake.node(), &start).unwrap();
+        assert_eq!(
+            outcome.warnings.concat().contains("stays off, because storage tank is not active"),
+            is_postponed
+        );
+    }
     let changes = Vec::from_iter(fake.calls().into_iter().filter(|line| line.starts_with("ha-manager set")));
     assert_eq!(changes, ["ha-manager set vm:102 --failback 0", "ha-manager set vm:102 --delete failback"]);
 }

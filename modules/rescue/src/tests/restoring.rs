@@ -113,7 +113,9 @@ fn a_restore_is_refused_for_its_reason_and_changes_nothing() {
 
 #[test]
 fn a_cluster_comes_back_without_a_member_and_at_other_addresses() {
-    let (text, fake) = (sealed(&member()), new(1));
+    let former = member();
+    former.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n");
+    let (text, fake) = (sealed(&former), new(1));
     let moved = fake::forming::fresh("pve2", "10.88.0.22");
     for place in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
         fake.machine().ports.insert(place.parse().unwrap(), fake::Port::Silent);
@@ -124,6 +126,10 @@ fn a_cluster_comes_back_without_a_member_and_at_other_addresses() {
     assert_eq!((&result["members"], &result["gone"]), (&json!(["pve1", "pve2"]), &json!(["pve3"])));
     assert!(fake.machine().read("/etc/pve/corosync.conf").contains("ring0_addr: 10.88.0.22"));
     assert!(result["warnings"].to_string().contains("the guests of pve3 are in /etc/pve/nodes/pve3"));
+    assert_eq!(
+        fake.machine().read(&format!("{HELD_HA}/resources.cfg")),
+        "vm: 100\n\nct: 101\n\tstate ignored\n\n"
+    );
 }
 
 #[test]

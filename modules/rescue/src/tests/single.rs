@@ -78,3 +78,15 @@ fn a_cluster_is_recognised_by_the_key_of_its_ca() {
         assert_says(&restored_over("100", "/etc/pve/pve-root-ca.pem", &first, &present).1, words);
     }
 }
+
+#[test]
+fn a_replicated_guest_comes_back_on_the_node_that_had_it_last() {
+    let fake = member();
+    let text = sealed(&fake);
+    fake.write("/etc/pve/.vmlist", r#"{"ids": {}}"#);
+    fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve1\n\tsource pve2\n");
+    assert_eq!(
+        restore(&fake, &text, &json!({"only": ["100"]}))["files"],
+        json!(["nodes/pve2/qemu-server/100.conf"])
+    );
+}

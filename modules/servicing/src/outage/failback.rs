@@ -3,12 +3,16 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::ensure;
 use formats::ha_config::{self, Section};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
-use tools::ha_manager;
+use tools::guests::{self, Kind};
+use tools::lrm::Manager;
+use tools::{ha_manager, pvesm, sdn};
 
 use super::TOOL_TIMEOUT;
+use super::disks::STORAGES;
 use super::member::online;
 
 /// Has a file for each node, with the resources that wait for it, a line each.
@@ -31,6 +35,7 @@ pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
         return Ok(found);
     }
     let (rules, online, held) = (config.placement(), online(node)?, held_except(node, "")?);
+    let manager = Manager::read(node)?;
     let up = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
     for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
         let sid = resource.sid();
@@ -38,7 +43,10 @@ pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
             guests.get(*host).is_some_and(|all| all.iter().any(|guest| guest.vmid.to_string() == resource.id))
         };
         let preferred = ha_config::choice(&rules, &sid, &up);
-        if !preferred.contains(&name) || preferred.iter().any(is_at) {
+        // A resource in the error state does not move, and can't be changed.
+        let can_move =
+            online.iter().any(|host| is_at(&host.as_str())) && manager.state_of(&sid) != Some("error");
+        if !can_move || !preferred.contains(&name) || preferred.iter().any(is_at) {
             continue;
         }
         let is_off = |section: &Section| section.value("nofailback").is_some_and(|word| word != "0");
@@ -69,6 +77,7 @@ pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
     if own.is_empty() {
         return Ok(());
     }
+    ensure_ready(node, &own)?;
     let _lock = ClusterLock::take(node, "sddc-pve-failback", Deadline::after(node, 5 * TOOL_TIMEOUT))?;
     let others = held_except(node, name)?;
     for sid in ha::Config::read(node)?.resources.iter().map(Section::sid) {
@@ -77,6 +86,23 @@ pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
         }
     }
     node.remove(&format!("{HELD}/{name}")).map(drop)
+}
+
+/// Whether these resources could start on this node.
+fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()> {
+    ensure!(!sdn::is_outdated(node)?, "it has not loaded the SDN configuration");
+    let mut needed = BTreeSet::new();
+    for (host, all) in observe::all_guests(node)? {
+        for guest in all.iter().filter(|guest| resources.contains(&Kind::of(&guest.kind).sid(guest.vmid))) {
+            needed.extend(guests::config(node, &host, Kind::of(&guest.kind), guest.vmid)?.storages);
+        }
+    }
+    if !needed.is_empty() {
+        let active = pvesm::active(node, STORAGES)?;
+        needed.retain(|storage| !active.contains_key(storage));
+    }
+    ensure!(needed.is_empty(), "storage {} is not active", Vec::from_iter(needed).join(", "));
+    Ok(())
 }
 
 /// The resources that wait for a node.

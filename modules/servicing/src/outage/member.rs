@@ -38,7 +38,9 @@ pub fn act(node: &Node, words: &[String]) -> anyhow::Result<String> {
         }
         [part, osds] if part == "record" => {
             let own = names::own_name(node)?;
-            let (now, mut notes) = record_guests(node, &own, number(osds)?)?;
+            let (now, mut notes) = end_jobs(node, &own)?;
+            // Without a record the leader must not go on: a later one would lack the guests that are off by then.
+            remember(node, &now, number(osds)?)?;
             let mut orders = BTreeSet::new();
             for guest in now {
                 orders.insert(guests::config(node, &own, guest.kind, guest.vmid)?.startup.order());
@@ -100,14 +102,19 @@ fn end_start(node: &Node) -> anyhow::Result<()> {
 fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<String> {
     let own = names::own_name(node)?;
     let mut stopping = Stopping::new(node, &own, deadline);
-    (_, stopping.notes) = record_guests(node, &own, osds)?;
+    let (now, mut notes) = end_jobs(node, &own)?;
+    // A full disk must not leave guests running until the power goes.
+    if let Err(error) = remember(node, &now, osds) {
+        notes.push(format!("the guests that run were not noted, so those with onboot will start: {error:#}"));
+    }
+    stopping.notes = notes;
     stopping.shut_down_all()?;
     unmount_ceph(node)?;
     Ok(stopping.notes.join("\n"))
 }
 
-/// Ends scheduled jobs, and records the guests that run. Returns them, and what the user should know.
-fn record_guests(node: &Node, own: &str, osds: u64) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
+/// Ends scheduled jobs. Returns the guests that run then, and what the user should know.
+fn end_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
     let mut notes = Vec::from_iter(
         hold::stop_scheduler(node).err().map(|error| format!("the scheduler was not stopped: {error:#}")),
     );
@@ -117,15 +124,13 @@ fn record_guests(node: &Node, own: &str, osds: u64) -> anyhow::Result<(Vec<Stopp
         notes.push("a backup was stopped".to_owned());
     }
     let now = Vec::from_iter(running(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
-    // A full disk must not leave guests running until the power goes.
-    if let Err(error) = remember(node, &now, osds) {
-        notes.push(format!("the guests that run were not noted, so those with onboot will start: {error:#}"));
-    }
     Ok((now, notes))
 }
 
 fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
-    let mut hold = Hold::in_force(node)?;
+    // Guests that the start is still trying count as running.
+    let mut hold =
+        if AT_BOOT.is_due(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::in_force(node)? };
     hold.guests.retain(|guest| !now.contains(guest));
     hold.guests.extend_from_slice(now);
     // The record of the guests must not depend on this. Without the list, the start waits for all configured nodes.

@@ -11,8 +11,6 @@ use formats::section_config;
 use host::{Cmd, Node};
 use tools::member_ssh;
 
-use super::restored::HELD_REPLICATION;
-
 /// Exact numbers, and snapshots from old to new (zfs-list(8)).
 const LIST: [&str; 9] =
     ["list", "-H", "-p", "-t", "filesystem,volume,snapshot", "-o", "name,written", "-s", "createtxg"];
@@ -36,37 +34,70 @@ struct Dataset {
     snapshots: Vec<String>,
 }
 
+impl Dataset {
+    fn is_replicated(&self) -> bool {
+        self.snapshots.iter().any(|snapshot| snapshot.starts_with("__replicate_"))
+    }
+}
+
 type Datasets = BTreeMap<String, Dataset>;
 
-/// The jobs of these guests that a restore has disabled, each with its verdict.
-pub(super) fn compare(node: &Node, guests: &[u32]) -> anyhow::Result<Vec<(Job, Verdict)>> {
-    let held = node.pmxcfs().list(HELD_REPLICATION)?;
+/// The result for the guests of one node.
+#[derive(Default)]
+pub(super) struct Comparison {
+    /// Their jobs, each with its verdict. `target` is the node that the job would write to.
+    pub(super) jobs: Vec<(Job, Verdict)>,
+    /// Guests whose disks were replicated by a job that the archive does not have.
+    pub(super) without_job: Vec<u32>,
+}
+
+/// Compares the disks of these guests with their replicas.
+pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<Comparison> {
     let mut jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
-    jobs.retain(|job| held.contains(&job.id) && guests.contains(&job.vmid));
-    if jobs.is_empty() {
-        return Ok(Vec::new());
+    jobs.retain(|job| guests.contains(&job.vmid));
+    // Proxmox VE reverses the job of a guest that was moved to its target (PVE/ReplicationState.pm, `job_status`).
+    for job in jobs.iter_mut().filter(|job| job.target == own) {
+        job.target = job.source.clone().unwrap_or_else(|| own.to_owned());
     }
     let storages = observe::storage_list(node)?;
     let pools = section_config::sections(&storages).filter(|storage| storage.kind == "zfspool");
     let pools = BTreeSet::from_iter(pools.filter_map(|storage| storage.value("pool")));
+    if jobs.is_empty() && pools.is_empty() {
+        return Ok(Comparison::default());
+    }
     let here = list(node, None, &pools);
+    let has_replica = |vmid: &u32| {
+        here.iter().flatten().any(|(name, dataset)| is_of(name, *vmid) && dataset.is_replicated())
+    };
+    let without_job = guests
+        .iter()
+        .copied()
+        .filter(|vmid| jobs.iter().all(|job| job.vmid != *vmid) && has_replica(vmid))
+        .collect();
     let targets = BTreeSet::from_iter(jobs.iter().map(|job| job.target.clone()));
     let there = BTreeMap::from_iter(targets.iter().map(|name| (name, list(node, Some(name), &pools))));
     let judge = |job: Job| {
         let verdict = match (&here, &there[&job.target]) {
+            _ if job.target == own => Verdict::Unknown("the job does not record its other node".to_owned()),
             (Ok(source), Ok(target)) => verdict(&job, source, target),
             (Err(error), _) | (_, Err(error)) => Verdict::Unknown(format!("{error:#}")),
         };
         (job, verdict)
     };
-    Ok(jobs.into_iter().map(judge).collect())
+    Ok(Comparison { jobs: jobs.into_iter().map(judge).collect(), without_job })
+}
+
+/// As in rpool/data/vm-100-disk-0.
+fn is_of(dataset: &str, vmid: u32) -> bool {
+    dataset.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&vmid.to_string())
 }
 
 fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
-    // As in rpool/data/vm-100-disk-0.
-    let is_own = |name: &&String| {
-        name.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&job.vmid.to_string())
-    };
+    let is_own = |name: &&String| is_of(name, job.vmid);
+    let mut pools = target.keys().filter(is_own).filter_map(|name| Some(name.rsplit_once('/')?.0));
+    if let Some(pool) = pools.find(|pool| !source.contains_key(*pool)) {
+        return Verdict::Unknown(format!("the pool {pool} is not imported on its own node"));
+    }
     let is_newer = |name: &String| {
         let (copy, last) = (&target[name], target[name].snapshots.last());
         copy.has_changes
@@ -76,8 +107,7 @@ fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
         return Verdict::TargetIsNewer;
     }
     // Each pool counts: one that is imported later may hold the newer copy.
-    let is_replicated =
-        |name: &&String| source[*name].snapshots.iter().any(|snapshot| snapshot.starts_with("__replicate_"));
+    let is_replicated = |name: &&String| source[*name].is_replicated();
     let is_incomplete =
         source.keys().filter(is_own).filter(is_replicated).any(|name| !target.contains_key(name));
     match is_incomplete || !target.keys().any(|name| is_own(&name)) {
@@ -89,7 +119,7 @@ fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
     }
 }
 
-/// The volumes in these pools, on another member or on this node.
+/// These pools and their volumes, on another member or on this node.
 fn list(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
     let output = match member {
         Some(name) => member_ssh::run(node, name, &[&["zfs"], &LIST[..]].concat(), TIMEOUT)?,
@@ -105,7 +135,7 @@ fn list(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Re
     for (path, written) in output.stdout.lines().filter_map(|line| line.split_once('\t')) {
         let (name, snapshot) =
             path.split_once('@').map_or((path, None), |(name, snapshot)| (name, Some(snapshot)));
-        if !name.rsplit_once('/').is_some_and(|(pool, _)| pools.contains(pool)) {
+        if !pools.contains(name) && !name.rsplit_once('/').is_some_and(|(pool, _)| pools.contains(pool)) {
             continue;
         }
         let dataset = datasets.entry(name.to_owned()).or_default();

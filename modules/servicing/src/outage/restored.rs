@@ -72,6 +72,25 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
     notes
 }
 
+/// Makes HA ignore these guests, whose node does not come back: it would recover them without a check of their disks.
+pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &[u32]) -> Option<String> {
+    let content = files.get_mut(&held_path(ha::RESOURCES, HELD_HA))?.as_mut()?;
+    let (mut text, mut ignored) = (decode(content), Vec::new());
+    for vmid in guests.iter().map(u32::to_string) {
+        if let Some(resource) = section_config::find(&text, &vmid) {
+            ignored.push(format!("{}:{vmid}", resource.kind));
+            text = section_config::put(
+                &text,
+                &section_config::with_value(resource.text, "state", Some("ignored")),
+            );
+            *content = encode(&text);
+        }
+    }
+    (!ignored.is_empty()).then(|| {
+        format!("the HA resources {} come back with the state ignored, since their node is gone: set it again once you have moved them", ignored.join(", "))
+    })
+}
+
 /// The held file with what has been configured since.
 fn merge(path: &str, held: &[u8], present: &[u8]) -> Vec<u8> {
     if held.is_empty() {

@@ -23,7 +23,7 @@ pub struct Selection {
     pub notes: Vec<String>,
     /// Guests that HA must not start either.
     kept_off: Vec<Stopped>,
-    /// Replication jobs that a restore has disabled, and whether to enable each.
+    /// Replication jobs of a restored cluster, and whether to enable each.
     jobs: Vec<(Job, bool)>,
 }
 
@@ -85,7 +85,14 @@ impl Selection {
         own: &str,
         here: &[Stopped],
     ) -> anyhow::Result<BTreeSet<u32>> {
-        let verdicts = replicas::compare(node, &Vec::from_iter(here.iter().map(|guest| guest.vmid)))?;
+        if !restored::is_held(node)? {
+            return Ok(BTreeSet::new());
+        }
+        let comparison = replicas::compare(node, own, &Vec::from_iter(here.iter().map(|guest| guest.vmid)))?;
+        let (verdicts, was_enabled) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
+        self.notes.extend(comparison.without_job.iter().map(|vmid| {
+            format!("guest {vmid} was replicated by a job that the archive does not have: another node may have a newer copy of its disks")
+        }));
         let outdated = BTreeSet::from_iter(
             verdicts
                 .iter()
@@ -107,7 +114,8 @@ impl Selection {
                      the job would overwrite, run \"pvesr enable {id}\""
                 )),
             });
-            self.jobs.push((job, verdict == Verdict::Safe));
+            let enables = verdict == Verdict::Safe && was_enabled.contains(&job.id);
+            self.jobs.push((job, enables));
         }
         Ok(outdated)
     }
@@ -118,7 +126,7 @@ impl Selection {
         for guest in &self.kept_off {
             resources::keep_off(node, guest)?;
         }
-        for (job, _) in self.jobs.iter().filter(|(_, is_safe)| *is_safe) {
+        for (job, _) in self.jobs.iter().filter(|(_, enables)| *enables) {
             restored::enable_replication(node, &job.id)?;
         }
         if hold.awaits_user {

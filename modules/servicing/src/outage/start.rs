@@ -97,9 +97,17 @@ impl Operation for Request {
             }
             match hold.awaits_user {
                 true => Hold { guests: left.clone(), ..hold.clone() }.save(node),
-                false => failback::release(node, &self.own).and_then(|()| Hold::release(node, left.clone())),
+                false => Hold::release(node, left.clone()),
+            }?;
+            if !hold.awaits_user
+                && let Err(error) = failback::release(node, &self.own)
+            {
+                run.warn(format!(
+                    "failback to {} stays off, because {error:#}: correct that, and run sddc.pve.start",
+                    self.own
+                ));
             }
-            .map(|()| ((), String::new()))
+            Ok(((), String::new()))
         })?;
         let released = run.step("release the cluster", |run| {
             self.release_cluster(run).map(|waiting| (waiting, String::new()))
@@ -173,8 +181,18 @@ impl Request {
                 unstarted.join(", ")
             )));
         }
+        // HA would recover the guests of an offline member without a check of their disks.
+        let listed = observe::shared_conf(node)?.unwrap_or_default().nodes();
+        unasked.extend(
+            listed
+                .iter()
+                .map(|listed| listed.name.as_str())
+                .filter(|name| !members.iter().any(|member| member == name)),
+        );
         if !self.is_last {
-            unknown.extend(missing_storage(node, &self.own, &members, &of_ha)?);
+            if is_outage {
+                unknown.extend(missing_storage(node, &self.own, &members, &of_ha)?);
+            }
             ensure!(
                 unknown.is_empty(),
                 "{what}, because {}. Remove the cause and run sddc.pve.start again",
@@ -228,8 +246,13 @@ fn missing_storage(
 /// Whether this node has anything to start or to release. What is held after a new installation counts only if the user asks.
 pub fn is_due(node: &Node, is_asked: bool) -> anyhow::Result<bool> {
     let is_held = Hold::load(node)?.is_some_and(|hold| is_asked || !hold.awaits_user);
-    let is_restored = is_asked && node.is_pmxcfs_mounted() && restored::is_held(node)?;
-    Ok(is_held || AT_BOOT.is_due(node) || node.exists(OUTAGE) || is_restored)
+    let is_left = || {
+        anyhow::Ok(restored::is_held(node)? || !failback::held_for(node, &names::own_name(node)?)?.is_empty())
+    };
+    Ok(is_held
+        || AT_BOOT.is_due(node)
+        || node.exists(OUTAGE)
+        || is_asked && node.is_pmxcfs_mounted() && is_left()?)
 }
 
 /// Waits until this node has quorum and has booted.
@@ -268,6 +291,15 @@ pub fn start_unit(node: &Node) -> anyhow::Result<()> {
 pub fn lock(node: &Node) -> anyhow::Result<host::Lock> {
     node.create_private_dir(RUNTIME_DIR)?;
     node.lock(LOCK, Deadline::after(node, WORK))
+}
+
+/// The same without a wait; `None` while an attempt is running.
+pub fn try_lock(node: &Node) -> anyhow::Result<Option<host::Lock>> {
+    node.create_private_dir(RUNTIME_DIR)?;
+    match node.lock(LOCK, Deadline::after(node, Duration::ZERO)) {
+        Err(error) if error.is::<host::deadline::Expired>() => Ok(None),
+        lock => lock.map(Some),
+    }
 }
 
 /// What the unit runs. It fails, and is started again, as long as there is no quorum.

@@ -184,6 +184,7 @@ fn look_at_all(
         }
         facts.has_login_key = has_logged_in_with(node, &facts.leftovers.keys.revoked);
         observed.key_files.extend(facts.leftovers.keys.files.iter().map(|edit| edit.path.clone()));
+        observed.key_files.extend(facts.leftovers.keys.still_open.iter().cloned());
         let faults = removal::refusals(&facts, &request);
         match removal::will_end(&facts, &request, &faults, waited) {
             true => observed.late.push(asked.name.clone()),

@@ -79,7 +79,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
             plan.conf
         }
     };
-    let (files, notes) = restore::files(archive);
+    let (files, notes) = restore::files(archive, &gone(&conf));
     session.warnings.extend(notes);
     if !is_check {
         session.perform(Request::new(archive, files, digest, own.clone(), conf.render()))?;

@@ -12,6 +12,7 @@ use shell::operating::Session;
 use shell::steps::Steps;
 use tools::{names, sdn};
 
+use crate::maintenance::running;
 use crate::outage::selection::Selection;
 use crate::outage::start::{self, Request, WORK};
 use spec::Args;
@@ -43,6 +44,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     session.audit = args.audit;
     if !is_check {
         session.warnings.extend(start::take_warnings(node)?);
+        let runs = if skip.is_empty() { Vec::new() } else { running(node, &own)? };
+        let unskipped = runs.iter().filter(|(vmid, _)| skip.contains(vmid));
+        session.warnings.extend(
+            unskipped.map(|(vmid, _)| format!("guest {vmid} was to stay off, but is running already")),
+        );
     }
     session.warnings.extend(missing.iter().map(|what| format!("{own} has not waited any longer: {what}")));
     if !start::is_due(node, true)? {
@@ -82,10 +88,11 @@ fn begin(node: &Node, args: &Args, own: &str, skip: &[u32], steps: &mut Steps) -
     if !start::is_due(node, true)? {
         return Ok(Outcome::unchanged(format!("{own} has no guest left to start")));
     }
-    if start::is_unit_running(node)? {
+    // The unit holds the lock only during an attempt. Before that, it still takes a new selection.
+    let is_needed = !skip.is_empty() || !start::is_unit_running(node)?;
+    let Some(_lock) = is_needed.then(|| start::try_lock(node)).transpose()?.flatten() else {
         return Ok(Outcome::unchanged(format!("{own} is starting its guests")));
-    }
-    let _lock = start::lock(node)?;
+    };
     args.audit.ensure_writable(node)?;
     let selection = steps.attempt(node, "choose the guests", || Selection::of(node, own, skip))?;
     steps.warnings.extend(selection.notes.iter().cloned());

@@ -207,11 +207,13 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
         ("interfaces", FILE, None),
         ("interfaces.new", FILE, Some("pending changes")),
         ("interfaces", "iface lo inet loopback\n", Some("lacks the line")),
+        ("interfaces.d/sdn", "iface vmbr0\n", Some("may remove vmbr0")),
         ("interfaces", &moved, Some("would remove the address 10.88.0.11")),
     ] {
         let fake = member();
         shut_down(&fake, false);
         fake.write("/etc/pve/sdn/.running-config", r#"{"version": 7, "vnets": {"ids": {"vn1": {}}}}"#);
+        fake.write("/etc/network/interfaces", FILE);
         fake.write(&format!("/etc/network/{path}"), text);
         fake.answer(
             "ip -json address",
@@ -232,7 +234,7 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
             }
             Some(words) => {
                 assert!(result["warnings"].to_string().contains(words), "{words}: {result:?}");
-                assert!(!fake.path("/etc/network/interfaces.d/sdn").exists());
+                assert!(!fake.path("/sys/class/net/vn1").exists());
             }
         }
     }
@@ -242,6 +244,8 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
 fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
     let fake = member();
     shut_down(&fake, false);
+    // As after a boot, while the unit waits for other members.
+    fake.machine().start("sddc-pve-start.service");
     let args = json!({"cluster_name": "oracle", "skip": ["101"], "wait": false});
     assert_eq!(
         fields(called(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))["msg"],
@@ -250,6 +254,10 @@ fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
     assert!(running(&fake).is_empty() && fake.machine().is_active("sddc-pve-start.service"));
     start::at_boot(&fake.node()).unwrap();
     assert_eq!(running(&fake), [100]);
+    assert_eq!(
+        start(&fake, &["100"])["warnings"],
+        json!(["guest 100 was to stay off, but is running already"])
+    );
 }
 
 #[test]

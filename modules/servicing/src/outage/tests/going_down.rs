@@ -129,3 +129,29 @@ fn on_battery_the_leader_powers_off_last() {
     shutdown::on_battery(&fake.node(), None, drop).unwrap();
     assert_in_order(&fake, &["__shutdown off 150 pve3", "__shutdown off 150 -", "last 225 pve2,pve3"]);
 }
+
+#[test]
+fn a_second_shutdown_keeps_the_guests_that_the_start_is_still_trying() {
+    let fake = member();
+    shut_down(&fake, false);
+    let mut is_first = true;
+    fake.on(move |_, cmd| {
+        ended(255, "no storage").filter(|_| cmd.line() == "qm start 100" && std::mem::take(&mut is_first))
+    });
+    assert_eq!(start(&fake, &[])["failed"], true);
+    shut_down(&fake, true);
+    assert_eq!(start(&fake, &[])["started"], json!([100, 101]));
+}
+
+#[test]
+fn no_guest_is_shut_down_between_a_failed_record_and_the_next() {
+    let fake = member();
+    let mut is_first = true;
+    fake.on(move |_, cmd| {
+        ended(1, "").filter(|_| {
+            cmd.line() == "systemctl enable sddc-pve-start.service" && std::mem::take(&mut is_first)
+        })
+    });
+    shut_down(&fake, false);
+    assert_eq!(start(&fake, &[])["started"], json!([100, 101]));
+}

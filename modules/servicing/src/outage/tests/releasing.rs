@@ -5,7 +5,7 @@ use super::*;
 const HELD: &str = "/etc/pve/priv/sddc-pve";
 const REPLICATION: &str = "/etc/pve/replication.cfg";
 const DISABLED: &str = "local: 100-0\n\ttarget pve2\n\tdisable 1\n\n";
-const COPY: &str = "tank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
+const COPY: &str = "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
 
 /// pve1 after a restore. HA is to manage VM 100, which is replicated to pve2. VM 102 has lost its disk.
 fn restored(zfs_on_pve2: String) -> Fake {
@@ -17,7 +17,7 @@ fn restored(zfs_on_pve2: String) -> Fake {
     fake.write(&format!("{HELD}/held-jobs/vzdump.cron"), "PATH=/bin\n0 2 * * * root vzdump --all\n");
     fake.write(&format!("{HELD}/held-replication/100-0"), "");
     fake.write(REPLICATION, DISABLED);
-    fake.write("/etc/pve/storage.cfg", "zfspool: local\n\tpool tank\n");
+    fake.write("/etc/pve/storage.cfg", "zfspool: local\n\tpool tank\n\nzfspool: second\n\tpool other\n");
     fake.answer("pvesm status", 0, "local zfspool active 9 9 9 1%\n");
     let content = r#"[{"volid": "local:100/vm-100-disk-0.raw"}]"#;
     fake.answer("pvesh get /nodes/pve1/storage/local/content --output-format json", 0, content);
@@ -36,6 +36,7 @@ fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
         (format!("{COPY}tank/vm-1000-disk-0\t9\nbackup/vm-100-disk-0\t9\n"), None),
         (COPY.replace("\t0", "\t4096"), newer),
         (format!("{COPY}tank/vm-100-disk-0@before-upgrade\t0\n"), newer),
+        (format!("{COPY}other/vm-100-disk-1\t0\n"), unknown),
         (format!("{COPY}tank/vm-100-disk-1\t0\n"), newer),
         (String::new(), unknown),
         ("no zfs".to_owned(), unknown),
@@ -92,4 +93,30 @@ fn a_release_that_is_killed_anywhere_never_starts_the_older_copy() {
             break;
         }
     }
+}
+
+#[test]
+fn copies_are_compared_whatever_became_of_the_job() {
+    let reversed = "local: 100-0\n\ttarget pve1\n\tsource pve3\n\tdisable 1\n";
+    for (jobs, there, warning) in [
+        (DISABLED, COPY.replace("\t0", "\t4096"), "pve2 has a newer copy"),
+        (DISABLED, COPY.to_owned(), ""),
+        (reversed, COPY.replace("\t0", "\t4096"), "pve3 has a newer copy"),
+        ("", COPY.to_owned(), "guest 100 was replicated by a job that the archive does not have"),
+    ] {
+        let fake = restored(there);
+        fake.node().remove(&format!("{HELD}/held-replication/100-0")).unwrap();
+        fake.write(REPLICATION, jobs);
+        let result = start(&fake, &[]);
+        assert!(result["warnings"].to_string().contains(warning), "{result:?}");
+        assert_eq!(fake.machine().read(REPLICATION), jobs);
+    }
+}
+
+#[test]
+fn a_cluster_is_not_released_while_a_member_is_offline() {
+    let fake = restored(COPY.to_owned());
+    fake.machine().online = Some(["pve2".to_owned()].into());
+    assert!(start(&fake, &[])["msg"].to_string().contains("until sddc.pve.start has run on pve3"));
+    assert!(!fake.path(ha::RESOURCES).exists());
 }

@@ -450,3 +450,22 @@ fn a_node_that_joins_loads_the_applied_sdn_configuration_or_says_why_not() {
         assert_eq!(warnings.contains("has not loaded the cluster's SDN"), !error.is_empty(), "{warnings}");
     }
 }
+
+#[test]
+fn the_built_in_ipam_is_the_same_whether_or_not_a_file_has_it() {
+    joined(&[VNET, ZONE, ("sdn/ipams.cfg", "pve: pve\n")], &[VNET, ZONE, ON_VNET]);
+}
+
+#[test]
+fn raw_and_pending_network_devices_need_their_vnet() {
+    for config in ["lxc.net.0.link: lan\n", "[pve:pending]\nnet0: name=eth0,bridge=lan\n"] {
+        refused(&[], &[VNET, ZONE, (VM, config)], &["the VNet lan"]);
+    }
+}
+
+#[test]
+fn a_storage_with_a_password_has_no_digest_in_a_plan() {
+    let (fake, _) = prepared(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: d\n\tpath /d\n")]);
+    let settings = crate::belongings::settings(&fake.node()).unwrap();
+    assert!(settings["storage san"].is_none() && settings["storage d"].is_some());
+}

@@ -398,6 +398,17 @@ fn a_key_that_a_remaining_member_uses_stays_and_is_reported() {
 }
 
 #[test]
+fn a_shared_key_is_revoked_once_the_remaining_member_has_a_new_one() {
+    let (fake, mut args) = (member_with_copied_keys(), args());
+    fake.write(SECOND_FILE, "ssh-rsa AAAAgone root@pve2\n");
+    args["member_keys"] = json!([fingerprint("AAAAgone")]);
+    assert!(call(&fake, args.clone())["key_files"].to_string().contains(SECOND_FILE));
+    args["member_keys"] = json!([fingerprint("AAAAnext")]);
+    call(&fake, args);
+    assert_eq!(fake.machine().read(SECOND_FILE), "");
+}
+
+#[test]
 fn the_key_with_which_this_run_logs_in_is_revoked_only_on_request() {
     let fake = member_with_copied_keys();
     fake.write("/proc/self/status", "Uid:\t0\t0\t0\t0\nPPid:\t7\n");
