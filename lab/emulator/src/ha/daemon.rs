@@ -10,7 +10,8 @@ use signal_hook::consts::SIGTERM;
 
 use super::crm::Crm;
 use super::lrm::Lrm;
-use super::{COMMANDS, MANAGER, config, manager, write};
+use super::{COMMANDS, MANAGER, ManagerStatus, config, manager, write};
+use crate::api::with_cluster_lock;
 use crate::corosync;
 use crate::delays::Step;
 use crate::host::Host;
@@ -65,18 +66,30 @@ fn round(host: &Host, crm: &mut Crm, lrm: &mut Lrm) -> Option<bool> {
         return Some(false);
     }
     let is_holding = lrm.round(host);
-    let (own, status) = (host.nodename(), manager(host));
     let is_online = |name: &str| cluster.members.iter().any(|member| member.name == name && member.is_online);
-    let silence = epoch().saturating_sub(status.timestamp.unwrap_or(0));
-    let is_free = match status.master_node.as_deref() {
-        // Whoever looks first takes it.
-        None => true,
-        Some(master) if master == own => true,
-        // Its lock lasts for so long.
-        Some(master) => !is_online(master) && silence >= host.delays.length(Step::HaLock).as_secs(),
+    let is_free = |status: &ManagerStatus| {
+        let silence = epoch().saturating_sub(status.timestamp.unwrap_or(0));
+        // The lock of a master lasts for so long.
+        status
+            .master_node
+            .as_deref()
+            .is_none_or(|master| !is_online(master) && silence >= host.delays.length(Step::HaLock).as_secs())
     };
-    if is_free {
+    let status = manager(host);
+    if status.master_node.as_deref() == Some(&host.nodename()) {
         crm.round(host, &cluster.members, status);
+    } else if is_free(&status) {
+        // Only one node takes over: a second one would overwrite its status, and with that the commands that it has run.
+        let taken = with_cluster_lock(host, "ha_manager_lock", || {
+            let status = manager(host);
+            if is_free(&status) {
+                crm.round(host, &cluster.members, status);
+            }
+            Ok(())
+        });
+        if taken.is_err() {
+            eprintln!("pve-ha-crm: no manager lock in this round");
+        }
     }
     Some(is_holding)
 }

@@ -83,6 +83,7 @@ fn the_plan_says_that_a_member_is_back_already_and_that_a_cluster_is_restored() 
     let fake = member();
     let plan = || step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [described(&fake)]}));
     assert_says(&plan(), "pve1 is a member already");
+    assert!(plan()["warnings"].to_string().contains("pve3 is not part of this run, so its own key files"));
     assert_eq!(plan()["is_restored"], false);
     fake.write("/etc/pve/priv/sddc-pve/held-jobs/jobs.cfg", "");
     assert_eq!(plan()["is_restored"], true);

@@ -55,6 +55,13 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     let joins = reinstate::plan(&facts, &observe::nodes_ever(node)?, &request)
         .map_err(|faults| anyhow::anyhow!("nothing has changed:\n- {}", faults.join("\n- ")))?;
     let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
+    let takes_part =
+        |name: &String| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
+    let listed =
+        observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name);
+    steps.warnings.extend(listed.filter(|name| !takes_part(name)).map(|name| {
+        format!("{name} is not part of this run, so its own key files may keep a former key: run this again when it can take part")
+    }));
     let is_restored = restored::is_held(node)? || Hold::in_force(node)?.archive.is_some();
     let version = facts.version.as_ref().map(|version| version.manager.as_str()).unwrap_or_default();
     for name in &args.names {
