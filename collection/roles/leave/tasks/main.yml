@@ -163,7 +163,8 @@
     that: __pve_leave_open | length == 0
     fail_msg: >-
       The nodes were removed, but can still log in as root on {{ __pve_leave_open | map(attribute='item') | join(', ') }}:
-      follow the warnings above and run this again, or delete their keys from {{ __pve_leave_open | map(attribute='key_files') | flatten | unique | join(', ') }}
+      follow the warnings above and run this again,
+      or delete their keys from {{ __pve_leave_open | map(attribute='key_files') | flatten | unique | join(', ') }}
     quiet: true
   when: not ansible_check_mode
   run_once: true
