@@ -21,8 +21,8 @@
   sddc.pve.pve_leave_plan_info:
     cluster_name: "{{ cluster_name }}"
     nodes: >-
-      {{ (__pve_answering | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of, only=['node', 'state', 'cluster', 'ha', 'root_keys']))
-      .values() | list }}
+      {{ (__pve_answering | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
+      only=['node', 'state', 'cluster', 'ha', 'root_keys'])).values() | list }}
     # By their own names, whatever they were called.
     leave: "{{ pve_leave_nodes | map('extract', __pve_found) }}"
     unknown: "{{ __pve_inventory.unknown | list }}"
