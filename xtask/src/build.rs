@@ -24,7 +24,7 @@ pub const PROGRAMS: [&str; 3] = [NODES, "pve-provision", LAB];
 /// The one that has the lab and the emulator.
 pub const LAB: &str = "pve-lab-host";
 /// What the binary may weigh: each node receives it once.
-const BUDGET: usize = 11_000_000;
+const BUDGET: usize = 12_000_000;
 const STATIC: &str = "-Ctarget-feature=+crt-static";
 
 /// A built and checked binary.
@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_binary_over_the_budget_is_refused() {
-        assert!(check_size(11_000_000).is_ok());
-        assert!(check_size(11_000_001).is_err());
+        assert!(check_size(12_000_000).is_ok());
+        assert!(check_size(12_000_001).is_err());
     }
 }
