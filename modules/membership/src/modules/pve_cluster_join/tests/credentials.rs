@@ -156,7 +156,8 @@ fn a_token_that_is_not_good_for_this_node_is_refused_and_nothing_changes() {
         json!({}),
         &|_, _, args| {
             let text = args["token"].as_str().unwrap();
-            args["token"] = json!(text.replace(&text[30..32], "__"));
+            let other = if &text[30..31] == "b" { "c" } else { "b" };
+            args["token"] = json!(format!("{}{other}{}", &text[..30], &text[31..]));
         },
         "altered or damaged",
     );
