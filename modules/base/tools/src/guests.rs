@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use formats::guest_config::{self, GuestConfig};
-use host::{Cmd, Deadline, Node, Output, Progress};
+use formats::section_config::{decode, encode};
+use host::{Cmd, Deadline, FileMode, Node, Output, Progress};
 use serde::{Deserialize, Serialize};
 
 /// One container that starts or ends at this moment has `pct list` fail for all (`PVE/LXC/Command.pm`).
@@ -61,6 +62,29 @@ impl Kind {
 pub fn config(node: &Node, of: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
     let bytes = node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{of}/{}/{vmid}.conf", kind.directory()))?;
     Ok(guest_config::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())))
+}
+
+/// Sets `onboot: 0` for a guest of this node that would start at boot. The file is edited under Proxmox VE's lock for it, because
+/// `pct set` refuses a container whose configuration has a `lock` line.
+pub fn disable_on_boot(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()> {
+    let own = super::names::own_name(node)?;
+    if !config(node, &own, kind, vmid)?.is_on_boot {
+        return Ok(());
+    }
+    // `config_file_lock` in PVE/QemuConfig.pm and PVE/LXC/Config.pm.
+    let directory = format!("/run/lock/{}", kind.directory());
+    let lock = match kind {
+        Kind::Qemu => format!("{directory}/lock-{vmid}.conf"),
+        Kind::Lxc => format!("{directory}/pve-config-{vmid}.lock"),
+    };
+    node.create_public_dir(&directory)?;
+    let _lock = node.lock(&lock, Deadline::after(node, ASK))?;
+    let path = format!("/etc/pve/nodes/{own}/{}/{vmid}.conf", kind.directory());
+    let text = decode(&node.pmxcfs().read_bytes(&path)?.with_context(|| format!("{path} has disappeared"))?);
+    let (current, snapshots) = text.split_at(text.find("\n[").map_or(text.len(), |end| end + 1));
+    let lines = current.lines().map(|line| if line.starts_with("onboot:") { "onboot: 0" } else { line });
+    let text = lines.flat_map(|line| [line, "\n"]).collect::<String>() + snapshots;
+    node.write(&path, &encode(&text), FileMode::Private).map(drop)
 }
 
 /// Virtual machines of this node that have their memory, and whose processors stand still. Only with `--full` is QEMU asked.

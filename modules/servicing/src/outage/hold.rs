@@ -52,6 +52,11 @@ pub fn hold_services(node: &Node) -> anyhow::Result<()> {
     services::systemctl(node, &["stop", LRM, SCHEDULER], 4 * TOOL_TIMEOUT)
 }
 
+/// Whether [`hold_services`] still keeps the LRM from starting.
+pub(super) fn is_lrm_held(node: &Node) -> bool {
+    is_holding(node) && node.exists(&drop_in_of(LRM))
+}
+
 /// Keeps new jobs from starting, and ends the running ones.
 pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
     services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)

@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::bail;
 use formats::ha_config::Section;
 use host::{Deadline, Node, Progress};
+use tools::guests::Kind;
 use tools::ha_manager;
 use tools::lrm::Manager;
 
-use super::{LOOK, TOOL_TIMEOUT, restored};
+use super::{LOOK, TOOL_TIMEOUT, hold, restored};
 use crate::maintenance::Stopped;
 
 /// The HA manager acts every ten seconds.
@@ -22,6 +23,20 @@ pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
         return Ok(BTreeSet::new());
     }
     Ok(ids(&ha::Config::read(node)?.resources, |state| state != "ignored"))
+}
+
+/// The guests of this node that its LRM starts as soon as it is released. Empty unless the LRM is held.
+pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stopped>> {
+    if !hold::is_lrm_held(node) {
+        return Ok(Vec::new());
+    }
+    let started = ids(&ha::Config::read(node)?.resources, |state| state == "started");
+    let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
+    Ok(here
+        .iter()
+        .filter(|guest| started.contains(&guest.vmid))
+        .map(|guest| Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) })
+        .collect())
 }
 
 /// The guests whose request state matches.

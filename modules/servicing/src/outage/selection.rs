@@ -23,6 +23,8 @@ pub struct Selection {
     pub notes: Vec<String>,
     /// Guests that HA must not start either.
     kept_off: Vec<Stopped>,
+    /// Guests whose newer disks are on another node, so that they must not start at the next boot either.
+    outdated: Vec<Stopped>,
     /// Replication jobs of a restored cluster, and whether to enable each.
     jobs: Vec<(Job, bool)>,
 }
@@ -39,6 +41,8 @@ impl Selection {
             selection.guests.drain(..).partition(|guest| skip.contains(&guest.vmid));
         selection.guests = guests;
         selection.kept_off.extend(skipped);
+        let waiting = resources::waiting_for_lrm(node, own)?;
+        selection.kept_off.extend(waiting.into_iter().filter(|guest| skip.contains(&guest.vmid)));
         let of_ha = resources::in_state(node, |state| state == "started")?;
         selection.kept_off.retain(|guest| of_ha.contains(&guest.vmid));
         for guest in &selection.kept_off {
@@ -56,6 +60,7 @@ impl Selection {
             here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) }),
         );
         let mut unfit = self.compare_replicas(node, own, &here)?;
+        self.outdated.extend(here.iter().filter(|guest| unfit.contains(&guest.vmid)).cloned());
         for (guest, why) in disks::lost(node, own, &here)? {
             self.notes.push(format!("{} on {own} stays off: {why}", guest.title()));
             unfit.insert(guest.vmid);
@@ -106,7 +111,7 @@ impl Selection {
             self.notes.extend(match &verdict {
                 Verdict::Safe => None,
                 Verdict::TargetIsNewer => Some(format!(
-                    "{title} on {own} stays off, and job {id} disabled: {target} has a newer copy of its disks. To use that copy, run \
+                    "{title} on {own} stays off (onboot: 0), and job {id} disabled: {target} has a newer copy of its disks. To use that copy, run \
                      \"mv /etc/pve/nodes/{own}/{directory}/{vmid}.conf /etc/pve/nodes/{target}/{directory}/\", then \"pvesr enable {id}\""
                 )),
                 Verdict::Unknown(why) => Some(format!(
@@ -125,6 +130,9 @@ impl Selection {
         let Some(hold) = Hold::load(node)? else { return Ok(()) };
         for guest in &self.kept_off {
             resources::keep_off(node, guest)?;
+        }
+        for guest in &self.outdated {
+            guests::disable_on_boot(node, guest.kind, guest.vmid)?;
         }
         for (job, _) in self.jobs.iter().filter(|(_, enables)| *enables) {
             restored::enable_replication(node, &job.id)?;

@@ -84,10 +84,17 @@ impl Operation for Request {
         let node = run.node;
         let hold = Hold::load(node)?.unwrap_or_default();
         run.step("prepare the node", |run| self.prepare(run).map(|()| ((), String::new())))?;
-        let failures = starting::start_all(run, &self.own, &hold.guests, self.patience)?;
+        let for_storages = Deadline::after(node, self.patience);
+        let mut failures = starting::start_all(run, &self.own, &hold.guests, self.patience)?;
         let left = Vec::from_iter(failures.iter().map(|(guest, _)| guest.clone()));
+        let mut is_held = hold.awaits_user;
+        if !is_held {
+            let unready = starting::await_ha_guests(node, &self.own, for_storages)?;
+            is_held = !unready.is_empty() && !self.is_last;
+            failures.extend(unready);
+        }
         run.step("release the node", |run| {
-            for guest in left.iter().filter(|_| self.is_last) {
+            for (guest, _) in failures.iter().filter(|_| self.is_last) {
                 if resources::keep_off(node, guest)? {
                     run.warn(format!(
                         "the HA resource {} has the state stopped now, until you start it",
@@ -95,13 +102,11 @@ impl Operation for Request {
                     ));
                 }
             }
-            match hold.awaits_user {
+            match is_held {
                 true => Hold { guests: left.clone(), ..hold.clone() }.save(node),
                 false => Hold::release(node, left.clone()),
             }?;
-            if !hold.awaits_user
-                && let Err(error) = failback::release(node, &self.own)
-            {
+            if !is_held && let Err(error) = failback::release(node, &self.own) {
                 run.warn(format!(
                     "failback to {} stays off, because {error:#}: correct that, and run sddc.pve.start",
                     self.own
@@ -123,7 +128,7 @@ impl Operation for Request {
             bail!(
                 "{}. Remove the cause and run sddc.pve.start again, or leave them off: pve_start_skip={}",
                 reasons.join("; "),
-                Vec::from_iter(left.iter().map(|guest| guest.vmid.to_string())).join(",")
+                Vec::from_iter(failures.iter().map(|(guest, _)| guest.vmid.to_string())).join(",")
             );
         }
         let waiting = released?;

@@ -12,7 +12,7 @@ use operation::Run;
 use operation::journal::unix_seconds;
 use tools::guests::{self, Kind};
 use tools::lrm::Manager;
-use tools::pvesm;
+use tools::{pvesm, sdn};
 
 use super::disks::STORAGES;
 use super::progress::{Attempt, Others};
@@ -111,6 +111,30 @@ pub(super) fn start_all(
     );
     Attempt { ended: Some(unix_seconds(node)), ..attempt }.save(node)?;
     Ok(failures)
+}
+
+/// Waits until the HA guests that the held LRM would start have their storages. Returns those that could not start at the deadline.
+pub(super) fn await_ha_guests(node: &Node, own: &str, deadline: Deadline) -> anyhow::Result<Failures> {
+    deadline.wait(node, "the storages of the HA guests", STORAGE_INTERVAL, || {
+        let (waiting, mut unready) = (resources::waiting_for_lrm(node, own)?, Failures::new());
+        if waiting.is_empty() {
+            return Ok(Progress::Done(unready));
+        }
+        if sdn::is_outdated(node)? {
+            let why = "the LRM stays stopped, because this node has not loaded the SDN configuration";
+            return Ok(Progress::Done(waiting.into_iter().map(|guest| (guest, why.to_owned())).collect()));
+        }
+        let active = pvesm::active(node, STORAGES)?;
+        for guest in waiting {
+            let needed = guests::config(node, own, guest.kind, guest.vmid)?.storages;
+            if let Some(storage) = needed.iter().find(|storage| !active.contains_key(*storage)) {
+                unready
+                    .push((guest, format!("the LRM stays stopped, because storage {storage} is not active")));
+            }
+        }
+        let is_over = unready.is_empty() || deadline.is_over(node);
+        Ok(if is_over { Progress::Done(unready) } else { Progress::Pending(String::new()) })
+    })
 }
 
 /// Which storages are known to be active, and how long the others are waited for.

@@ -120,3 +120,57 @@ fn a_cluster_is_not_released_while_a_member_is_offline() {
     assert!(start(&fake, &[])["msg"].to_string().contains("until sddc.pve.start has run on pve3"));
     assert!(!fake.path(ha::RESOURCES).exists());
 }
+
+#[test]
+fn a_guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
+    let config = |onboot: u8| {
+        format!("#onboot: 1\nonboot: {onboot}\nscsi0: local:100/vm-100-disk-0.raw\n\n[before]\nonboot: 1\n")
+    };
+    for (there, onboot) in [(COPY.to_owned(), 1), (COPY.replace("\t0", "\t4096"), 0)] {
+        let fake = restored(there);
+        fake.write(VM_100, config(1));
+        let result = start(&fake, &[]);
+        assert_eq!(fake.machine().read(VM_100), config(onboot), "{result:?}");
+        assert!(!is_holding(&fake.node()), "{result:?}");
+    }
+}
+
+/// pve1 after `reinstate`. HA still has VM 100 on it, whose storage is not active.
+fn reinstated() -> Fake {
+    let fake = member();
+    fake.machine().guests.running.clear();
+    fake.write(ha::RESOURCES, "vm: 100\n\tstate started\n");
+    fake.write(VM_100, "scsi0: nas:100/vm-100-disk-0.raw\n");
+    fake.answer("pvesm status", 0, "nas nfs inactive 0 0 0 0%\n");
+    Hold { awaits_user: true, ..Hold::default() }.place(&fake.node()).unwrap();
+    hold_services(&fake.node()).unwrap();
+    fake
+}
+
+fn has_started_lrm(fake: &Fake) -> bool {
+    fake.calls().iter().any(|line| line.ends_with("start pve-ha-lrm"))
+}
+
+#[test]
+fn the_lrm_of_a_reinstalled_node_starts_only_when_its_guests_have_their_storage() {
+    let fake = reinstated();
+    let message = start(&fake, &[])["msg"].to_string();
+    assert!(
+        message.contains("storage nas is not active") && message.contains("pve_start_skip=100"),
+        "{message}"
+    );
+    assert!(!has_started_lrm(&fake) && is_holding(&fake.node()));
+
+    fake.answer("pvesm status", 0, "nas nfs active 9 9 9 1%\n");
+    assert_eq!(start(&fake, &[])["changed"], true);
+    assert!(has_started_lrm(&fake) && !is_holding(&fake.node()));
+    assert_eq!(fake.machine().read(ha::RESOURCES), "vm: 100\n\tstate started\n");
+}
+
+#[test]
+fn a_skipped_ha_guest_is_stopped_before_the_lrm_starts() {
+    let fake = reinstated();
+    let result = start(&fake, &["100"]);
+    assert!(!is_holding(&fake.node()), "{result:?}");
+    assert_in_order(&fake, &["set vm:100 --state stopped", "start pve-ha-lrm"]);
+}
