@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tools::{lrm, names, services, sshd};
 
 use crate::credential::authorized_keys;
-use crate::separation::separate;
+use crate::leave::separation::separate;
 use crate::{effects, head_start};
 
 /// The longest cluster name PVE takes.

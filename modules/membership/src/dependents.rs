@@ -9,7 +9,7 @@ use formats::storages::{self, OwnCeph};
 use host::Node;
 use tools::ceph;
 
-use crate::removal;
+use crate::leave::removal;
 
 /// What depends on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

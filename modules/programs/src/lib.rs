@@ -11,7 +11,7 @@ pub fn modules() -> Vec<&'static Module> {
         ceph::modules::ON_NODES,
         ha::modules::ON_NODES,
         servicing::modules::ON_NODES,
-        rescue::modules::ON_NODES,
+        backup::modules::ON_NODES,
         datacenter::modules::ON_NODES,
         machines::modules::ON_NODES,
         &[&site::MODULE],

@@ -3,8 +3,8 @@
 use ansible_module::docs::documentation;
 use ansible_module::validate::{Class, validate};
 use ansible_module::{Kind, MOST_BYTES, MOST_VALUES, Module, Most, soundness};
+use module_support::limits;
 use serde_json::{Map, Value};
-use shell::limits;
 
 fn all() -> Vec<&'static Module> {
     [&programs::modules(), machines::modules::ON_INSTALLERS, lab_modules::MODULES].concat()

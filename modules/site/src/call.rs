@@ -12,8 +12,8 @@ use membership::modules::{
     pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_cluster_recover, pve_cluster_trust,
     pve_join_credential, pve_preflight,
 };
+use module_support::needs::with_proxmox;
 use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info, pve_node_prepare};
-use shell::needs::with_proxmox;
 
 /// How long each small program may take while facts are gathered.
 const TOOL_LIMIT: Duration = Duration::from_secs(10);

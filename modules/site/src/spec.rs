@@ -7,10 +7,10 @@ use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::inventory::Described;
 use host::SecretString;
 use membership::modules::pve_inventory_info::spec::Written;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, MSG, ROOT};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use shell::limits;
-use shell::vocabulary::{AUTHOR, MSG, ROOT};
 
 use super::admit::Admission;
 use super::plan::Plan;

@@ -5,7 +5,7 @@ use super::sources::Source;
 
 /// An area's plans and operations are of use to any program on a node.
 pub fn only_modules_know_ansible(sources: &[Source]) -> Vec<Finding> {
-    let shells = ["/src/modules/", "/ansible-module/", "/base/shell/", "/site/", "/programs/"];
+    let shells = ["/src/modules/", "/ansible-module/", "/base/module-support/", "/site/", "/programs/"];
     outside(sources, &shells, |text| {
         text.contains("ansible_module").then(|| "only a module may know Ansible".to_owned())
     })

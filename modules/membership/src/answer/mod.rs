@@ -21,7 +21,7 @@ use crate::admission::{self, Decision, Newcomer};
 use crate::credential::question::{Action, Question, Reply};
 use crate::credential::registry::{self, Registered, Standing};
 use crate::credential::seconds;
-use crate::withdrawal;
+use crate::leave::withdrawal;
 
 /// The program's word for answering who is let in by sudo, which is all that it may run.
 pub const ADMIT: &str = "admit";

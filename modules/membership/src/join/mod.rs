@@ -35,7 +35,7 @@ use tools::sshd;
 
 use crate::credential::seal;
 use crate::guests::{restart, staging};
-use crate::reset;
+use crate::leave::reset;
 use crate::{admission, belongings, effects};
 use finish::Api;
 pub use finish::is_complete;

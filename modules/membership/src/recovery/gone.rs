@@ -13,7 +13,8 @@ use host::{Deadline, Node, Progress};
 use tools::{quorumtool, services};
 
 use super::apply::{adopt, is_quorate, share};
-use crate::{qdevice, reload, removal};
+use crate::leave::removal;
+use crate::{qdevice, reload};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 /// corosync's token and consensus timeouts together are 50 seconds with 32 nodes (corosync.conf(5)).

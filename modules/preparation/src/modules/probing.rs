@@ -2,8 +2,8 @@
 
 use ansible_module::{Kind, Opt, Ret};
 use host::Node;
+use module_support::vocabulary::SECONDS;
 use serde_json::Value;
-use shell::vocabulary::SECONDS;
 use tools::names;
 
 pub(super) const NODE: Opt =

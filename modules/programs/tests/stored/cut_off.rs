@@ -142,7 +142,7 @@ fn a_join_that_made_a_member_is_undone_for_nobody_but_who_leaves() {
     let error = again.unwrap_err().to_string();
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
-    let leaving = membership::reset::target("pve3", "sddc-cluster");
+    let leaving = membership::leave::reset::target("pve3", "sddc-cluster");
     let before = fake.calls().len();
     let settled = operation::settle_earlier(&node, "reset", &leaving, soon, false).unwrap();
     assert!(matches!(settled, Standing::Recovered(_)), "{settled:?}");
@@ -181,11 +181,11 @@ fn a_removal_is_finished_with_the_copy_that_there_is() {
 fn a_reset_that_separated_nothing_is_closed_and_known() {
     let fake = Scene::read("reset-early").machine();
     let node = fake.node();
-    let target = membership::reset::target("pve2", "sddc-cluster");
+    let target = membership::leave::reset::target("pve2", "sddc-cluster");
     assert_eq!(recovered(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
     assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "half a copy stays, with its keys");
-    let known = membership::reset::failed(&node, &target).unwrap().unwrap();
+    let known = membership::leave::reset::failed(&node, &target).unwrap().unwrap();
     let other = (known.others[0].name.as_str(), &known.others[0].addresses[..]);
     assert_eq!(other, ("pve1", &["10.90.0.11".to_owned(), "10.91.0.11".to_owned()][..]));
 }

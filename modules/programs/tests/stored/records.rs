@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use fake::Fake;
 use host::Output;
-use membership::reset::Request;
+use membership::leave::reset::Request;
 use operation::audit::{self, Entry, LOG, trail};
 use operation::{Journal, State};
 use serde_json::Value;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use formats::inventory;
 use membership::credential::Kind;
+use module_support::audit::Audit;
+use module_support::commas;
 use preparation::modules::pve_node_prepare::spec::TimeService;
 use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use shell::audit::Audit;
-use shell::commas;
 
 use crate::fields::Fields;
 

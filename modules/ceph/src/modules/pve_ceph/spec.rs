@@ -4,12 +4,12 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::ceph::WantedPool;
-use serde::Deserialize;
-use serde_json::Value;
-use shell::audit::Audit;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
 };
+use serde::Deserialize;
+use serde_json::Value;
 
 use crate::Service;
 use crate::modules::pve_ceph_plan_info::{OSDS, POOL};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::ceph::CephFacts;
 use host::Node;
-use shell::steps::Steps;
+use module_support::steps::Steps;
 
 use crate::look;
 use spec::Args;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::inventory::is_node_name;
 use host::{Deadline, Node};
+use module_support::operating::Session;
 use operation::Operation;
 use serde_json::{Value, json};
-use shell::operating::Session;
 
 use crate::leave::{self, Request};
 use crate::lost::{self, Remains};
@@ -18,7 +18,8 @@ use crate::{Change, destroy};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What a step of the operation itself may take, apart from waiting for data.
 const WORK: u64 = 1800;

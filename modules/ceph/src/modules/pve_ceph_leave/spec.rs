@@ -3,11 +3,11 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use serde::Deserialize;
-use shell::audit::Audit;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
 };
+use serde::Deserialize;
 
 use crate::Service;
 use crate::plan::Successor;

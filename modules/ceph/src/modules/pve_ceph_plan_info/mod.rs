@@ -7,8 +7,8 @@ mod wanted;
 use ansible_module::{Failure, Module, Outcome};
 use formats::finding::{fatal_lines, warning_lines};
 use host::Node;
+use module_support::steps::Steps;
 use serde_json::{Map, Value, json};
-use shell::steps::Steps;
 
 use crate::plan::{Wanted, plan};
 use turns::Turns;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ansible_module::Failure;
 use formats::ceph::WantedPool;
 use formats::network::Network;
+use module_support::commas;
 use serde_json::Value;
-use shell::commas;
 
 use super::spec::{self, PlannedNode};
 use crate::plan::{Host, Wanted};

@@ -10,10 +10,10 @@ use std::time::Duration;
 use ansible_module::{Diff, Failure, Module, Outcome};
 use anyhow::Context;
 use host::Node;
+use module_support::commas;
+use module_support::settings::{self, Work};
+use module_support::steps::Steps;
 use observe::gather::gather;
-use shell::commas;
-use shell::settings::{self, Work};
-use shell::steps::Steps;
 use tools::{keepalived, names};
 
 use crate::access::{self, Config, Wanted};
@@ -22,7 +22,8 @@ use spec::Args;
 use usage::Place;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
+use module_support::audit::Audit;
+use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 use serde::Deserialize;
-use shell::audit::Audit;
-use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 
 use crate::access::Login;
 

@@ -5,8 +5,8 @@ pub mod spec;
 use ansible_module::{Failure, Invocation, Module, Outcome};
 use anyhow::Context;
 use host::{ExposeSecret, Node};
+use module_support::settings;
 use serde_json::Map;
-use shell::settings;
 
 use crate::access::{AUTHORITY, Config};
 use spec::Args;
@@ -14,7 +14,7 @@ use spec::Args;
 /// The module.
 pub static MODULE: Module = Module {
     spec: &spec::SPEC,
-    run: |call| ensure_hidden(call).and_then(|()| shell::needs::on_proxmox(call, run)),
+    run: |call| ensure_hidden(call).and_then(|()| module_support::needs::on_proxmox(call, run)),
 };
 
 /// Refuses to return secrets to a task that would show them.

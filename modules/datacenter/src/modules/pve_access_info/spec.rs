@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT};
 use serde::Deserialize;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -11,18 +11,19 @@ use formats::check::Selection;
 use formats::facts::NodeFacts;
 use formats::finding::{fatal_lines, warning_lines};
 use host::{Deadline, Node};
+use module_support::audit::Entry;
+use module_support::steps::Steps;
+use module_support::vocabulary::SIDE_EFFECTS;
+use module_support::{commas, settings};
 use preparation::prepare::packages;
-use shell::audit::Entry;
-use shell::steps::Steps;
-use shell::vocabulary::SIDE_EFFECTS;
-use shell::{commas, settings};
 use tools::{names, pve_firewall};
 
 use crate::address::{self, checks, firewall};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

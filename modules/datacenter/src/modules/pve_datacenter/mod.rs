@@ -8,9 +8,9 @@ use formats::check::Selection;
 use formats::facts::NodeFacts;
 use formats::finding::{fatal_lines, warning_lines};
 use host::Node;
-use shell::commas;
-use shell::settings::{self, Work};
-use shell::steps::Steps;
+use module_support::commas;
+use module_support::settings::{self, Work};
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::checks::{CHECKS, Subject};
@@ -18,7 +18,8 @@ use crate::{Config, Setting, Wanted, backup, mail};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

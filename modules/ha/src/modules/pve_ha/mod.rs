@@ -11,9 +11,9 @@ use formats::check::Selection;
 use formats::finding::{Finding, fatal_lines, warning_lines};
 use formats::ha_config::{WantedResource, render};
 use host::{Deadline, Node};
+use module_support::audit::Entry;
+use module_support::steps::Steps;
 use observe::gather::gather;
-use shell::audit::Entry;
-use shell::steps::Steps;
 use tools::names;
 
 use crate::checks::{CHECKS, OF_ALL_NODES, Subject};
@@ -21,7 +21,8 @@ use crate::{Config, Plan, Wanted, places};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// How long each small program may take while the node is looked at.
 const TOOL_LIMIT: Duration = Duration::from_secs(10);

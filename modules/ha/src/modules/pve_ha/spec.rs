@@ -5,11 +5,13 @@
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use formats::ha_config::WantedRule;
 use formats::inventory::WantedNode;
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{
+    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS,
+};
 use serde::Deserialize;
 use serde_json::Value;
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -7,15 +7,16 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::{Deadline, Node};
-use shell::audit::Entry;
-use shell::steps::Steps;
+use module_support::audit::Entry;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::disarm::{self, Disarmed};
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -102,7 +103,7 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::R
     }
     let entry =
         Entry { result: "succeeded".to_owned(), ..entry(args, "arm_high_availability", steps.elapsed(node)) };
-    shell::audit::note(node, entry, &mut steps.warnings);
+    module_support::audit::note(node, entry, &mut steps.warnings);
     Ok(Outcome::changed("high availability is armed again").with("disarmed", false))
 }
 

@@ -4,8 +4,8 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
+use module_support::steps::Steps;
 use operation::audit::trail;
-use shell::steps::Steps;
 use tools::names;
 
 use spec::Args;

@@ -1,8 +1,8 @@
 //! The table of `pve_audit_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT};
 use serde::Deserialize;
-use shell::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::finding::Finding;
 use membership::modules::pve_inventory_info::spec::Written;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT, SECONDS};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT, SECONDS};
 
 use crate::validate::View;
 

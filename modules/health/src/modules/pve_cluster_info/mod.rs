@@ -7,8 +7,8 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::facts::{ClusterState, NodeFacts};
 use host::Node;
+use module_support::steps::Steps;
 use observe::gather::{add_latencies, add_storages, gather};
-use shell::steps::Steps;
 
 use spec::Args;
 

@@ -1,8 +1,8 @@
 //! The table of `pve_cluster_inventory_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use module_support::vocabulary::{AUTHOR, MSG, ROOT, SECONDS};
 use serde::Deserialize;
-use shell::vocabulary::{AUTHOR, MSG, ROOT, SECONDS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -10,10 +10,10 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::finding::{Status, fatal_lines, warning_lines};
 use host::{Deadline, Node};
+use module_support::steps::Steps;
 use observe::gather::add_latencies;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use shell::steps::Steps;
 
 use crate::causes;
 use crate::validate::{self, Expected, Look, View, Waited};
@@ -30,7 +30,7 @@ pub static MODULE: Module = Module {
         match call.params["report_only"] == true {
             // A report says what a host lacks.
             true => run(&Node::real(), call.args()?, call.check_mode),
-            false => shell::needs::on_proxmox(call, run),
+            false => module_support::needs::on_proxmox(call, run),
         }
     },
 };

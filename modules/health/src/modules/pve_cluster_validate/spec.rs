@@ -1,9 +1,9 @@
 //! The table of `pve_cluster_validate`.
 
 use ansible_module::{Kind, Options, Relations, Ret, SeeAlso, Spec};
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 
 use crate::validate::{Expected, View};
 

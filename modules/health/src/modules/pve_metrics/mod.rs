@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
 use ipnet::IpNet;
-use shell::steps::Steps;
+use module_support::steps::Steps;
 
 use crate::monitor;
 use spec::{Args, State};

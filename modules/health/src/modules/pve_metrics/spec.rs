@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, Spec};
+use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
 use serde::Deserialize;
-use shell::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -7,10 +7,10 @@ use formats::check::Selection;
 use formats::finding::{fatal_lines, warning_lines};
 use formats::interfaces::FILE;
 use host::Node;
+use module_support::commas;
+use module_support::operating::Session;
 use operation::Operation;
 use preparation::prepare;
-use shell::commas;
-use shell::operating::Session;
 use tools::names;
 
 use crate::debian::checks::{CHECKS, Subject};

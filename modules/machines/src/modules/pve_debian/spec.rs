@@ -3,12 +3,12 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use serde::Deserialize;
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, SECONDS, STEPS,
 };
+use serde::Deserialize;
 
 use crate::debian::Request;
 use crate::modules::pve_network::INTERFACE;

@@ -5,9 +5,9 @@ pub mod spec;
 use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::interfaces::FILE;
 use host::Node;
-use shell::audit::Entry;
-use shell::steps::Steps;
-use shell::vocabulary::SIDE_EFFECTS;
+use module_support::audit::Entry;
+use module_support::steps::Steps;
+use module_support::vocabulary::SIDE_EFFECTS;
 use tools::names;
 
 use crate::network::trial::{self, Standing};
@@ -16,7 +16,8 @@ use spec::Args;
 pub(crate) use spec::INTERFACE;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -13,8 +13,8 @@ use host::Node;
 use host::https::Fingerprint;
 use host::threads::WAITING;
 use host::web::Identity;
-use shell::audit::Entry;
-use shell::steps::Steps;
+use module_support::audit::Entry;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::provision::Places;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::{Deadline, Node, Progress};
+use module_support::steps::Steps;
 use serde_json::{Value, json};
-use shell::steps::Steps;
 
 use crate::provision::order::{self, Phase};
 use crate::provision::unit;

@@ -1,9 +1,9 @@
 //! The table of `pve_provision_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, SECONDS, STEPS};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, ELAPSED, MSG, SECONDS, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -5,10 +5,10 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
+use module_support::operating::{Session, own_address};
+use module_support::vocabulary::SIDE_EFFECTS;
 use operation::Operation;
 use serde_json::{Value, json};
-use shell::operating::{Session, own_address};
-use shell::vocabulary::SIDE_EFFECTS;
 use tools::names;
 
 use crate::create::Request;
@@ -17,7 +17,8 @@ use plan::Plan;
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use formats::corosync_conf::{CorosyncConf, LinkAddress, NewCluster, by_number};
 use formats::facts::{ClusterState, NodeFacts};
-use shell::operating::links_or_own;
+use module_support::operating::links_or_own;
 use tools::packages;
 
 use super::spec::Args;

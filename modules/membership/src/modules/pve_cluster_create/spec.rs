@@ -4,12 +4,12 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
-use serde::Deserialize;
-use shell::audit::Audit;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, FINGERPRINT, LINK, MEMBERS, MSG,
     NODE_IDS, OPERATION, ROOT, SECONDS, STEPS, VOTES,
 };
+use serde::Deserialize;
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

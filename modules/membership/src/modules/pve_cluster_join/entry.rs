@@ -7,7 +7,7 @@ use ansible_module::Failure;
 use formats::corosync_conf::{CorosyncConf, LinkAddress, by_number};
 use formats::facts::NodeFacts;
 use host::{Deadline, Node, SecretString};
-use shell::operating::Session;
+use module_support::operating::Session;
 use tools::api::Peer;
 
 use super::spec::{Args, Method};

@@ -8,11 +8,11 @@ pub mod token_file;
 use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::facts::ClusterState;
 use host::Node;
+use module_support::audit::Audit;
+use module_support::operating::{Session, links_or_own};
+use module_support::vocabulary::SIDE_EFFECTS;
 use operation::Operation;
 use serde_json::{Value, json};
-use shell::audit::Audit;
-use shell::operating::{Session, links_or_own};
-use shell::vocabulary::SIDE_EFFECTS;
 use tools::names;
 
 use crate::belongings::{self, COPIES, References, Settings};
@@ -24,7 +24,8 @@ use plan::Plan;
 use spec::{Args, Method, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {

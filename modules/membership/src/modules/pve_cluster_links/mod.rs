@@ -8,8 +8,8 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::corosync_conf::{Links, SHARED_CONF};
 use formats::inventory::{WantedLink, WantedNode, hosts};
 use host::Node;
+use module_support::operating::Session;
 use operation::Operation;
-use shell::operating::Session;
 
 use super::pve_inventory_info;
 use crate::links::{self, Change, Request, Seen};
@@ -17,7 +17,8 @@ use crate::plan;
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

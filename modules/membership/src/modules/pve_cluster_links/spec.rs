@@ -3,13 +3,13 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use serde::Deserialize;
-use serde_json::{Map, Value};
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
 };
+use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use crate::modules::pve_inventory_info::spec::Written;
 

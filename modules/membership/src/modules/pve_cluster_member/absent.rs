@@ -9,13 +9,13 @@ use formats::finding::Finding;
 use formats::inventory::is_node_name;
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
+use module_support::operating::Session;
 use operation::{Journal, Operation};
-use shell::operating::Session;
 use tools::{ceph, root_access, ssh_keys};
 
 use super::spec::{Args, Asked};
-use crate::removal::{self, Facts, Leftovers};
-use crate::withdrawal;
+use crate::leave::removal::{self, Facts, Leftovers};
+use crate::leave::withdrawal;
 
 /// What of the time is kept for the removal itself.
 const REMOVAL: Duration = Duration::from_secs(30);

@@ -6,16 +6,17 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
+use module_support::operating::Session;
 use operation::Operation;
 use serde_json::{Map, Value};
-use shell::operating::Session;
 
 use crate::admission::{self, Request};
 use crate::credential::seal;
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::corosync_conf::{LinkAddress, by_number};
-use serde::Deserialize;
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION, ROOT,
     SECONDS, STEPS, VOTES,
 };
+use serde::Deserialize;
 
 use crate::admission::Newcomer;
-use crate::removal::IGNORABLE;
+use crate::leave::removal::IGNORABLE;
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -4,8 +4,8 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
+use module_support::steps::Steps;
 use serde_json::{Map, Value, json};
-use shell::steps::Steps;
 
 use crate::plan::{self, Action, Decision, Plan, Request, Votes};
 use spec::Args;

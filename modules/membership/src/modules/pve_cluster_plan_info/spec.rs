@@ -4,10 +4,10 @@
 
 use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
 
 use crate::plan::{Request, links};
 

@@ -8,16 +8,17 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use anyhow::ensure;
 use formats::corosync_conf::SHARED_CONF;
 use host::{Deadline, Node};
-use shell::audit::Entry;
-use shell::commas;
-use shell::steps::Steps;
+use module_support::audit::Entry;
+use module_support::commas;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::recovery::gone::{self, Plan};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

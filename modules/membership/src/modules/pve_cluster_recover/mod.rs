@@ -9,15 +9,16 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::finding::{Action, Finding};
 use formats::inventory::WantedNode;
 use host::{Deadline, Node};
-use shell::audit::{Audit, Entry};
-use shell::steps::Steps;
+use module_support::audit::{Audit, Entry};
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::recovery::{self, Picture};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What this node does itself.
 const OWN: [Action; 5] = [Action::Settle, Action::Adopt, Action::Reload, Action::Start, Action::Restart];

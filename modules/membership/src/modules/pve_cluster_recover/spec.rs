@@ -4,10 +4,10 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 use serde::Deserialize;
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -5,16 +5,18 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
+use module_support::operating::Session;
 use operation::Operation;
 use serde_json::{Value, json};
-use shell::operating::Session;
 
-use crate::{dependents, reset};
+use crate::dependents;
+use crate::leave::reset;
 use plan::Plan;
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {

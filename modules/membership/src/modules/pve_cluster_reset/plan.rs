@@ -6,8 +6,8 @@ use tools::ceph;
 
 use super::spec::{Args, Scope};
 use crate::dependents::Dependents;
+use crate::leave::reset::{Other, Request};
 use crate::pmxcfs_down;
-use crate::reset::{Other, Request};
 
 /// What is to be done.
 pub(super) enum Plan {

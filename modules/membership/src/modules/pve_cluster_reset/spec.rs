@@ -3,9 +3,11 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use module_support::limits;
+use module_support::vocabulary::{
+    ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, ROOT, SECONDS, STEPS,
+};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::{Deadline, Node};
-use shell::audit::{Audit, Entry};
-use shell::steps::Steps;
+use module_support::audit::{Audit, Entry};
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::trust::{self, Facts, Plan, Request};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

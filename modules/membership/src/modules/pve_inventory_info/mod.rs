@@ -10,8 +10,8 @@ use formats::facts::ClusterState;
 use formats::inventory::hosts::{self, Host};
 use formats::inventory::{WantedNode, is_node_name, node_name};
 use host::Node;
+use module_support::steps::Steps;
 use serde_json::{Map, Value, json};
-use shell::steps::Steps;
 
 use spec::Args;
 

@@ -6,9 +6,9 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::facts::NodeFacts;
 use formats::inventory::WantedLink;
 use formats::inventory::hosts::Host;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -8,8 +8,8 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::LOCAL_CONF;
 use formats::dates::utc;
 use host::{ExposeSecret, Node, SecretString};
-use shell::audit::{self, Audit, Entry};
-use shell::steps::Steps;
+use module_support::audit::{self, Audit, Entry};
+use module_support::steps::Steps;
 use tools::{names, quorumtool};
 
 use crate::credential::issue::{self, Order};
@@ -18,7 +18,8 @@ use crate::credential::{Handover, Kind, registry, seal, seconds, ticket};
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// Seconds that a token is good for.
 const TOKEN_TTLS: std::ops::RangeInclusive<u64> = 60..=7 * 86_400;

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Relations, Ret, SeeAlso, Spec};
+use module_support::audit::Audit;
+use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, STEPS};
 use serde::Deserialize;
-use shell::audit::Audit;
-use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, STEPS};
 
 use crate::credential;
 

@@ -4,14 +4,15 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use shell::steps::Steps;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::credential::{issue, password};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, _args: Args, _is_check: bool) -> Result<Outcome, Failure> {

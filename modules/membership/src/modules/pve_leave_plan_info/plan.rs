@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
 use formats::inventory::WantedNode;
+use module_support::commas;
 use serde::Serialize;
 use serde_json::{Value, json};
-use shell::commas;
 
 use super::spec::Args;
 use crate::plan::Device;

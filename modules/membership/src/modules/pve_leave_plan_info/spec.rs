@@ -4,9 +4,9 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, NODE, SECONDS};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, NODE, SECONDS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

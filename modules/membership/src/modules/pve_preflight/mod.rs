@@ -9,9 +9,9 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Status, fatal_lines, warning_lines};
 use host::Node;
+use module_support::steps::Steps;
 use observe::gather::gather;
 use serde_json::json;
-use shell::steps::Steps;
 
 use crate::preflight::{self, Purpose, Wanted};
 use spec::Args;

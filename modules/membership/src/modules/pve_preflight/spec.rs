@@ -4,9 +4,11 @@
 
 use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
+use module_support::limits;
+use module_support::vocabulary::{
+    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, ROOT, SECONDS, STEPS,
+};
 use serde::{Deserialize, Deserializer};
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, ROOT, SECONDS, STEPS};
 
 use crate::preflight::{Purpose, Wanted, WantedFile};
 

@@ -8,9 +8,9 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::finding::Finding;
 use host::paths::QDEVICE_PAUSED;
 use host::{Deadline, Node};
+use module_support::audit::{self, Audit, Entry};
+use module_support::steps::Steps;
 use serde_json::{Map, Value};
-use shell::audit::{self, Audit, Entry};
-use shell::steps::Steps;
 use tools::names;
 
 use crate::qdevice::{self, Facts, Request, qnetd};

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, MSG, SECONDS};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, MSG, SECONDS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -5,7 +5,7 @@ pub mod spec;
 use ansible_module::{Failure, Module, Outcome};
 use formats::finding::{fatal_lines, warning_lines};
 use host::Node;
-use shell::steps::Steps;
+use module_support::steps::Steps;
 
 use crate::link_probe::compare::{Mesh, compare};
 use crate::link_probe::{Limits, Listener, Row};

@@ -3,10 +3,10 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Options, SeeAlso, Spec};
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, STEPS};
 use serde::Deserialize;
 use serde_json::Value;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, STEPS};
 
 use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT, OK, REPORT};
 

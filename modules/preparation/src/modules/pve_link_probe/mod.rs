@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::{Deadline, Node};
+use module_support::steps::Steps;
 use serde_json::Value;
-use shell::steps::Steps;
 use tools::names;
 
 use crate::link_probe::datagram::Key;

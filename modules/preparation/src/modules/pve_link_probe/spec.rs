@@ -5,10 +5,10 @@
 use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use host::SecretString;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, LINK, MSG, ROOT, STEPS};
 use serde::Deserialize;
 use serde_json::Value;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CHECKS, ELAPSED, LINK, MSG, ROOT, STEPS};
 
 use crate::modules::probing::{
     COUNT, IGNORE, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, OK, REPORT, ROW, TIMEOUT,

@@ -4,10 +4,10 @@
 
 use ansible_module::{Options, SeeAlso, Spec};
 use host::SecretString;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
 use serde::Deserialize;
 use serde_json::Value;
-use shell::limits;
-use shell::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
 
 use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, ROW, TIMEOUT};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::{Deadline, Node};
-use shell::steps::Steps;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::prepare::firewall::{self, Opening};

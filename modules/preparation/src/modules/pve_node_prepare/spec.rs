@@ -4,9 +4,9 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
+use module_support::limits;
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 use serde::{Deserialize, Serialize};
-use shell::limits;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
 
 use crate::prepare::firewall::Ports;
 use crate::prepare::{Repository, Request};

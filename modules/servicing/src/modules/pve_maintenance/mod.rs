@@ -7,10 +7,10 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
+use module_support::operating::Session;
 use operation::Operation;
 use operation::journal::unix_seconds;
 use serde_json::json;
-use shell::operating::Session;
 use tools::names;
 
 use crate::maintenance::busy::{self, TASKS_RUNNING};
@@ -21,7 +21,8 @@ use spec::{Args, Resume, State};
 const LOOK: Duration = Duration::from_secs(2);
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

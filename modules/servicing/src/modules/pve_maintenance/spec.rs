@@ -4,12 +4,12 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use serde::{Deserialize, Serialize};
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{
     ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, STEPS,
 };
+use serde::{Deserialize, Serialize};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -8,9 +8,9 @@ use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::paths::RUNTIME_DIR;
 use host::{Deadline, Node};
+use module_support::operating::Session;
+use module_support::steps::Steps;
 use operation::Operation;
-use shell::operating::Session;
-use shell::steps::Steps;
 use tools::names;
 
 use crate::maintenance::running;
@@ -19,7 +19,8 @@ use crate::outage::shutdown::{self, Request};
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 const FORCE: &str = "to go on anyway, set force (pve_shutdown_force=true)";
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::{Context, ensure};
 use host::{Deadline, Node};
-use shell::commas;
-use shell::operating::Session;
-use shell::steps::Steps;
+use module_support::commas;
+use module_support::operating::Session;
+use module_support::steps::Steps;
 use tools::{names, sdn};
 
 use crate::maintenance::running;
@@ -18,7 +18,8 @@ use crate::outage::start::{self, Request, WORK};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
+use module_support::operating::Session;
 use operation::Operation;
 use serde_json::json;
-use shell::operating::Session;
 use tools::ceph;
 
 use crate::maintenance::update::{self, Due, Request};
@@ -16,7 +16,8 @@ use crate::maintenance::{self, idle, reboots};
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -3,11 +3,11 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
-use serde::Deserialize;
-use shell::audit::Audit;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::vocabulary::{
     ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, STEPS,
 };
+use serde::Deserialize;
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

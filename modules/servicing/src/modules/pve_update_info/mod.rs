@@ -4,14 +4,15 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use shell::audit::Audit;
+use module_support::audit::Audit;
 
 use crate::modules::pve_update;
 use pve_update::spec::State;
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Options, SeeAlso, Spec};
+use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ROOT, SECONDS};
 use serde::Deserialize;
-use shell::vocabulary::{AUTHOR, CLUSTER_NAME, ROOT, SECONDS};
 
 use crate::modules::pve_update::spec::RETURNS;
 

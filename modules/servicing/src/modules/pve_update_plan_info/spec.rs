@@ -1,9 +1,9 @@
 //! The table of `pve_update_plan_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use module_support::vocabulary::{AUTHOR, MSG};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use shell::vocabulary::{AUTHOR, MSG};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

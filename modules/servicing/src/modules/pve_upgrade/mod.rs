@@ -7,9 +7,9 @@ mod tests;
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::Node;
+use module_support::operating::Session;
+use module_support::{commas, settings};
 use operation::Operation;
-use shell::operating::Session;
-use shell::{commas, settings};
 use tools::names;
 
 use crate::maintenance;
@@ -19,7 +19,8 @@ use crate::upgrade::{self, Stage, ceph, checks, finish};
 use spec::{Args, State};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// The operations of a run of the upgrade.
 const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Request::KIND];

@@ -6,15 +6,16 @@ mod tests;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
+use module_support::operating::Session;
+use module_support::settings;
 use operation::Operation;
-use shell::operating::Session;
-use shell::settings;
 
 use crate::upgrade::ceph::{self, Part, Request};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

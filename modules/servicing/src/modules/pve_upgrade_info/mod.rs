@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use shell::steps::Steps;
-use shell::{commas, settings};
+use module_support::steps::Steps;
+use module_support::{commas, settings};
 use tools::names;
 
 use crate::maintenance::{self, RELEASE_FORECAST};
@@ -16,7 +16,8 @@ use crate::upgrade::{self, Stage, ceph, releases};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {

@@ -4,9 +4,11 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
+use module_support::limits;
+use module_support::vocabulary::{
+    ANY_SECONDS, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, STEPS,
+};
 use serde::Deserialize;
-use shell::limits;
-use shell::vocabulary::{ANY_SECONDS, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]

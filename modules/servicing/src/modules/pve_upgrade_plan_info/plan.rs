@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 use formats::finding::{Finding, Status, fatal_lines, warning_lines};
+use module_support::commas;
 use serde::{Deserialize, Serialize};
-use shell::commas;
 
 use super::spec::Args;
 use crate::upgrade::ceph::releases::title;

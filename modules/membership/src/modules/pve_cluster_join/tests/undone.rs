@@ -284,7 +284,7 @@ fn such_a_member_may_leave_but_not_another_cluster_and_not_with_guests() {
     fake.machine().online = Some(std::collections::BTreeSet::new());
     let settle = |cluster: &str| {
         let time = std::time::Duration::from_secs(60);
-        let target = crate::reset::target("pve2", cluster);
+        let target = crate::leave::reset::target("pve2", cluster);
         operation::settle_earlier(&fake.node(), "reset", &target, time, false)
     };
     let none = r#"{"ids": {}}"#;

@@ -22,7 +22,8 @@ use serde_json::{Value, json};
 use tools::quorumtool;
 
 use crate::admission::LOCK;
-use crate::{delist, reload};
+use crate::leave::delist;
+use crate::reload;
 pub use keys::Keys;
 pub use leftovers::{Edit, Leftovers};
 pub use look::{Facts, answers, look};

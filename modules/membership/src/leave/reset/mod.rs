@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::{mounts, names, services, sshd};
 
-use crate::separation::separate;
+use crate::leave::separation::separate;
 use crate::{qdevice, revoked_keys};
 
 /// Where copies of /etc/pve are kept, each of the time before its reset.

@@ -8,12 +8,12 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::certificate;
 use formats::corosync_conf::{CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
-use membership::removal::answers;
+use membership::leave::removal::answers;
+use module_support::audit::Entry;
+use module_support::commas;
+use module_support::operating::Session;
+use module_support::steps::Steps;
 use operation::Operation;
-use shell::audit::Entry;
-use shell::commas;
-use shell::operating::Session;
-use shell::steps::Steps;
 use tools::names;
 
 use crate::archive::Archive;
@@ -22,7 +22,8 @@ use crate::{capture, parts};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

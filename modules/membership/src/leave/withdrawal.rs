@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::admission::{self, LOCK};
-use crate::{delist, reload};
+use crate::leave::delist;
+use crate::reload;
 
 /// The node to take off the list.
 #[derive(Clone, Debug, Deserialize, Serialize)]

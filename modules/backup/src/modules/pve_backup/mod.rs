@@ -7,8 +7,8 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::{Deadline, Node};
-use shell::audit::Entry;
-use shell::steps::Steps;
+use module_support::audit::Entry;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::archive::Archive;
@@ -16,7 +16,8 @@ use crate::{capture, password};
 use spec::Args;
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

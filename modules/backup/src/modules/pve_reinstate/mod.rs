@@ -11,11 +11,11 @@ use formats::inventory::WantedNode;
 use host::{Deadline, Node};
 use membership::credential::authorized_keys;
 use membership::revoked_keys;
+use module_support::audit::Entry;
+use module_support::steps::Steps;
 use observe::gather::gather;
 use operation::cluster_lock::ClusterLock;
 use servicing::outage::{Hold, failback, hold_services, restored};
-use shell::audit::Entry;
-use shell::steps::Steps;
 use tools::{names, root_access, ssh_keys};
 
 use crate::keys;
@@ -23,7 +23,8 @@ use crate::reinstate::{self, Request};
 use spec::{Args, Step};
 
 /// The module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| shell::needs::on_proxmox(call, run) };
+pub static MODULE: Module =
+    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A lock whose holder was killed is anybody's after 120 s.

@@ -4,7 +4,7 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use shell::steps::Steps;
+use module_support::steps::Steps;
 
 use crate::archive::Archive;
 use spec::Args;

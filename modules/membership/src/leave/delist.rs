@@ -19,7 +19,7 @@ pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
         let mut conf = shared()?;
         let known = conf.findings();
         conf.remove_node(name);
-        super::reload::write_next(node, conf, &known)?;
+        crate::reload::write_next(node, conf, &known)?;
         return Ok(
             "removed from corosync.conf directly, because another node has the same node id".to_owned()
         );

@@ -5,12 +5,12 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use host::SecretString;
-use serde::Deserialize;
-use shell::audit::Audit;
-use shell::limits;
-use shell::vocabulary::{
+use module_support::audit::Audit;
+use module_support::limits;
+use module_support::vocabulary::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, SECONDS, STEPS,
 };
+use serde::Deserialize;
 
 use crate::modules::{CONTENT, FORKS};
 

@@ -4,8 +4,8 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use host::SecretString;
+use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, STEPS};
 use serde::Deserialize;
-use shell::vocabulary::{AUTHOR, ELAPSED, MSG, STEPS};
 
 use crate::modules::CONTENT;
 

@@ -4,9 +4,9 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use host::SecretString;
+use module_support::audit::Audit;
+use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 use serde::Deserialize;
-use shell::audit::Audit;
-use shell::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
