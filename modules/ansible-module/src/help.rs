@@ -55,7 +55,7 @@ fn options(text: &mut String, options_of: &[Opt], indent: usize) {
         if !opt.choices.is_empty() {
             facts.push_str(&format!(", one of {}", opt.choices.join(" ")));
         }
-        if let Some((lowest, highest)) = opt.range {
+        if let Some((lowest, highest)) = opt.documented_range() {
             facts.push_str(&format!(", {lowest} to {highest}"));
         }
         let star = if opt.required { "*" } else { "" };

@@ -198,6 +198,12 @@ impl Opt {
         Opt { range: Some((*range.start(), *range.end())), ..self }
     }
 
+    /// Returns the range that the documentation states. A range that admits every `u32` is enforced but not stated, because
+    /// it is only the limit of the type.
+    pub(crate) fn documented_range(&self) -> Option<(i64, i64)> {
+        self.range.filter(|range| *range != (0, i64::from(u32::MAX)))
+    }
+
     /// How many entries the list may have. ansible-core has no such thing.
     #[must_use]
     pub const fn most(self, most: Most) -> Opt {

@@ -109,3 +109,15 @@ fn the_documentation_states_ranges_and_that_a_module_is_internal() {
         "This module is internal: it serves the collection's roles. Use those, or their playbooks, instead.";
     assert_eq!(page["description"], json!([serves, "Plans."]));
 }
+
+#[cfg(feature = "docs")]
+#[test]
+fn a_range_that_is_only_the_limit_of_the_type_is_not_documented() {
+    const OPTIONS: &[Opt] = &[
+        Opt::new("timeout", Kind::Int, &["Seconds."]).range(0..=u32::MAX as i64),
+        Opt::new("id", Kind::Int, &["The ID."]).range(1..=u32::MAX as i64),
+    ];
+    let page = ansible_module::docs::documentation(&Spec { options: OPTIONS, ..Spec::new("m", "", &[]) });
+    assert_eq!(page["options"]["timeout"]["description"], json!(["Seconds."]));
+    assert_eq!(page["options"]["id"]["description"], json!(["The ID. Range: 1 to 4294967295."]));
+}

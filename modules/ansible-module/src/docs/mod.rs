@@ -116,7 +116,7 @@ fn options(options: &[Opt]) -> Value {
 fn option(opt: &Opt) -> Value {
     let mut description: Vec<String> =
         opt.description.iter().map(|&paragraph| paragraph.to_owned()).collect();
-    if let (Some(first), Some((lowest, highest))) = (description.first_mut(), opt.range) {
+    if let (Some(first), Some((lowest, highest))) = (description.first_mut(), opt.documented_range()) {
         first.push_str(&format!(" Range: {lowest} to {highest}."));
     }
     if let (Some(first), Some(most)) = (description.first_mut(), opt.most) {
