@@ -28,8 +28,9 @@ fn the_steps_of_the_roles_are_listed_as_internal() {
         all().into_iter().filter(is_marked).map(|module| module.spec.name).collect();
     internal.sort_unstable();
     let expected = "pve_ceph_plan_info pve_cluster_findings_info pve_cluster_plan_info pve_inventory_info \
-                    pve_leave_plan_info pve_link_findings_info pve_link_probe pve_link_probe_info pve_reset_plan_info \
-                    pve_site pve_update_plan_info pve_upgrade_ceph pve_upgrade_plan_info";
+                    pve_leave_plan_info pve_link_findings_info pve_link_probe pve_link_probe_info pve_qdevice \
+                    pve_reinstate pve_reset_plan_info pve_restore pve_site pve_update_plan_info pve_upgrade_ceph \
+                    pve_upgrade_plan_info";
     assert_eq!(internal.join(" "), expected);
 }
 

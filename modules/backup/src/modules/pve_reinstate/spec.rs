@@ -54,6 +54,7 @@ pub enum Step {
 pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
@@ -96,7 +97,7 @@ const TABLE: Spec = Spec {
     version_added: "1.1.0",
     ..Spec::new(
         "pve_reinstate",
-        "Steps by which a reinstalled member of a Proxmox VE cluster comes back",
+        "Run one step of reinstating a reinstalled member of a Proxmox VE cluster",
         &[
             "The role P(sddc.pve.reinstate#role) runs them around M(sddc.pve.pve_cluster_join). The member never leaves the cluster's list.",
         ],

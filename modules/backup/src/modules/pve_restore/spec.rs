@@ -47,6 +47,7 @@ pub struct Args {
 pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,

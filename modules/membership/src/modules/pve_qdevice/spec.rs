@@ -81,6 +81,7 @@ impl State {
 pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     relations: Relations {
         required_if: &[
