@@ -39,6 +39,9 @@ use crate::validate::out_of_range;
 /// The field's name is the option's, and its doc comment the description. A `Vec` is a list. An option is required unless it
 /// is an `Option` or has a default. [`OptionType`] gives the rest of its type.
 ///
+/// To rename a choice, rename its variant and keep the former value as `#[serde(alias = "former")]`. Both values are then
+/// choices. A [`crate::RequiredIf`] compares the value as it was given, so it needs a rule for each.
+///
 /// | `#[option(…)]` | says |
 /// |---|---|
 /// | `default = 60`, `"text"`, `[22, 80]` | its default |

@@ -68,6 +68,32 @@ fn fields_are_options() {
     assert_eq!(Args::OPTIONS[1].description, ["How many."]);
 }
 
+#[test]
+fn an_alias_of_a_variant_is_a_choice_with_the_same_meaning() {
+    #[derive(Deserialize, Options)]
+    struct Renamed {
+        /// The desired state.
+        state: State,
+    }
+
+    #[derive(Debug, Deserialize, Choices, PartialEq)]
+    #[serde(rename_all = "snake_case")]
+    enum State {
+        #[serde(alias = "claimed")]
+        Locked,
+        Absent,
+    }
+
+    assert_eq!(Renamed::OPTIONS[0].choices, ["locked", "absent", "claimed"]);
+    for value in ["locked", "claimed"] {
+        let args = json!({"state": value}).as_object().cloned().unwrap_or_default();
+        let checked = validate(Renamed::OPTIONS, &Relations::NONE, args);
+        assert!(checked.problems.is_empty(), "{:?}", checked.problems);
+        let typed = Renamed::deserialize(&checked.params).expect("the arguments fit their type");
+        assert_eq!(typed.state, State::Locked);
+    }
+}
+
 /// What the argument check says, once the typed check has said the same.
 fn refusal(mut args: Value) -> Option<String> {
     args["type"] = "best_effort".into();

@@ -4,7 +4,7 @@ mod field;
 
 use proc_macro::TokenStream;
 use quote::quote;
-use syn::{Data, DeriveInput, Error, parse_macro_input};
+use syn::{Data, DeriveInput, Error, LitStr, Variant, parse_macro_input};
 
 use field::Field;
 
@@ -14,7 +14,7 @@ pub fn options(input: TokenStream) -> TokenStream {
     of_struct(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
 }
 
-/// The choices of an enum: the names of its variants in snake case.
+/// The choices of an enum: the names of its variants in snake case, followed by their `#[serde(alias = "…")]` values.
 #[proc_macro_derive(Choices)]
 pub fn choices(input: TokenStream) -> TokenStream {
     of_enum(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
@@ -54,13 +54,33 @@ fn of_enum(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
     let Data::Enum(data) = &input.data else {
         return Err(Error::new_spanned(name, "choices are the variants of an enum"));
     };
-    let words = data.variants.iter().map(|variant| snake_case(&variant.ident.to_string()));
+    let mut words: Vec<String> =
+        data.variants.iter().map(|variant| snake_case(&variant.ident.to_string())).collect();
+    for variant in &data.variants {
+        words.extend(aliases(variant)?);
+    }
     Ok(quote! {
         impl ::ansible_module::OptionType for #name {
             const KIND: ::ansible_module::Kind = ::ansible_module::Kind::Str;
             const CHOICES: &'static [&'static str] = &[#(#words),*];
         }
     })
+}
+
+/// Returns the other values that serde accepts for a variant.
+fn aliases(variant: &Variant) -> syn::Result<Vec<String>> {
+    let mut aliases = Vec::new();
+    for attribute in variant.attrs.iter().filter(|attribute| attribute.path().is_ident("serde")) {
+        attribute.parse_nested_meta(|meta| {
+            if !meta.path.is_ident("alias") {
+                return Err(meta.error("the only serde attribute that a choice supports is `alias`"));
+            }
+            let alias: LitStr = meta.value()?.parse()?;
+            aliases.push(alias.value());
+            Ok(())
+        })?;
+    }
+    Ok(aliases)
 }
 
 fn snake_case(name: &str) -> String {
