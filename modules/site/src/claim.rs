@@ -26,7 +26,7 @@ pub(crate) fn claim(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure>
 }
 
 pub(crate) fn take(step: &mut Step<'_>, part: &Part) -> Result<(), Failure> {
-    set(step, part, State::Claimed)
+    set(step, part, State::Locked)
 }
 
 /// A claim is short, so that the next run need not wait long for a controller that has died. Where this was late, another controller
@@ -43,7 +43,7 @@ pub(crate) fn release(step: &mut Step<'_>) -> Result<Fields, Failure> {
     // Each is tried, whatever comes of the others.
     let stopped = probe::stop_listening(step);
     let armed = resume::arm(step);
-    let released = set(step, part, State::Released);
+    let released = set(step, part, State::Unlocked);
     if let Some(failure) = part.failure() {
         return Err(Failure::new(failure));
     }

@@ -28,7 +28,7 @@ pub(crate) fn settle_join(step: &mut Step<'_>, part: &Part) -> Result<Fields, Fa
     let variables = part.variables()?;
     step.apply(pve_cluster_join::spec::Args {
         cluster_name: step.plan()?.cluster_name.clone(),
-        state: pve_cluster_join::spec::State::Settled,
+        state: pve_cluster_join::spec::State::Recovered,
         audit: variables.pve_audit,
         timeout: variables.pve_join_timeout,
         ..step.defaults()?

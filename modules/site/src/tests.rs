@@ -83,7 +83,7 @@ fn well(host: &str, module: &str, args: &Value) -> Outcome {
         ("cluster_join", Some("requested")) => {
             outcome.with("join_request", json!({ "public_key": format!("key of {host}") }))
         }
-        ("cluster_join", Some("settled")) => outcome.with("stopped", true),
+        ("cluster_join", Some("recovered")) => outcome.with("stopped", true),
         ("cluster_member", Some("present")) => {
             let names = args["nodes"].as_array().unwrap().iter().map(|node| node["name"].as_str().unwrap());
             outcome.with("join_material", names.map(|name| (name, format!("for {name}"))).collect::<Value>())

@@ -2,7 +2,7 @@
 - name: Finish or undo a join that was interrupted
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
-    state: settled
+    state: recovered
     audit: "{{ pve_audit }}"
   when: inventory_hostname in __pve_reinstate_unended
   any_errors_fatal: true

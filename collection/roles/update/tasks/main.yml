@@ -14,7 +14,7 @@
 - name: Finish what an earlier run began
   sddc.pve.pve_update:
     cluster_name: "{{ cluster_name }}"
-    state: settled
+    state: idle
     timeout: "{{ pve_update_timeout }}"
   when:
     - __pve_info.info.operation is mapping

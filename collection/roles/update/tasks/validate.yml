@@ -19,10 +19,10 @@
     timeout: "{{ pve_validate_timeout }}"
   any_errors_fatal: true
 
-- name: Check that high availability and Ceph have settled
+- name: Wait until HA and Ceph are idle
   sddc.pve.pve_update:
     cluster_name: "{{ cluster_name }}"
-    state: settled
+    state: idle
     timeout: "{{ pve_update_settle_timeout if __pve_settles else 30 }}"
   run_once: true
   any_errors_fatal: true

@@ -14,7 +14,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "released",
-        what: "whichever step of a formation fails, no node stays claimed",
+        what: "whichever step of a formation fails, no node stays locked",
         run: releases_all,
     },
 ];
@@ -23,7 +23,7 @@ fn releases_all(scene: &Scene<'_>) -> Result<()> {
     let simulation = Simulation::new(scene.project, &scene.dir())?;
     for call in [
         "pve2 pve_node_prepare",
-        "pve2 pve_cluster_create claimed",
+        "pve2 pve_cluster_create locked",
         "pve3 pve_link_probe_info",
         "pve3 pve_link_probe absent",
         "pve1 pve_link_findings_info",
@@ -34,7 +34,7 @@ fn releases_all(scene: &Scene<'_>) -> Result<()> {
         simulation.fresh(3)?;
         simulation.fail(call)?;
         refused(&simulation.site(call)?, &[call]).context(call)?;
-        same(call, &vec!["released".to_owned(); 3], &simulation.claims()?)?;
+        same(call, &vec!["unlocked".to_owned(); 3], &simulation.claims()?)?;
     }
     Ok(())
 }

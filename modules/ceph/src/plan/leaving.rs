@@ -19,7 +19,9 @@ pub enum Successor {
     Later,
     /// One that is in the node.
     Now,
-    /// One that has its OSD already, which takes over what the old one has.
+    /// One that has its OSD already, which takes over what the old one has. The documented value is `existing`, but
+    /// journals and plans keep the spelling `there`.
+    #[serde(alias = "existing")]
     There,
 }
 

@@ -105,7 +105,7 @@ fn a_failed_join_is_undone_and_the_others_are_validated_without_its_node() {
         "pve3 did not join oracle: no corosync (undoing the join: cluster_member is done)"
     );
     assert_eq!(
-        (&released["pve2"]["failed"], run.called("cluster_create", Some("released")).len()),
+        (&released["pve2"]["failed"], run.called("cluster_create", Some("unlocked")).len()),
         (&Value::Null, 3)
     );
 }
@@ -130,7 +130,7 @@ fn a_join_that_settling_finishes_has_not_failed() {
     let mut run = Run::fresh(2);
     run.confirmed();
     run.answer = Box::new(|_, module, args| match args["state"].as_str() {
-        Some("settled") => Some(Ok(Outcome::changed("finished").with("operation", "1"))),
+        Some("recovered") => Some(Ok(Outcome::changed("finished").with("operation", "1"))),
         _ => is_join(module, args).then(|| Err(Failure::new("its process was killed"))),
     });
     assert_eq!(wave(&mut run, &["pve2"])["has_failed_join"], false);
@@ -199,7 +199,7 @@ fn nodes_of_later_waves_stay_claimed_and_are_admitted_by_their_latest_key() {
     run.answer = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
     wave(&mut run, &["pve2", "pve3"]);
     run.everywhere("renew", json!({}));
-    assert_eq!(run.called("cluster_create", Some("claimed")).len(), 5);
+    assert_eq!(run.called("cluster_create", Some("locked")).len(), 5);
     wave(&mut run, &["pve4", "pve5"]);
     assert_eq!(run.called("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");
 }

@@ -140,7 +140,7 @@ fn a_failed_check_stops_the_run_before_anything_is_claimed() {
                  pve2, pve3       bridge-up              it is wrong\n\
                  \x20                                       to do: correct it";
     assert_eq!(run.judged()["shown"], table);
-    assert_eq!(run.called("cluster_create", Some("claimed")), []);
+    assert_eq!(run.called("cluster_create", Some("locked")), []);
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn the_links_are_measured_under_the_claim_and_shown_with_the_plan() {
     let mut run = Run::fresh(2);
     let plan = run.confirmed();
     let claimed: Vec<&str> =
-        run.called("cluster_create", Some("claimed")).iter().map(|(host, _)| *host).collect();
+        run.called("cluster_create", Some("locked")).iter().map(|(host, _)| *host).collect();
     assert_eq!(claimed, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
     let both = json!([{ "node": "pve1" }, { "node": "pve2" }]);
     assert_eq!(run.called("link_probe", Some("probed"))[1].1["listeners"], both);

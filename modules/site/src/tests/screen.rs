@@ -242,7 +242,7 @@ fn a_wrong_password_stops_the_run_before_anything_is_claimed() {
             .starts_with("can't log in to pve1 with pve_join_password: 10.88.0.11:8006 refuses"),
         "{msg}"
     );
-    assert_eq!(run.called("cluster_create", Some("claimed")), []);
+    assert_eq!(run.called("cluster_create", Some("locked")), []);
     assert_eq!(by_password(Some(200)).once("judge", json!({}))["tries_password"], json!([]));
 }
 

@@ -23,15 +23,18 @@ pub struct Args {
     /// Daemons of this node, which leave after the OSDs: others must be there to do their work.
     #[option(choices = ["mon", "mgr", "mds"], default = [])]
     pub services: Vec<Service>,
-    /// V(none): the OSDs are gone for good, and their disks are empty afterwards.
+    /// Whether the OSDs are replaced: not at all (V(none)), by a disk that is added V(later), by a disk that is in the node
+    /// V(now), or by an V(existing) OSD. V(there) is the former name of V(existing).
+    ///
+    /// V(none): the OSDs are removed permanently, and their disks are empty afterwards.
     ///
     /// V(later) and V(now): another disk takes the place of the OSD. Its number, class and weight stay in Ceph's map
     /// until M(sddc.pve.pve_ceph) creates an OSD on the node. With V(now) that disk is in the node already, so an OSD may
     /// go although its copies have no other place, as long as all data can be read without it. With V(later) this applies
     /// only to an OSD that is down.
     ///
-    /// V(there): the OSD on the other disk is there, and takes over the data. No place is kept.
-    #[option(choices = ["none", "later", "now", "there"], default = "none")]
+    /// V(existing): the OSD on the other disk already exists, and takes over the data. No place is kept.
+    #[option(choices = ["none", "later", "now", "existing", "there"], default = "none")]
     pub successor: Successor,
     /// Id of the cluster's Ceph (C(ceph fsid)). Removes Ceph from this node, and all its storages, file systems and pools
     /// from the cluster, B(with their data). Nodes with a monitor come last, one after the other.

@@ -289,16 +289,24 @@ fn a_flag_that_keeps_data_where_it_is_is_reported_first() {
 #[test]
 fn an_osd_stays_where_its_successor_is_no_place_for_its_data() {
     let (fake, ceph) = node(Ceph::new(3, 3));
-    let there = json!({"successor": "there"});
-    let refused = call(&fake, there.clone());
+    let existing = json!({"successor": "existing"});
+    let refused = call(&fake, existing.clone());
     assert!(
         refused["refusals"][0].as_str().unwrap().contains("can't take over the data of osd.2"),
         "{refused:?}"
     );
     assert!(ceph.lock().unwrap().osds[&2].is_in);
     // Before it is made, that says nothing.
-    let look = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args(there)), true)));
+    let look = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args(existing)), true)));
     assert!(!look.contains_key("refusals"), "{look:?}");
+}
+
+#[test]
+fn the_successor_existing_is_stored_under_its_former_name() {
+    for value in ["existing", "there"] {
+        let given = invocation(&MODULE, args(json!({ "successor": value })));
+        assert_eq!(json!(given.args::<spec::Args>().unwrap().successor), "there", "{value}");
+    }
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn keep(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
     let owner = args.claim.as_deref().unwrap_or_default();
     match args.state {
         _ if is_check => {}
-        State::Claimed => claim::take(node, owner, args.lifetime)?,
+        State::Locked => claim::take(node, owner, args.lifetime)?,
         _ => claim::give_back(node, owner)?,
     }
     Ok(Outcome::unchanged("nothing on this node has changed").with("steps", [0; 0]).with("elapsed", 0))

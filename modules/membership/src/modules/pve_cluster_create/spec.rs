@@ -16,19 +16,21 @@ use serde::Deserialize;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) creates the cluster.
+    /// V(present) creates the cluster. V(locked) and V(unlocked) take and release a lock on this node. V(claimed) and
+    /// V(released) are their former names.
     ///
-    /// V(claimed) reserves this node for one controller that is about to form a cluster with it, and fails while another
-    /// one has it. Before there is a cluster, nodes share nothing that could warn the other controller: the controller
-    /// that has claimed every node, and has checked them once more, is the only one to create it. No change of the node.
+    /// V(locked) reserves this node for a controller that is about to form a cluster with it, and fails while another
+    /// controller holds the lock. Until the cluster exists, the nodes share no state that could warn a second controller.
+    /// Only the controller that has locked every node, and then checked them again, creates the cluster. Taking the lock
+    /// does not count as a change.
     ///
-    /// V(released) releases it, if it is reserved for this one.
+    /// V(unlocked) releases the lock if this controller holds it.
     #[option(default = "present")]
     pub state: State,
-    /// Unique name of the controller's run: V(claimed) and V(released) need it. With V(present), the cluster is made only
-    /// while the node is reserved for it; without, only while it is reserved for nobody.
+    /// Owner of the lock: a unique name for the controller's run. Required for V(locked) and V(unlocked). With V(present), the
+    /// cluster is created only while this owner holds the lock or, if no owner is given, while the node is not locked.
     pub claim: Option<String>,
-    /// Seconds after which V(claimed) expires by itself, in case the controller dies.
+    /// Seconds after which the lock expires, in case the controller dies.
     #[option(default = 60, range = 10..=3600)]
     pub lifetime: u64,
     /// Corosync links of this node. Link 0 on the address of the node's own name when not given. Every node that joins
@@ -58,8 +60,10 @@ pub struct Args {
 #[serde(rename_all = "lowercase")]
 pub enum State {
     Present,
-    Claimed,
-    Released,
+    #[serde(alias = "claimed")]
+    Locked,
+    #[serde(alias = "released")]
+    Unlocked,
 }
 
 /// The table.

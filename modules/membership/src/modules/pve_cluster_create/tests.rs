@@ -74,11 +74,11 @@ fn a_node_that_another_controller_has_claimed_creates_nothing() {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
     };
     let before = state(&fake);
-    for claimed in [claim("a", "claimed"), claim("a", "claimed")] {
+    for claimed in [claim("a", "locked"), claim("a", "locked")] {
         assert_eq!(claimed["changed"], false, "{claimed:?}");
     }
     assert_unchanged(&fake, &before);
-    let others = claim("b", "claimed");
+    let others = claim("b", "locked");
     assert!(others["msg"].as_str().unwrap().contains("another controller"), "{others:?}");
     assert_eq!(others["claimed_by_another"], true, "{others:?}");
     for args in [args(), json!({ "cluster_name": "prod", "claim": "b" })] {
@@ -86,17 +86,29 @@ fn a_node_that_another_controller_has_claimed_creates_nothing() {
         assert_eq!(refused["claimed_by_another"], true, "{refused:?}");
     }
     // Given free by who has it only; and a claim that is over does not count.
-    claim("b", "released");
+    claim("b", "unlocked");
     assert_eq!(call(&fake, args())["failed"], true);
-    claim("a", "released");
+    claim("a", "unlocked");
     let over = call(&fake, json!({ "cluster_name": "prod", "claim": "a" }));
     assert!(over["msg"].as_str().unwrap().contains("expired"), "{over:?}");
     assert_eq!(over["claimed_by_another"], false, "{over:?}");
     assert_unchanged(&fake, &before);
-    claim("a", "claimed");
+    claim("a", "locked");
     let mut mine = args();
     mine["claim"] = json!("a");
     assert_eq!(call(&fake, mine)["changed"], true);
+}
+
+#[test]
+fn the_former_states_claimed_and_released_take_and_release_the_lock() {
+    let fake = fresh("pve1", "10.88.0.11");
+    let set = |owner: &str, state: &str| {
+        call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
+    };
+    assert_eq!(set("a", "claimed")["changed"], false);
+    assert_eq!(set("b", "locked")["claimed_by_another"], true);
+    assert_eq!(set("a", "released")["changed"], false);
+    assert_eq!(set("b", "locked")["changed"], false);
 }
 
 #[test]

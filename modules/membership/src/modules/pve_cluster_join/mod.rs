@@ -35,7 +35,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     match args.state {
         State::Requested => request(node, is_check, args.audit),
         State::Present => join(node, is_check, args),
-        State::Settled => settle(node, is_check, &args),
+        State::Recovered => settle(node, is_check, &args),
     }
 }
 

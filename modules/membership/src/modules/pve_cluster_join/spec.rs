@@ -17,13 +17,14 @@ use serde::{Deserialize, Serialize};
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) makes this node a member.
+    /// V(present) makes this node a member. V(requested) creates the key for a join. V(recovered) finishes or rolls back an
+    /// interrupted join. V(settled) is the former name of V(recovered).
     ///
     /// V(requested) makes a key for one join and returns its public half. The private half stays on this node, below
     /// C(/run), readable by root only, and is removed by the join.
     ///
-    /// V(settled) begins no join. One in progress is waited for, and one that was interrupted is finished or undone, so
-    /// that the node is a member or can join.
+    /// V(recovered) never starts a join. It waits for a join that is in progress. Afterwards the node is either a member or
+    /// able to join.
     #[option(default = "present")]
     pub state: State,
     /// V(brokered) takes O(material) from M(sddc.pve.pve_cluster_member). Nothing but corosync speaks between the nodes,
@@ -133,7 +134,8 @@ impl Args {
 pub enum State {
     Present,
     Requested,
-    Settled,
+    #[serde(alias = "settled")]
+    Recovered,
 }
 
 /// The way in.
@@ -179,9 +181,9 @@ const TABLE: Spec = Spec {
     returns: &[
         MSG,
         JOIN_REQUEST,
-        Ret::new("node", Kind::Str, &["Name of this node."]).returned("with O(state=present) and V(settled)"),
+        Ret::new("node", Kind::Str, &["Name of this node."]).returned("with O(state=present) and V(recovered)"),
         Ret::new("cluster", Kind::Str, &["Name of the cluster; null for a node that is in none."])
-            .returned("with O(state=present) and V(settled)"),
+            .returned("with O(state=present) and V(recovered)"),
         MEMBERS,
         CONFIG_VERSION,
         FINGERPRINT,
@@ -200,9 +202,9 @@ const TABLE: Spec = Spec {
             &["corosync of this node is stopped and has no configuration to start with, so a member may remove the node from \
                the cluster."],
         )
-        .returned("on failure of the join, and with O(state=settled)"),
+        .returned("on failure of the join, and with O(state=recovered)"),
         Ret::new("nodes_before", Kind::Int, &["Number of nodes that the cluster had before the join."])
-            .returned("on failure of the join, and with O(state=settled) after one that failed"),
+            .returned("on failure of the join, and with O(state=recovered) after one that failed"),
         STEPS,
         ELAPSED,
     ],

@@ -385,3 +385,9 @@ fn a_refused_join_is_in_the_audit_log_and_one_that_is_only_tried_is_not() {
     assert_eq!((&line["subjects"], &line["id"]), (&json!(["pve2"]), &json!(null)));
     assert!(!log.contains("wrong"), "{log}");
 }
+
+#[test]
+fn the_former_state_settled_means_recovered() {
+    let former = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "settled"}));
+    assert!(matches!(former.args::<spec::Args>().unwrap().state, spec::State::Recovered));
+}

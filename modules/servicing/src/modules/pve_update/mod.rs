@@ -27,10 +27,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     session.audit = args.audit;
     let own = session.facts.node.clone();
     session.about(&args.cluster_name, None, vec![own.clone()]);
-    if args.state == State::Settled {
+    if args.state == State::Idle {
         let deadline = session.deadline();
         session.look("wait until all has settled", |node| idle::wait_until_idle(node, deadline))?;
-        return Ok(session.outcome(false, "high availability and Ceph have settled"));
+        return Ok(session.outcome(false, "HA and Ceph are idle"));
     }
     let limit = Duration::from_secs(args.timeout);
     let due = session.look("look for updates", |node| {
@@ -145,6 +145,11 @@ mod tests {
         assert_eq!((&again["changed"], &again["is_due"]), (&json!(false), &json!(true)));
         std::fs::remove_file(fake.path("/run/reboot-required")).unwrap();
         assert_eq!(call(&fake, "looked")["is_due"], false);
-        assert_eq!(call(&fake, "settled")["changed"], false);
+        assert_eq!(call(&fake, "idle")["changed"], false);
+    }
+
+    #[test]
+    fn the_former_state_settled_means_idle() {
+        assert_eq!(call(&member(), "settled")["msg"], "HA and Ceph are idle");
     }
 }

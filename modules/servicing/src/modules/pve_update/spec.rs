@@ -14,12 +14,11 @@ use serde::Deserialize;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) updates them.
+    /// V(present) updates the packages. V(idle) waits until HA and Ceph are idle. V(settled) is the former name of V(idle).
+    /// V(looked) only lists the updates: use M(sddc.pve.pve_update_info) instead.
     ///
-    /// V(settled) finishes what an earlier run began on the node, then waits until high availability and Ceph have
-    /// settled: no guest migrating, no redundancy lost.
-    ///
-    /// V(looked) is the former way to call M(sddc.pve.pve_update_info).
+    /// V(idle) first finishes any operation that an earlier run started on the node. HA and Ceph are idle when no guest is
+    /// migrating and no redundancy is lost.
     #[option(default = "looked")]
     pub state: State,
     #[option(like = AUDIT)]
@@ -34,7 +33,8 @@ pub struct Args {
 pub enum State {
     Looked,
     Present,
-    Settled,
+    #[serde(alias = "settled")]
+    Idle,
 }
 
 /// The table.

@@ -60,7 +60,7 @@ fn read(fake: &Fake, file: &str) -> String {
 }
 
 fn settle(fake: &Fake) -> Map<String, Value> {
-    call(fake, json!({"cluster_name": "oracle", "state": "settled"}))
+    call(fake, json!({"cluster_name": "oracle", "state": "recovered"}))
 }
 
 /// A join that has failed after it began to write to the cluster.

@@ -63,7 +63,7 @@ fn an_id_that_the_cluster_has_undoes_the_join() {
 
 #[test]
 fn killed_at_any_program_the_guest_ends_in_the_cluster_or_on_the_lone_node() {
-    let settled = json!({"cluster_name": "oracle", "state": "settled"});
+    let recovered = json!({"cluster_name": "oracle", "state": "recovered"});
     let mut ends = std::collections::BTreeSet::new();
     for (number, is_rebooted) in (1..).flat_map(|number| [(number, false), (number, true)]) {
         let (fake, args) = with_vm();
@@ -74,7 +74,7 @@ fn killed_at_any_program_the_guest_ends_in_the_cluster_or_on_the_lone_node() {
             fake.machine().start("pve-cluster.service");
             fake.machine().start("corosync.service");
         }
-        let result = call(&fake, settled.clone());
+        let result = call(&fake, recovered.clone());
         assert_has_guest(&fake, &format!("{number} {is_rebooted}: {result:?}"));
         ends.insert(result["cluster"].to_string());
     }
@@ -90,7 +90,7 @@ fn a_node_whose_guests_have_begun_to_arrive_stays_a_member_and_is_finished_later
     let result = call(&fake, args);
     assert_eq!((&result["failed"], &result["rolled_back"]), (&json!(true), &json!(false)), "{result:?}");
     std::fs::remove_file(fake.path(folder)).unwrap();
-    let result = call(&fake, json!({"cluster_name": "oracle", "state": "settled"}));
+    let result = call(&fake, json!({"cluster_name": "oracle", "state": "recovered"}));
     assert_eq!((&result["changed"], &result["cluster"]), (&json!(true), &json!("oracle")), "{result:?}");
     assert_has_guest(&fake, "");
 }
@@ -104,7 +104,7 @@ fn a_join_that_goes_on_warns_of_what_collides_by_now_and_not_of_its_own_guests()
     std::fs::remove_file(fake.path(folder)).unwrap();
     fake.write("/etc/pve/storage.cfg", "cifs: tank\n\tserver other\n");
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"200": {"node": "pve2", "type": "qemu"}}}"#);
-    let result = call(&fake, json!({"cluster_name": "oracle", "state": "settled"}));
+    let result = call(&fake, json!({"cluster_name": "oracle", "state": "recovered"}));
     let warnings = json!(result.get("warnings")).to_string();
     assert!(
         warnings.contains("storage tank is defined differently") && !warnings.contains("in use"),
