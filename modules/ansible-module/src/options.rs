@@ -98,6 +98,14 @@ pub struct OrDefault<T> {
     pub is_given: bool,
 }
 
+impl<T> OrDefault<T> {
+    /// Returns the value if it was given, and otherwise `fallback`, such as the value of the option's former name.
+    #[must_use]
+    pub fn given_or(self, fallback: T) -> T {
+        if self.is_given { self.value } else { fallback }
+    }
+}
+
 impl<T> From<T> for OrDefault<T> {
     fn from(value: T) -> Self {
         Self { value, is_given: true }

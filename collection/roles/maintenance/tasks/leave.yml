@@ -12,7 +12,7 @@
     shutdown: "{{ pve_maintenance_shutdown }}"
     stays_on: "{{ __pve_stays_on | default(false) }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
-    bring_home: "{{ pve_maintenance_return }}"
+    migrate_back: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_maintenance_timeout }}"

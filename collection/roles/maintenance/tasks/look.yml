@@ -12,7 +12,7 @@
     nodes: "{{ __pve_nodes_with_room }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
-    bring_home: "{{ pve_maintenance_return }}"
+    migrate_back: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
   check_mode: true
   changed_when: false

@@ -4,7 +4,7 @@
     cluster_name: "{{ cluster_name }}"
     node: "{{ __pve_serviced }}"
     state: absent
-    bring_home: "{{ pve_maintenance_return }}"
+    migrate_back: "{{ pve_maintenance_return }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     ignore: "{{ pve_maintenance_ignore }}"
     audit: "{{ pve_audit }}"

@@ -61,7 +61,7 @@
     nodes: "{{ __pve_nodes_with_room }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
-    bring_home: "{{ pve_maintenance_return }}"
+    migrate_back: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_upgrade_forecasts }}"
   register: __pve_readiness
   changed_when: ansible_check_mode and __pve_readiness.is_due | default(false)

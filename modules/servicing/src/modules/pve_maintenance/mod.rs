@@ -27,9 +27,10 @@ pub static MODULE: Module =
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let own = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
+    let migrate_back = args.migrate_back.given_or(args.bring_home);
     let action = match (args.state, own == args.node) {
         (State::Present, true) => Action::Leave,
-        (State::Absent, true) => Action::Return { with_guests: args.bring_home },
+        (State::Absent, true) => Action::Return { with_guests: migrate_back },
         (State::Absent, false) => Action::SendHome { to: args.node.clone() },
         (State::Present, false) => {
             let text = format!("this is {own}: only {} itself can migrate its guests", args.node);
@@ -51,7 +52,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         own: own.clone(),
         action: action.clone(),
         shut_down: args.shutdown.clone(),
-        brings_home: args.bring_home,
+        brings_home: migrate_back,
         stays_on: args.stays_on,
         local_disks: args.local_disks,
         ignore: args.ignore.clone(),

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::audit::Audit;
 use module_support::limits;
@@ -39,8 +39,11 @@ pub struct Args {
     /// off meanwhile.
     #[option(default = false)]
     pub local_disks: bool,
-    /// Whether guests that migrate are moved back with O(state=absent), so that they must fit there, too. High availability brings its
-    /// own back in any case.
+    /// Whether O(state=absent) migrates the guests back to the node. If so, O(state=present) also checks that they can return.
+    /// HA moves the guests that it manages back in any case.
+    #[option(default = true)]
+    pub migrate_back: OrDefault<bool>,
+    /// Former name of O(migrate_back). Ignored if that option is given.
     #[option(default = true)]
     pub bring_home: bool,
     /// Refusals to ignore, by id.

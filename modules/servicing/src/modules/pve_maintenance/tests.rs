@@ -65,6 +65,24 @@ fn all_guests_leave_and_the_second_run_changes_nothing() {
 }
 
 #[test]
+fn the_former_option_bring_home_applies_unless_migrate_back_is_given() {
+    for (options, moved) in [
+        (vec![("migrate_back", false)], 0),
+        (vec![("bring_home", false)], 0),
+        (vec![("bring_home", false), ("migrate_back", true)], 2),
+    ] {
+        let fake = member();
+        call(&fake, args("present"));
+        let mut arguments = args("absent");
+        for &(name, value) in &options {
+            arguments[name] = json!(value);
+        }
+        let back = call(&fake, arguments);
+        assert_eq!(back["moved"].as_array().map(Vec::len), Some(moved), "{options:?}: {back:?}");
+    }
+}
+
+#[test]
 fn a_silent_ceph_can_be_ignored_and_does_not_hide_a_restart_of_proxmox() {
     let lock = json!({"pve/ceph-bulk-restart/lock/cluster-osd": json!({"timestamp": u32::MAX}).to_string()});
     for (entries, is_refused) in [(String::new(), false), (lock.to_string(), true)] {

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::limits;
 use module_support::vocabulary::{
@@ -31,7 +31,10 @@ pub struct Args {
     /// Whether disks on local storages may be copied.
     #[option(default = false)]
     pub local_disks: bool,
-    /// Whether guests move back, as in M(sddc.pve.pve_maintenance).
+    /// Whether guests are migrated back, as in M(sddc.pve.pve_maintenance).
+    #[option(default = true)]
+    pub migrate_back: OrDefault<bool>,
+    /// Former name of O(migrate_back). Ignored if that option is given.
     #[option(default = true)]
     pub bring_home: bool,
     /// Refusals of M(sddc.pve.pve_maintenance) to ignore, by id.
