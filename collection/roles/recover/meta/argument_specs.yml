@@ -11,11 +11,12 @@ argument_specs:
         type: str
         default: tell
         description:
+          - V(diagnose) only shows the problems and their remedies. V(tell) is its former name.
           - V(apply) carries out the remedies that are safe. It finishes or undoes operations that were interrupted, gives nodes with an
             older corosync.conf the cluster's, reloads the configuration of corosync, starts services, removes nodes that never came
             up and whose corosync is stopped, takes a failed join with a duplicate node id
             out of corosync.conf, and creates missing certificates.
-          - Any other value only shows the remedies.
+          - Any other value is treated as V(diagnose).
       pve_gone:
         type: list
         elements: str
