@@ -1,19 +1,18 @@
-//! `cargo xtask docs`: the pages of modules, variables and checks, made of what ansible-doc says of the staged collection.
-//! Knows no module, role or check by its name.
+//! `cargo xtask docs`: generates the reference pages. Modules and variables come from `ansible-doc` on the staged collection, and
+//! checks come from the example `docs`. No module, role or check is hard-coded here.
 
 use std::collections::BTreeMap;
 use std::fs;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::command::Cmd;
 use crate::project::Project;
-use crate::{stage, venv};
+use crate::{build, stage, venv};
 
-/// What helps against each check. The programs only know the remedy for the case that they find.
-const REMEDIES: &str = "xtask/remedies.txt";
 const MADE: &str = "<!-- Made by `cargo xtask docs`: do not edit. -->\n";
 const PREFIX: &str = "sddc.pve.";
 /// How the summary of a module begins that only our playbooks call.
@@ -29,9 +28,12 @@ const VARIABLES: &str = "# Variables\n\n\
     use `inventory` and the role of their own name. [Playbooks](playbooks.md#variables) says how to set a variable, and has the\n\
     few that belong to no role.\n\n";
 const CHECKS: &str = "# Checks\n\n\
-    A finding names its check by an id, such as `[node-off]`. Its message has the remedy for your case; this page has the usual one.\n\n\
-    An error stops the run, and a warning does not. A check that could not be made counts as failed. You can\n\
-    [accept a finding](trouble.md#accept-a-finding), unless its check guards data. The checks are listed by the module that runs them.\n";
+    Every failed check, refusal and diagnosis has an ID, such as `[node-off]`. The message gives the remedy for your case, and this\n\
+    page gives the usual one. The same ID can appear in several tables, so look under the playbook that you ran.\n\n\
+    An error stops the run, and a warning does not. A check that could not be performed counts as failed. You can\n\
+    [accept a finding](trouble.md#accept-a-finding) unless its table says that it cannot be ignored.\n\n\
+    A playbook that runs another one also reports its IDs. For example, `deploy`, `rejoin`, `reinstate` and `restore` run `site`.\n\n\
+    | playbook | tables |\n|---|---|\n";
 
 /// A module, or an entry point of a role.
 #[derive(Deserialize)]
@@ -39,8 +41,6 @@ struct Doc {
     short_description: String,
     #[serde(default)]
     options: BTreeMap<String, Opt>,
-    #[serde(default)]
-    notes: Vec<String>,
 }
 
 /// An option or a variable.
@@ -66,6 +66,33 @@ struct Role {
     entry_points: BTreeMap<String, Doc>,
 }
 
+/// The part of the output of the example `docs` that describes the checks.
+#[derive(Deserialize)]
+struct Described {
+    checks: Vec<CheckTable>,
+}
+
+/// A table of checks, refusals or diagnoses.
+#[derive(Deserialize)]
+struct CheckTable {
+    /// The playbooks that use the table. It appears in the section of the first one.
+    playbooks: Vec<String>,
+    title: String,
+    /// The introduction, in Markdown.
+    text: String,
+    rows: Vec<CheckRow>,
+}
+
+#[derive(Deserialize)]
+struct CheckRow {
+    id: String,
+    severity: String,
+    /// The condition that must hold, in Ansible's markup.
+    doc: String,
+    /// The usual remedy, in Markdown.
+    remedy: String,
+}
+
 /// The command: writes the pages.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask docs");
@@ -85,11 +112,12 @@ fn pages(project: &Project) -> Result<[(&'static str, String); 3]> {
     stage::for_tests(project)?;
     venv::ensure(project)?;
     let modules = documented(project, "module")?;
-    let remedies = fs::read_to_string(project.path(REMEDIES)).context(REMEDIES)?;
+    let output = Cmd::new(build::example(project, "docs")?).read()?;
+    let Described { checks } = serde_json::from_str(&output).context("the example docs")?;
     Ok([
         ("docs/module-reference.md", of_modules(&modules)),
         ("docs/variables.md", of_variables(&documented(project, "role")?)),
-        ("docs/checks.md", of_checks(&modules, &remedies)?),
+        ("docs/checks.md", of_checks(&checks)),
     ])
 }
 
@@ -146,43 +174,33 @@ fn of_variables(roles: &BTreeMap<String, Role>) -> String {
     page
 }
 
-fn of_checks(modules: &BTreeMap<String, Module>, remedies: &str) -> Result<String> {
-    let lines = remedies.lines().filter(|line| !line.starts_with('#'));
-    let remedies: BTreeMap<&str, &str> = lines.filter_map(|line| line.split_once(' ')).collect();
-    let (mut unused, mut missing) = (remedies.clone(), Vec::new());
+/// Renders an index of all playbooks, followed by each table in the section of its first playbook.
+fn of_checks(tables: &[CheckTable]) -> String {
+    let mut index: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let (mut sections, mut section) = (String::new(), "");
+    for CheckTable { playbooks, title, text, rows } in tables {
+        let anchor = title.to_lowercase().replace(' ', "-");
+        for playbook in playbooks {
+            index.entry(playbook.as_str()).or_default().push(format!("[{title}](#{anchor})"));
+        }
+        let first = playbooks.first().map_or(section, String::as_str);
+        if first != section {
+            sections += &format!("\n## {first}\n");
+            section = first;
+        }
+        let users: Vec<String> = playbooks.iter().map(|playbook| format!("`{playbook}`")).collect();
+        sections += &format!("\n### {title}\n\nUsed by {}.\n\n{text}\n\n", users.join(", "));
+        sections += "| ID | severity | condition | if it is not met |\n|---|---|---|---|\n";
+        for CheckRow { id, severity, doc, remedy } in rows {
+            let (doc, remedy) = (markdown(doc), remedy.replace('|', "\\|"));
+            sections += &format!("| `{id}` | {severity} | {doc} | {remedy} |\n");
+        }
+    }
     let mut page = format!("{MADE}{CHECKS}");
-    for (name, Module { doc }) in modules {
-        let mut rows = String::new();
-        for (id, severity, text) in doc.notes.iter().filter_map(|note| check(note)) {
-            unused.remove(id);
-            match remedies.get(id) {
-                Some(remedy) => {
-                    rows += &format!("| `{id}` | {severity} | {} | {} |\n", markdown(text), remedy.trim())
-                }
-                None => missing.push(id),
-            }
-        }
-        if !rows.is_empty() {
-            page += &format!(
-                "\n## {name}\n\n{}.\n\n",
-                markdown(doc.short_description.trim_start_matches(INTERNAL))
-            );
-            page +=
-                &format!("| check | severity | makes sure that | if it fails |\n|---|---|---|---|\n{rows}");
-        }
+    for (playbook, links) in index {
+        page += &format!("| `{playbook}` | {} |\n", links.join(", "));
     }
-    ensure!(missing.is_empty(), "{REMEDIES} needs a line for each of {missing:?}");
-    if let Some(id) = unused.keys().next() {
-        bail!("{REMEDIES} has a line for {id:?}, which is no check");
-    }
-    Ok(page)
-}
-
-/// Id, severity and text of a note that describes a check.
-fn check(note: &str) -> Option<(&str, &str, &str)> {
-    let (id, rest) = note.strip_prefix("Check V(")?.split_once(") (")?;
-    let (severity, text) = rest.split_once("). ")?;
-    Some((id, severity, text))
+    page + &sections
 }
 
 fn table(what: &str, rows: String) -> String {
@@ -252,7 +270,7 @@ mod tests {
     fn modules() -> BTreeMap<String, Module> {
         let options = json!({"how": {"type": "str", "required": true, "choices": ["x"], "description": ["How.", "More."]}});
         from_value(json!({
-            "a": {"doc": {"short_description": "Join", "options": options, "notes": ["Check V(up) (error). It is C(up)."]}},
+            "a": {"doc": {"short_description": "Join", "options": options}},
             "b": {"doc": {"short_description": "Internal: plan"}},
         }))
         .unwrap()
@@ -267,11 +285,23 @@ mod tests {
     }
 
     #[test]
-    fn each_check_has_a_remedy_and_each_remedy_a_check() {
-        let page = of_checks(&modules(), "# All\nup   Start it.\n").unwrap();
-        assert!(page.ends_with("| `up` | error | It is `up`. | Start it. |\n"));
-        assert!(of_checks(&modules(), "").is_err());
-        assert!(of_checks(&modules(), "up Start it.\ngone Wait.\n").is_err());
+    fn a_table_appears_once_and_is_indexed_under_each_of_its_playbooks() {
+        let row = json!({"id": "up", "severity": "error", "doc": "It is C(up).", "remedy": "Start it."});
+        let tables: Vec<CheckTable> = from_value(json!([
+            {"playbooks": ["site", "check"], "title": "Node checks", "text": "First.", "rows": [row]},
+            {"playbooks": ["site"], "title": "Link checks", "text": "Second.", "rows": []},
+        ]))
+        .unwrap();
+        let page = of_checks(&tables);
+        for text in [
+            "| `check` | [Node checks](#node-checks) |\n",
+            "| `site` | [Node checks](#node-checks), [Link checks](#link-checks) |\n",
+            "\n## ",
+            "\n## site\n\n### Node checks\n\nUsed by `site`, `check`.\n\nFirst.\n",
+            "| `up` | error | It is `up`. | Start it. |\n",
+        ] {
+            assert_eq!(page.matches(text).count(), 1, "{text}");
+        }
     }
 
     #[test]

@@ -22,7 +22,9 @@ PROMISES = HERE.with_name("promises.json")
 WIDER = {("int", "str")}
 KEPT = ("type", "elements", "default", "choices", "aliases")
 VARIABLE = re.compile(r"\b(?:pve_[a-z0-9_]+|cluster_name)\b")
-CHECK = re.compile(r"^\| `([a-z0-9-]+)` \| ([a-z ,]+) \|", re.MULTILINE)
+CHECK = re.compile(r"Check V\(([a-z0-9-]+)\) \(([a-z ,]+)\)\.")
+# The severity of a mandatory check, in the wording of 1.1.0 and of later releases.
+MANDATORY = ("error, guards data", "error, cannot be ignored")
 # docs/promises.md leaves it out.
 NOT_PROMISED = re.compile(r"pve_site\b")
 # What a person or sudoers gives the program `pve`, and words of its answer. None changes anything.
@@ -48,14 +50,14 @@ def offered(collection):
         }
         # The list of variables has every such word of the release's roles, also those that name a module.
         found[f"variable {path.stem}"] = {}
-        options(found, path.stem, yaml.safe_load(texts["DOCUMENTATION"]).get("options", {}))
+        documentation = yaml.safe_load(texts["DOCUMENTATION"])
+        options(found, path.stem, documentation.get("options", {}))
+        for name, severity in CHECK.findall("\n".join(documentation.get("notes", []))):
+            found[f"check {path.stem}.{name}"] = {"guards": severity in MANDATORY}
         results(found, path.stem, yaml.safe_load(texts["RETURN"]))
     for path in sorted(collection.glob("roles/*/meta/argument_specs.yml")):
         for entry, spec in yaml.safe_load(path.read_text())["argument_specs"].items():
             options(found, f"role {path.parts[-3]}.{entry}", spec.get("options", {}))
-    for section in re.split(r"^## ", (collection / "docs/checks.md").read_text(), flags=re.MULTILINE)[1:]:
-        for name, severity in CHECK.findall(section):
-            found[f"check {section.split()[0]}.{name}"] = {"guards": "guards data" in severity}
     for path in sorted(collection.glob("playbooks/*.yml")):
         found[f"playbook {path.stem}"] = {}
     files = [*collection.glob("playbooks/**/*"), *collection.glob("roles/**/*")]

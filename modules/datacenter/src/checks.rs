@@ -39,29 +39,41 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 pub const CHECKS: &[Check<Look>] = &[
     Check::error(
         "migration-network",
-        "The node has exactly one address in the migration network, and reaches the other nodes' ssh there.",
+        "The node has exactly one address in the migration network, and can reach the other nodes there over \
+         SSH.",
+        "Give each node one address in that network, and allow TCP port 22 on it.",
         migration_network,
     ),
-    Check::error("mail-server", "The node reaches the mail server.", mail_server),
+    Check::error(
+        "mail-server",
+        "The node can reach the mail server.",
+        "Set `pve_monitoring_smarthost` to a server that every node can reach.",
+        mail_server,
+    ),
     Check::error(
         "backup-schedule",
-        "Proxmox VE understands the schedule, and it has a next time.",
+        "The schedule is valid in Proxmox VE and has a next run.",
+        "Use a schedule such as `02:00` or `sat 21:30`.",
         backup_schedule,
     ),
     Check::error(
         "backup-storage",
-        "The storage exists, takes backups, and is enabled on the node.",
+        "The storage exists, allows backups, and is enabled on the node.",
+        "Enable the storage for backups on all nodes, or choose another storage.",
         backup_storage,
     ),
     Check::warning(
         "backup-shared",
-        "The storage is shared, so that a node's backups outlive the node.",
+        "The storage is shared, so that backups survive the loss of a node.",
+        "Use NFS, SMB or a Proxmox Backup Server if you can.",
         backup_shared,
     ),
     Check::guard(
         "backup-kept",
-        "The node can read a storage that is new to the job. If that has backups, another job or a retention of its own, what is \
-         kept is named, since the job deletes the rest.",
+        "The node can read a storage that is new to the job. If that storage already has backups, another \
+         job or its own retention settings, a retention is specified, because the job prunes all other \
+         backups.",
+        "Set `pve_backup_keep`. Use `keep-all=1` to keep every backup.",
         backup_kept,
     ),
 ];

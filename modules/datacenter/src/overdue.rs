@@ -23,8 +23,10 @@ const START: u64 = 120;
 /// The check.
 pub const CHECK: Check = Check::warning(
     "backups-recent",
-    "Each guest of an enabled backup job has a backup on the job's storage from the last time that the job was due, or from the time \
-     before while a backup runs on its node. Only with C(backups), as in C(sddc.pve.check).",
+    "Each guest in an enabled backup job has a backup on the job's storage from the last scheduled run, or \
+     from the previous run while a backup is in progress on its node. Runs only with the option C(backups), \
+     which C(sddc.pve.check) sets.",
+    "Read the backup job's task log on the guest's node, and run the job again.",
     (),
 );
 

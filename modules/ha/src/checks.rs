@@ -28,53 +28,74 @@ type LookAtNames = fn(&[&str]) -> anyhow::Result<Finding>;
 pub const CHECKS: &[Check<Look>] = &[
     Check::error(
         "ha-votes",
-        "The cluster has three votes, of its nodes or of a quorum device: with fewer, whoever is left when a node fails \
-         resets itself. All HA checks run only where high availability is in use.",
+        "The cluster has at least three votes, from nodes or a quorum device. With fewer, the remaining node \
+         fences itself when the other fails. HA checks run only if HA is in use.",
+        "Add a node or a quorum device.",
         votes,
     ),
     Check::error(
         "ha-links",
-        "Every link of corosync is connected to every other node: a node that loses the others resets itself after 60 seconds.",
+        "Every corosync link is connected to every other node. A node that loses contact with the others \
+         fences itself after 60 seconds.",
+        "Bring the node online, or repair its network. `corosync-cfgtool -n` shows the state of each link.",
         links,
     ),
     Check::warning(
         "ha-networks",
-        "Corosync has two links, and one of them is not on a network of Ceph, whose traffic can hold up corosync's.",
+        "Corosync has two links, and at least one is outside the Ceph networks, where traffic can delay \
+         corosync.",
+        "Give corosync a link on a dedicated network, as described in pvecm(1).",
         networks,
     ),
     Check::error(
         "ha-timeouts",
-        "Corosync's token and consensus time-outs are less than 45 seconds together, so that it goes on before the watchdog resets \
-         all nodes; 30 and more are a warning.",
+        "Corosync's token and consensus timeouts add up to less than 45 seconds, so that it recovers before \
+         the watchdog resets all nodes. A total of 30 seconds or more is a warning.",
+        "Lower `token_coefficient` or `token` in `/etc/pve/corosync.conf`, and increase `config_version`.",
         |subject| timeouts::finding(&CorosyncConf::parse(&subject.cluster.text)?),
     ),
     Check::error(
         "ha-services",
-        "The watchdog and both services of high availability run on the node, and start at boot.",
+        "The watchdog and both HA services are running on the node and start at boot.",
+        "Run `systemctl enable --now pve-ha-lrm pve-ha-crm`.",
         services,
     ),
     Check::error(
         "ha-rules",
-        "Resources and rules name guests and nodes that exist, and no rule contradicts another.",
+        "HA resources and rules refer only to guests and nodes that exist, and no two rules conflict.",
+        "Correct `pve_ha_resources` and `pve_ha_rules`. Remove other stale entries with `ha-manager`.",
         rules,
     ),
     Check::error(
         "ha-guests",
-        "Each node on which a resource may be started has its disks or a fresh replica of them, its images, devices, bridges, \
-         snippets and hook script, and a processor of its type.",
+        "Every node on which an HA resource may start has the guest's disks or a recent replica, its images, \
+         devices, bridges, snippets and hook script, and a suitable CPU.",
+        "Move disks to shared storage, eject images and use device mappings, or restrict the guest with a \
+         strict rule.",
         guests,
     ),
-    Check::warning("ha-memory", "The other nodes have room for the resources of any one that fails.", memory),
+    Check::warning(
+        "ha-memory",
+        "If any one node fails, the other nodes have enough memory for its HA resources.",
+        "Add memory, assign less memory to the guests, or remove some guests from HA.",
+        memory,
+    ),
     Check::error(
         "ha-mail",
-        "The mail program answers: the manager waits for it when it fences a node, and starts nothing elsewhere meanwhile.",
+        "The mail program responds. The HA manager waits for it while fencing a node, and recovers no guests \
+         in the meantime.",
+        "Install postfix, or check whether `/var/spool/postfix` is full.",
         mail,
     ),
 ];
 
 /// Each node checks its own services, links and mail program. The subject is the members that have not.
-pub const OF_ALL_NODES: &[Check<LookAtNames>] =
-    &[Check::error("ha-nodes", "Every member was checked, as far as O(nodes) says.", nodes)];
+pub const OF_ALL_NODES: &[Check<LookAtNames>] = &[Check::error(
+    "ha-nodes",
+    "Every member was checked, according to O(nodes).",
+    "Bring all nodes online, and run the playbook without `--limit`.",
+    nodes,
+)];
 
 /// A mail is taken within a moment.
 const MAIL: Duration = Duration::from_secs(5);

@@ -54,11 +54,22 @@ const UNREACHED: &str = "node-unreachable";
 pub const UNPROVEN: &str = "not-proven";
 /// What is found here, and by no check of one node.
 pub const CHECKS: &[Check] = &[
-    Check::error(OFF, "No node is off: it does not answer, and no member sees it online.", ()),
-    Check::error(UNREACHED, "Every node that the members see online also answers the controller.", ()),
+    Check::error(
+        OFF,
+        "No node is down. A node counts as down if it does not respond and no member sees it online.",
+        "Power the node on. If it is already on, read `journalctl -b -p err` on its console.",
+        (),
+    ),
+    Check::error(
+        UNREACHED,
+        "The controller can reach every node that the members see online.",
+        "Try to log in with SSH from the controller, and check the address, user and host key.",
+        (),
+    ),
     Check::error(
         UNPROVEN,
-        "The checks of every node came to an end, and the cluster stayed healthy for long enough.",
+        "The checks finished on every node, and the cluster stayed healthy for the required time.",
+        "Run `check` again. If the nodes are slow, increase `pve_check_timeout`.",
         (),
     ),
 ];

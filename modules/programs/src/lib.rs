@@ -1,5 +1,7 @@
 //! The programs that are shipped. Owns the list of the areas; what a program does with their modules is its `main`.
 
+pub mod checks;
+
 use ansible_module::Module;
 
 /// The modules of the program for nodes, in the order of `--help`.

@@ -68,11 +68,11 @@ pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
         .collect()
 }
 
-/// The texts of the product without the pages of ansible-doc, and without what it runs or writes itself.
+/// The texts of the product without its documentation, and without what it runs or writes itself.
 fn messages(source: &Source) -> Vec<(usize, String)> {
     let is_page = source.path.ends_with("/spec.rs") || source.path.contains("/meta/");
     let is_message = |text: &str| match text.split_once(": ") {
-        _ if source.is("rs") => !text.starts_with("# "),
+        _ if source.is("rs") => !text.starts_with("# ") && !is_markdown(text),
         Some((key, _)) if source.is("yml") => {
             ["msg", "fail_msg", "summary", "description"].contains(&key)
                 || key.starts_with("__pve_") && !text.contains(": | ")
@@ -80,6 +80,11 @@ fn messages(source: &Source) -> Vec<(usize, String)> {
         _ => source.path.starts_with("playbooks/templates/"),
     };
     texts::of_product(source).into_iter().filter(|(_, text)| !is_page && is_message(text)).collect()
+}
+
+/// Whether a Rust literal is text for `docs/checks.md`, such as a general remedy. A message does not end with a full stop.
+fn is_markdown(text: &str) -> bool {
+    text.contains('`') && text.ends_with('.')
 }
 
 fn typed_in(line: &str) -> Option<&str> {
@@ -214,6 +219,14 @@ f("run sddc.pve.site with -e pve_remove=NAME");"#;
         let sources = sources.map(|(path, text)| Source { path: path.into(), text: text.into() });
         let lines: Vec<usize> = commands_are_typed(&sources).iter().map(|found| found.line).collect();
         assert_eq!(lines, [2, 3, 4, 2]);
+    }
+
+    #[test]
+    fn only_commands_in_messages_need_a_script() {
+        let text = "f(\"Read `ceph health detail`.\");\nf(\"read `ceph health detail`\");";
+        let sources = [Source { path: "modules/ceph/src/x.rs".into(), text: text.into() }];
+        let lines: Vec<usize> = commands_are_typed(&sources).iter().map(|found| found.line).collect();
+        assert_eq!(lines, [2]);
     }
 
     #[test]

@@ -4,49 +4,52 @@ use std::thread;
 
 use super::finding::{Finding, Severity, Status};
 
-/// A line in a table of checks. `Look` is a function from the table's subject to a [`Finding`]; its error means that it could
-/// not check, not that something is wrong. Without `Look` it is only the description.
+/// A row in a table of checks. `Look` is a function from the table's subject to a [`Finding`]. It returns an error if the check
+/// could not be performed, not if the check fails. Without `Look`, the row only describes an ID that other code reports.
 #[derive(Clone, Copy, Debug)]
 pub struct Check<Look = ()> {
     /// Stable kebab-case name.
     pub id: &'static str,
-    /// What it makes sure of, in one sentence; empty in the binary that travels to the nodes.
+    /// The condition that must hold, in Ansible's markup. Empty in the binary for the nodes.
     pub doc: &'static str,
-    /// How much it weighs at its worst.
+    /// The usual remedy, in Markdown with links relative to `docs/checks.md`. Empty in the binary for the nodes.
+    pub remedy: &'static str,
+    /// The highest severity that a finding of this check can have.
     pub severity: Severity,
-    /// It guards data, so it can be neither skipped nor ignored.
+    /// Whether the check is mandatory, so that it can be neither skipped nor ignored.
     pub is_guard: bool,
     look: Look,
 }
 
 impl<Look: Copy> Check<Look> {
-    /// A check that fails the whole.
-    pub const fn error(id: &'static str, doc: &'static str, look: Look) -> Self {
-        let doc = if cfg!(any(feature = "docs", test)) { doc } else { "" };
-        Self { id, doc, severity: Severity::Error, is_guard: false, look }
+    /// A check whose failure stops the run unless it is ignored.
+    pub const fn error(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
+        let (doc, remedy) = if cfg!(any(feature = "docs", test)) { (doc, remedy) } else { ("", "") };
+        Self { id, doc, remedy, severity: Severity::Error, is_guard: false, look }
     }
 
-    /// A check that guards data.
-    pub const fn guard(id: &'static str, doc: &'static str, look: Look) -> Self {
-        Self { is_guard: true, ..Self::error(id, doc, look) }
+    /// A check whose failure stops the run and cannot be ignored.
+    pub const fn guard(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
+        Self { is_guard: true, ..Self::error(id, doc, remedy, look) }
     }
 
-    /// A check that only warns.
-    pub const fn warning(id: &'static str, doc: &'static str, look: Look) -> Self {
-        Self { severity: Severity::Warning, ..Self::error(id, doc, look) }
+    /// A check whose failure is only a warning.
+    pub const fn warning(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
+        Self { severity: Severity::Warning, ..Self::error(id, doc, remedy, look) }
     }
 
-    /// A check that is only listed.
-    pub const fn info(id: &'static str, doc: &'static str, look: Look) -> Self {
-        Self { severity: Severity::Info, ..Self::error(id, doc, look) }
+    /// A check whose result is only listed.
+    pub const fn info(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
+        Self { severity: Severity::Info, ..Self::error(id, doc, remedy, look) }
     }
 }
 
-/// The descriptions of a table, which can be joined with those of other subjects.
+/// Returns the rows of a table without their functions, so that tables of different subjects can be joined.
 pub fn describe<Look>(table: &[Check<Look>]) -> Vec<Check> {
-    let describe = |&Check { id, doc, severity, is_guard, .. }: &Check<Look>| Check {
+    let describe = |&Check { id, doc, remedy, severity, is_guard, .. }: &Check<Look>| Check {
         id,
         doc,
+        remedy,
         severity,
         is_guard,
         look: (),
@@ -129,7 +132,7 @@ impl<'a> Selection<'a> {
         let mut found = Finding::of_check(check.id, check.severity, found);
         if found.is_unmet() && names(self.ignore, check.id) {
             if check.is_guard {
-                found.hint.push_str("; this check guards data and cannot be ignored");
+                found.hint.push_str("; this check cannot be ignored");
             } else {
                 found.status = Status::Ignored;
             }
@@ -166,9 +169,9 @@ mod tests {
     type Look = fn(&u32) -> anyhow::Result<Finding>;
 
     const TABLE: &[Check<Look>] = &[
-        Check::error("plain", "", |number| Finding::failed(number.to_string(), "do it")),
-        Check::guard("guard", "", |number| Finding::failed(number.to_string(), "do it")),
-        Check::warning("unread", "", |_| anyhow::bail!("no answer")),
+        Check::error("plain", "", "", |number| Finding::failed(number.to_string(), "do it")),
+        Check::guard("guard", "", "", |number| Finding::failed(number.to_string(), "do it")),
+        Check::warning("unread", "", "", |_| anyhow::bail!("no answer")),
     ];
 
     fn statuses(selection: Selection<'_>) -> Vec<Status> {
@@ -191,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_panic_is_a_finding_and_stops_no_other_check() {
-        let table: [Check<Look>; 2] = [Check::error("broken", "", |_| panic!("a defect")), TABLE[0]];
+        let table: [Check<Look>; 2] = [Check::error("broken", "", "", |_| panic!("a defect")), TABLE[0]];
         let lines: Vec<String> =
             Selection::default().run_in_parallel(&table, &7).iter().map(Finding::line).collect();
         assert_eq!(

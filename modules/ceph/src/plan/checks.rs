@@ -14,40 +14,78 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All checks, in the order of the report.
 pub(super) const CHECKS: &[Check<Look>] = &[
-    Check::guard("ceph-leaving", "Nodes and OSDs to be removed from Ceph exist, and were checked.", leaving),
-    Check::error("ceph-nodes", "Every node was checked, as long as there is no Ceph yet.", nodes),
+    Check::guard(
+        "ceph-leaving",
+        "The nodes and OSDs to be removed from Ceph exist and were checked.",
+        "Specify the nodes and OSDs as `ceph osd tree` lists them.",
+        leaving,
+    ),
+    Check::error(
+        "ceph-nodes",
+        "Every node was checked. This is required only before Ceph is first set up.",
+        "Bring all nodes online, and run the playbook without `--limit`.",
+        nodes,
+    ),
     Check::error(
         "ceph-reinstalled",
         "Each node still has its monitor, and the OSDs on its disks are set up.",
+        "If the node was reinstalled, run `reinstate` for it.",
         reinstalled,
     ),
     Check::error(
         "ceph-networks",
-        "Each node has the one address that Ceph needs in its networks, and the networks are unchanged.",
+        "Each node has exactly one address in each Ceph network, and the networks have not changed.",
+        "Give each node one address in each Ceph network. The networks of an existing Ceph cluster are set \
+         in `/etc/pve/ceph.conf`.",
         networks,
     ),
     Check::error(
         "ceph-clocks",
-        "Each clock is less than 50 ms off its reference: monitors tolerate no more.",
+        "Each clock is within 50 ms of its time source, which is the most that Ceph monitors tolerate.",
+        "Check that `chronyc sources` lists a reachable time server.",
         clocks,
     ),
-    Check::warning("ceph-memory", "Each node has 4 GiB of memory for each OSD.", memory),
-    Check::error("ceph-hosts", "As many nodes have OSDs as a pool needs copies.", hosts),
+    Check::warning(
+        "ceph-memory",
+        "Each node has 4 GiB of memory per OSD.",
+        "Add memory, or lower `osd_memory_target`.",
+        memory,
+    ),
+    Check::error(
+        "ceph-hosts",
+        "At least as many nodes have OSDs as a pool has copies.",
+        "Add disks on more nodes to `pve_ceph_osds`, or reduce the size of the pool.",
+        hosts,
+    ),
     Check::warning(
         "ceph-short-pools",
-        "The other pools can become healthy too, as the one that Ceph makes for its managers.",
+        "All other pools can become healthy too, such as the pool that Ceph creates for its managers.",
+        "Add disks on more nodes, or reduce the number of copies with `pveceph pool set POOL --size N`.",
         short_pools,
     ),
     Check::error(
         "ceph-staged-keys",
-        "No monitor is added while clients have a new key beside the old one.",
+        "No monitor is added while clients have both an old and a new key.",
+        "Finish [replacing the keys](../collection/roles/ceph/README.md#replace-old-keys) first.",
         staged_keys,
     ),
-    Check::guard("ceph-disks", "Each disk that was named is there, and is empty or has its OSD.", disks),
-    Check::error("ceph-encryption", "New OSDs are encrypted where all the others are.", encryption),
+    Check::guard(
+        "ceph-disks",
+        "Each specified disk exists, and is either empty or already holds its OSD.",
+        "Correct `pve_ceph_osds`. Run the playbook with `--check` to list the usable disks.",
+        disks,
+    ),
+    Check::error(
+        "ceph-encryption",
+        "New OSDs are encrypted if all existing OSDs are.",
+        "Set `encrypted: true` for each new disk.",
+        encryption,
+    ),
     Check::guard(
         "ceph-release",
-        "A node that gets Ceph's packages gets the release that the others have.",
+        "A node that installs Ceph gets the same release as the other nodes.",
+        "Set `pve_ceph_version` to the release of the other nodes, or [upgrade \
+         Ceph](../collection/roles/upgrade/README.md#only-ceph).",
         release,
     ),
 ];

@@ -31,25 +31,36 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All checks.
 pub const CHECKS: &[Check<Look>] = &[
-    Check::guard("address-free", "Nothing but a member's API answers at the address.", free),
+    Check::guard(
+        "address-free",
+        "No host responds at the address, other than a member's API.",
+        "Choose an address that is not in use.",
+        free,
+    ),
     Check::guard(
         "address-migration",
-        "The address is outside of the networks for migration and replication, where Proxmox VE wants one address of each node.",
+        "The address is outside the migration and replication networks, in which Proxmox VE requires exactly \
+         one address per node.",
+        "Choose an address in another network.",
         outside_of_migration,
     ),
     Check::error(
         "address-ceph",
-        "The address is outside of Ceph's networks, where a daemon might take it for the node's own.",
+        "The address is outside the Ceph networks, where a daemon could mistake it for the node's own \
+         address.",
+        "Choose an address in another network.",
         outside_of_ceph,
     ),
     Check::guard(
         "address-api",
-        "pveproxy listens at all addresses, lets the node in, and has no key file of its own.",
+        "pveproxy listens on all addresses, accepts connections from the node, and has no custom key file.",
+        "Remove the setting or key file given in the message, and restart `pveproxy`.",
         api_fits,
     ),
     Check::warning(
         "address-certificate",
-        "The API shows no certificate of your own, which would have to name the address.",
+        "The API does not use a custom certificate, which would have to be valid for the address.",
+        "Make sure that your certificate contains a name that resolves to the address.",
         own_certificate,
     ),
 ];

@@ -16,23 +16,46 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 pub(super) const CHECKS: &[Check<Look>] = &[
     Check::error(
         "ceph-monitors",
-        "Ceph answers, every monitor has quorum, and their clocks agree. All Ceph checks run only where Ceph is in use.",
+        "Ceph responds, all monitors are in quorum, and their clocks agree. Ceph checks run only if Ceph is \
+         in use.",
+        "Bring the monitor nodes online, and check their clocks.",
         monitors,
     ),
-    Check::error("ceph-osds", "Every OSD is up and in.", osds),
-    Check::error("ceph-data", "All data can be read and written, and none is damaged.", |ceph| {
-        placement_groups(ceph, "ceph-data")
-    }),
+    Check::error(
+        "ceph-osds",
+        "Every OSD is up and in.",
+        "Start the OSD on its node, or [replace its \
+         disk](../collection/roles/ceph/README.md#replace-a-disk).",
+        osds,
+    ),
+    Check::error(
+        "ceph-data",
+        "All data can be read and written, and none is damaged.",
+        "Bring the missing OSDs back online. `ceph health detail` lists the affected data.",
+        |ceph| placement_groups(ceph, "ceph-data"),
+    ),
     Check::error(
         "ceph-copies",
-        "All data has all its copies. Ceph restores missing ones by itself, where there is space.",
+        "All data has the configured number of copies. Ceph restores missing copies automatically if there \
+         is enough space.",
+        "Bring the missing OSDs back online, and wait for recovery. `ceph -s` shows the progress.",
         |ceph| placement_groups(ceph, "ceph-copies"),
     ),
-    Check::error("ceph-space", "No OSD, pool or monitor is nearly full.", |ceph| {
-        health(ceph, "ceph-space", "add disks (pve_ceph_osds), or remove what is not needed")
+    Check::error(
+        "ceph-space",
+        "No OSD, pool or monitor is nearly full.",
+        "Add disks to `pve_ceph_osds`, or delete data that you no longer need.",
+        |ceph| health(ceph, "ceph-space", "add disks (pve_ceph_osds), or remove what is not needed"),
+    ),
+    Check::warning(
+        "ceph-keys",
+        "Ceph has no keys of a type that it reports as insecure.",
+        "[Replace the keys](../collection/roles/ceph/README.md#replace-old-keys).",
+        keys,
+    ),
+    Check::warning("ceph-health", "Ceph reports no other warnings.", "Read `ceph health detail`.", |ceph| {
+        health(ceph, "ceph-health", DETAIL)
     }),
-    Check::warning("ceph-keys", "Ceph has no keys of the type that it calls insecure.", keys),
-    Check::warning("ceph-health", "Ceph has no other warnings.", |ceph| health(ceph, "ceph-health", DETAIL)),
 ];
 
 const DETAIL: &str = "\"ceph health detail\" says more";

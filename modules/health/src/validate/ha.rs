@@ -19,8 +19,11 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 /// What can only be checked once high availability is in use.
 const MANAGER: Check<Look> = Check::error(
     "ha-manager",
-    "The manager of high availability is active and armed, has picked up every resource, has given up on none, and has none frozen on an \
-     offline node.",
+    "The HA manager is active and armed, and manages every resource. No resource has failed or is frozen on \
+     an offline node.",
+    "If a node is offline, see [frozen HA resources](trouble.md#frozen-ha-resources). Otherwise, if HA is \
+     disarmed, run `ha-manager crm-command arm-ha`. Repair a failed resource, then set its state to disabled \
+     and back to started.",
     manager,
 );
 

@@ -13,8 +13,10 @@ use tools::{member_ssh, network, sshd};
 
 pub(super) const CHECK: Check = Check::error(
     "migration-login",
-    "Root logs in to the next member as a migration does, the login prints nothing, and sshd there forwards the tunnel. A warning \
-     without O(report_only).",
+    "Root can log in to the next member as a migration does, the login prints nothing, and sshd on that \
+     member forwards the tunnel. Without O(report_only), a failure is only a warning.",
+    "Configure sshd to accept root's key and local forwarding, and make sure that `/root/.bashrc` prints \
+     nothing. Then run `trust`.",
     (),
 );
 

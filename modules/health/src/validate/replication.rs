@@ -8,8 +8,10 @@ use observe::replicas::{self, Replica};
 /// The check.
 pub(super) const CHECK: Check = Check::error(
     "replication-fresh",
-    "Each enabled replication job has succeeded, does not fail, and has not missed its schedule twice. A job that makes its first \
-     replica, or has just missed a node that was off, is a warning. Only with C(backups), as in C(sddc.pve.check), and for alerts.",
+    "Each enabled replication job has succeeded, is not failing, and has not missed two runs. A job that is \
+     creating its first replica, or has just missed an offline node, is a warning. Runs only for alerts and \
+     with the option C(backups), which C(sddc.pve.check) sets.",
+    "Read the job's log in the guest's *Replication* panel, fix the cause, and click *Schedule now*.",
     (),
 );
 

@@ -9,101 +9,139 @@ use super::{Subject, agreement, certificates, corosync, former, members, system}
 type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// Where it fails there is no subject, and no other check runs.
-pub(super) const IN_CLUSTER: Check<Look> =
-    Check::error("in-cluster", "The node is in the cluster of that name.", |subject| {
-        Finding::passed(format!("{:?}", subject.cluster.name))
-    });
+pub(super) const IN_CLUSTER: Check<Look> = Check::error(
+    "in-cluster",
+    "The node is a member of the specified cluster.",
+    "Correct `cluster_name` or the inventory, or join the node with `site`.",
+    |subject| Finding::passed(format!("{:?}", subject.cluster.name)),
+);
 
 /// All checks, in the order of the report.
 pub(super) const CHECKS: &[Check<Look>] = &[
     IN_CLUSTER,
-    Check::error("quorate", "corosync and pmxcfs both have quorum.", corosync::quorate),
+    Check::error(
+        "quorate",
+        "Both corosync and pmxcfs have quorum.",
+        "Bring the missing nodes online, or repair their links. See [No quorum](trouble.md#no-quorum).",
+        corosync::quorate,
+    ),
     Check::error(
         "qdevice-votes",
-        "A quorum device that is configured casts its vote, by this member's corosync-qdevice too, which starts at \
-         boot.",
+        "If a quorum device is configured, it casts its vote, including through this member's \
+         corosync-qdevice service, which starts at boot.",
+        "Start the QNetd host, open TCP port 5403 on it, and run `qdevice`.",
         corosync::qdevice_votes,
     ),
     Check::error(
         "members-complete",
-        "The cluster lists exactly the expected nodes, and all are online for corosync and pmxcfs; a member that is \
-         known to be off is a warning.",
+        "The cluster consists of exactly the expected nodes, and all are online in corosync and pmxcfs. A \
+         member that is known to be powered off is a warning.",
+        "Power the missing nodes on, join them with `site`, or remove them with `remove`.",
         members::complete,
     ),
     Check::error(
         "config-current",
-        "corosync has the corosync.conf that pmxcfs has, and that of every member runs with it. Proxmox VE reads it, corosync starts \
-         with it, and it gives no part of the cluster quorum beside another, as C(two_node: 1) does with more than two nodes.",
+        "Corosync and pmxcfs have the same corosync.conf, and every member is running with it. The file is \
+         valid for Proxmox VE and corosync, and cannot give two partitions quorum at the same time, as \
+         C(two_node: 1) does with more than two nodes.",
+        "Run `recover`. If the file itself is wrong, correct `/etc/pve/corosync.conf` and increase \
+         `config_version`.",
         corosync::config_current,
     ),
     Check::error(
         "links-connected",
-        "Every link is on an address of this node, and connected to every other node.",
+        "Every link uses an address of this node and is connected to every other node.",
+        "Check the cables, switches and firewalls. `corosync-cfgtool -n` shows the state of each link.",
         members::links_connected,
     ),
     Check::warning(
         "address-told",
-        "The address that pmxcfs announces for this node is one of its addresses: their APIs and migrations go there.",
+        "The address that pmxcfs announces for this node is configured on it. Other nodes use that address \
+         for API requests and migrations.",
+        "Correct `/etc/hosts` on the node, and restart `pve-cluster`.",
         members::announced_address,
     ),
     Check::error(
         "pmxcfs-writable",
-        "A lock can be made and removed below C(/etc/pve/priv/lock).",
+        "A lock can be created and removed in C(/etc/pve/priv/lock).",
+        "Restore quorum. If the cluster has quorum, restart `pve-cluster`.",
         system::pmxcfs_writable,
     ),
     Check::error(
         "certificates",
-        "Every node has its certificate; this node's matches its key, is signed by the cluster's authority, has not \
-         expired, and is the one that its API shows.",
+        "Every node has a certificate. This node's certificate matches its key, is signed by the cluster CA, \
+         has not expired, and is served by its API.",
+        "Run `trust`.",
         certificates::certificates,
     ),
     Check::error(
         "services-enabled",
-        "The services of a member run and start at boot.",
+        "The cluster services are running and start at boot.",
+        "Start the service with `systemctl enable --now`. Its journal shows why it stopped.",
         system::services_enabled,
     ),
     Check::error(
         "no-remnants",
-        "No operation is left unfinished, and the node is in its own cluster's list.",
+        "No operation is unfinished, and the node is in the node list of its own cluster.",
+        "If a run was interrupted, repeat it. Otherwise run `recover`, which reports the leftovers and how \
+         to remove them.",
         system::no_remnants,
     ),
     Check::warning(
         "no-former-members",
-        "No files and no authorised keys are left of nodes that the cluster does not list.",
+        "No files or authorised keys remain of nodes that are no longer in the cluster.",
+        "Move any guest configurations to a member, then run `remove` for the former node.",
         former::no_former_members,
     ),
     Check::warning(
         "root-keys-linked",
-        "C(/root/.ssh/authorized_keys) is a link to the cluster's file.",
+        "C(/root/.ssh/authorized_keys) is a symbolic link to the cluster's shared file.",
+        "Run `trust`. If the link points to a different file, delete the link first.",
         former::root_keys_linked,
     ),
     Check::warning(
         "guests-released",
-        "No shutdown, restore or reinstatement holds guests, scheduled jobs or HA back, and no guest failed to start after one.",
+        "No shutdown, restore or reinstatement is holding back guests, scheduled jobs or HA, and no guest \
+         failed to start afterwards.",
+        "Run `start`.",
         system::guests_released,
     ),
     Check::warning(
         "sdn-loaded",
-        "The node has loaded the SDN configuration that is applied in the cluster.",
+        "The node has loaded the cluster's applied SDN configuration.",
+        "Reload the node's network with `pvesh set /nodes/NODE/network`.",
         system::sdn_loaded,
     ),
-    Check::error("time-synchronised", "The clock is synchronised.", system::time_synchronised),
+    Check::error(
+        "time-synchronised",
+        "The clock is synchronised.",
+        "Install and start chrony, and configure a time server that the node can reach.",
+        system::time_synchronised,
+    ),
     Check::error(
         "clocks-agree",
-        "The clock is less than 300 seconds from those of other members; what is certainly 1 second and more is a \
-         warning (their APIs' dates have whole seconds).",
+        "The clock differs from those of the other members by less than 300 seconds. A definite difference \
+         of 1 second or more is a warning. The APIs report their time in whole seconds.",
+        "Configure the same time servers on all nodes, and restart chrony.",
         system::clocks_agree,
     ),
     Check::error(
         "replicated",
-        "What each member wrote below C(/etc/pve) when it was checked is read on this one.",
+        "This node can read the test file that each member wrote to C(/etc/pve) during its check.",
+        "Read `journalctl -u pve-cluster` on both nodes.",
         agreement::replicated,
     ),
-    Check::error("views-complete", "There is a view of every node.", agreement::views_complete),
+    Check::error(
+        "views-complete",
+        "A view was supplied for every node.",
+        "Run the module on every node first, and pass in each `view` that it returns.",
+        agreement::views_complete,
+    ),
     Check::error(
         "views-agree",
-        "All views show the same: configuration, members, addresses, certificate authority, certificates \
-         and content of C(/etc/pve), without guests and high availability, which change at any time.",
+        "All views show the same configuration, members, addresses, CA, certificates and contents of \
+         C(/etc/pve). Guest and HA files are excluded because they can change at any time.",
+        "Restart `pve-cluster` on the node that is out of date.",
         agreement::views_agree,
     ),
 ];

@@ -20,42 +20,116 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All of them.
 pub const CHECKS: &[Check<Look>] = &[
-    Check::guard("debian-release", "The machine runs Debian 12 or 13 for amd64.", release),
-    Check::error("debian-supported", "Proxmox still supports the Proxmox VE of that release.", supported),
-    Check::error("debian-machine", "It is a machine, and not a container.", machine),
-    Check::guard("debian-boot", "GRUB boots it, can be updated, and can start Proxmox's kernel.", boot),
-    Check::error("debian-efi", "UEFI can start no GRUB that Proxmox's would leave behind.", efi_loaders),
+    Check::guard(
+        "debian-release",
+        "The host runs Debian 12 or 13 on amd64.",
+        "Install Debian 13 for amd64.",
+        release,
+    ),
+    Check::error(
+        "debian-supported",
+        "The Proxmox VE version for this Debian release is still supported.",
+        "Install Debian 13, or ignore this check to join a cluster that runs the older version.",
+        supported,
+    ),
+    Check::error(
+        "debian-machine",
+        "The host is not a container.",
+        "Use a physical or virtual machine.",
+        machine,
+    ),
+    Check::guard(
+        "debian-boot",
+        "The host boots with GRUB, which can be updated and can start the Proxmox kernel.",
+        "Boot from the host's own disk with GRUB. The message states what is missing.",
+        boot,
+    ),
+    Check::error(
+        "debian-efi",
+        "UEFI cannot start a copy of GRUB that the Proxmox packages would leave outdated.",
+        "Mirror the EFI partitions, or remove the boot loader. If the firmware never starts it, ignore this \
+         check.",
+        efi_loaders,
+    ),
     Check::error(
         "debian-fallback",
-        "A reset brings Debian's kernel back if Proxmox's does not start.",
+        "If the Proxmox kernel fails to start, a reset boots the Debian kernel again.",
+        "Make sure that you have a console or a rescue system, then ignore this check.",
         fallback,
     ),
-    Check::error("debian-modules", "No kernel module that DKMS built would be missing.", modules),
-    Check::error("debian-space", "There is room for the packages and the kernel.", space),
-    Check::guard("debian-name", "The node has a valid name and an address.", name),
-    Check::guard("debian-network", "The networks that are asked for can be made of its cards.", networks),
+    Check::error(
+        "debian-modules",
+        "No kernel module built by DKMS would be missing afterwards.",
+        "Make sure that the host boots and has a working network without these modules, then ignore this \
+         check.",
+        modules,
+    ),
+    Check::error(
+        "debian-space",
+        "There is enough free space for the packages and the kernel.",
+        "Free up disk space, or enlarge the file system.",
+        space,
+    ),
+    Check::guard(
+        "debian-name",
+        "The node has a valid name and an address.",
+        "Set `pve_node_name` to a name that consists of letters, digits and hyphens.",
+        name,
+    ),
+    Check::guard(
+        "debian-network",
+        "The requested networks can be built from the host's NICs.",
+        "Correct `pve_networks`.",
+        networks,
+    ),
     Check::error(
         "debian-links",
-        "No interface, route or rule goes with the program that manages the network now.",
+        "No interface, route or rule is lost when the current network management service is replaced.",
+        "Ignore this check if another service creates the item, if you do not need it, or if you will add it \
+         afterwards.",
         links,
     ),
-    Check::warning("debian-cards", "Each network card that is in use can be pinned to its name.", card_names),
-    Check::warning("debian-lease", "No address is from DHCP: Proxmox VE needs fixed ones.", lease),
-    Check::guard("debian-ports", "Proxmox VE's ports are free.", ports),
+    Check::warning(
+        "debian-cards",
+        "The name of each NIC in use can be pinned.",
+        "Pin the NIC's name with a `.link` file, or check its network after the installation.",
+        card_names,
+    ),
+    Check::warning(
+        "debian-lease",
+        "No address is assigned by DHCP, because Proxmox VE requires static addresses.",
+        "Make sure that the DHCP server does not assign the address to another host.",
+        lease,
+    ),
+    Check::guard(
+        "debian-ports",
+        "The ports that Proxmox VE needs are free.",
+        "Stop the service that uses the port, or move it to another port.",
+        ports,
+    ),
     Check::error(
         "debian-unused",
-        "The machine is not in use: it has no services that listen, and no data.",
+        "The host is not in use: it has no listening services and no data.",
+        "If the host may be renamed and rebooted twice, add it to `pve_convert`.",
         unused,
     ),
     Check::guard(
         "debian-sources",
-        "apt can read all sources, and can install Proxmox VE from them.",
+        "All APT sources are readable, and Proxmox VE can be installed from them.",
+        "Correct the source given in the message, or set `pve_mirror`.",
         installable,
     ),
-    Check::error("debian-removals", "apt removes only what Proxmox VE replaces.", removals),
+    Check::error(
+        "debian-removals",
+        "The installation removes only packages that Proxmox VE replaces.",
+        "If these packages may be removed, ignore this check.",
+        removals,
+    ),
     Check::guard(
         "debian-kernels",
-        "No package but their headers needs Debian's kernels, which go in the end.",
+        "No package other than the kernel headers depends on the Debian kernels, which are removed at the \
+         end.",
+        "Remove the packages listed in the message.",
         kernels,
     ),
 ];

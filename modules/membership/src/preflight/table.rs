@@ -9,265 +9,364 @@ type Look = fn(&Context<'_>) -> anyhow::Result<Finding>;
 
 /// All checks, in the order of the report.
 pub(super) const CHECKS: &[Check<Look>] = &[
-    Check::error("running-as-root", "The module runs as root.", system::running_as_root),
-    Check::error("pve-installed", "Proxmox VE is installed.", system::pve_installed),
-    Check::error("pve-version-supported", "Its version is 7, 8 or 9.", system::pve_version_supported),
+    Check::error(
+        "running-as-root",
+        "The module runs as root.",
+        "Log in as root, or set `ansible_become=true`.",
+        system::running_as_root,
+    ),
+    Check::error(
+        "pve-installed",
+        "Proxmox VE is installed.",
+        "Install Proxmox VE, or remove the host from the inventory group.",
+        system::pve_installed,
+    ),
+    Check::error(
+        "pve-version-supported",
+        "The Proxmox VE version is 7, 8 or 9.",
+        "Install Proxmox VE 9.",
+        system::pve_version_supported,
+    ),
     Check::error(
         "packages-installed",
-        "The packages that O(packages) asks for are installed.",
+        "The packages listed in O(packages) are installed.",
+        "Run `site`, which installs them.",
         system::packages_installed,
     ),
     Check::error(
         "files-current",
-        "The files that O(files) asks for have the wanted content.",
+        "The files listed in O(files) have the expected content.",
+        "Run `site`, which writes them.",
         system::files_current,
     ),
     Check::error(
         "pmxcfs-running",
         "The cluster file system is mounted on C(/etc/pve).",
+        "Read `journalctl -u pve-cluster`, then restart `pve-cluster`.",
         system::pmxcfs_running,
     ),
     Check::error(
         "disks-writable",
         "No file system that Proxmox VE writes to is mounted read-only.",
+        "Find the cause in `dmesg`, repair the file system, and remount it read-write.",
         machine::disks_writable,
     ),
     Check::error(
         "disk-space",
-        "There are 100 MiB left for the database and the logs; less than 1 GiB is a warning.",
+        "At least 100 MiB are free for the database and the logs. Less than 1 GiB is a warning.",
+        "Free up disk space.",
         machine::disk_space,
     ),
     Check::error(
         "no-pending-upgrade",
-        "All packages are configured; repositories of a newer Debian than the node's are a warning.",
+        "All packages are fully configured. Repositories for a newer Debian release than the installed one \
+         are a warning.",
+        "Run `dpkg --configure -a`, then `apt-get -f install`. Finish any upgrade that is in progress.",
         machine::no_pending_upgrade,
     ),
     Check::warning(
         "apt-usable",
-        "apt can read its package sources: each is well-formed, and no two contradict each other.",
+        "All APT sources are well-formed, and no two of them conflict.",
+        "Correct the entry in `/etc/apt` that is given in the message.",
         machine::apt_usable,
     ),
-    Check::info("repositories", "A package repository of Proxmox VE is in use.", machine::repositories_set),
+    Check::info(
+        "repositories",
+        "A Proxmox VE package repository is enabled.",
+        "Add the enterprise or the no-subscription repository. Use the same one on all nodes.",
+        machine::repositories_set,
+    ),
     Check::warning(
         "subscription",
-        "The node has a subscription where its repositories need one.",
+        "The node has a subscription if its repositories require one.",
+        "Enter the subscription key, or run `site` with `pve_repository=no-subscription`.",
         machine::subscription,
     ),
     Check::error(
         "time-synchronised",
-        "The clock is synchronised, by chrony, timesyncd or another service that reports to the kernel.",
+        "The clock is synchronised by chrony, timesyncd or another service that reports to the kernel.",
+        "Install and start chrony, and configure a time server that the node can reach.",
         system::time_synchronised,
     ),
     Check::warning(
         "time-source-reachable",
-        "chrony follows a source that answers.",
+        "The time source that chrony uses is reachable.",
+        "Configure a reachable server in `/etc/chrony`, and allow UDP port 123 to it.",
         clock::time_source_reachable,
     ),
     Check::error(
         "clock-agrees",
-        "The clock is less than 300 seconds, the grace of tickets, from those of other nodes' APIs; what is certainly \
-         1 second and more is a warning (their dates have whole seconds).",
+        "The clock differs from those of the other nodes by less than 300 seconds, the tolerance for login \
+         tickets. A definite difference of 1 second or more is a warning. The APIs report their time in \
+         whole seconds.",
+        "Configure the same time servers on all nodes, and restart chrony.",
         clock::clock_agrees,
     ),
     Check::error(
         "cluster-name-valid",
-        "The cluster's name is one that Proxmox VE accepts.",
+        "The cluster name is valid in Proxmox VE.",
+        "Set `cluster_name` to a name of at most 15 letters, digits and hyphens.",
         cluster::cluster_name_valid,
     ),
     Check::error(
         "inventory-consistent",
-        "Names, node ids and addresses of the nodes are unique, and all have the same links.",
+        "Node names, node IDs and addresses are unique, and all nodes have the same links.",
+        "Correct the inventory.",
         cluster::inventory_consistent,
     ),
     Check::error(
         "node-name-matches",
-        "The node's host name is the name the inventory has for it.",
+        "The node's host name matches its name in the inventory.",
+        "Change the inventory or the host name. A member cannot be renamed.",
         network::node_name_matches,
     ),
-    Check::error("hostname-kept", "The host name is still the same after a boot.", identity::hostname_kept),
+    Check::error(
+        "hostname-kept",
+        "The host name will be the same after a reboot.",
+        "Set the correct name with `hostnamectl set-hostname`.",
+        identity::hostname_kept,
+    ),
     Check::warning(
         "hosts-kept",
-        "cloud-init does not rewrite C(/etc/hosts) or rename the node when it boots (C(manage_etc_hosts), \
+        "At boot, cloud-init neither rewrites C(/etc/hosts) nor renames the node (C(manage_etc_hosts), \
          C(preserve_hostname)).",
+        "Set `manage_etc_hosts: false` and `preserve_hostname: true` in the cloud-init configuration, or \
+         disable cloud-init.",
         identity::hosts_kept,
     ),
     Check::error(
         "local-directory-own",
-        "C(/etc/pve/local) is the directory of this node's name, not of one it had before.",
+        "C(/etc/pve/local) points to the directory for the node's current name, not for a previous one.",
+        "Restart `pve-cluster`, run `pvecm updatecerts --force`, and move any files that remain under the \
+         old name.",
         identity::local_directory_own,
     ),
     Check::error(
         "machine-id-unique",
-        "No other node has the same C(/etc/machine-id), as copies of one disk have.",
+        "No other node has the same C(/etc/machine-id), which happens when a disk is cloned.",
+        "Generate a new machine ID and new SSH host keys on the clone, and reboot it.",
         identity::machine_id_unique,
     ),
     Check::error(
         "addresses-unique",
         "No other node has this node's name or one of its addresses.",
+        "Give each node a unique name and unique addresses.",
         identity::addresses_unique,
     ),
     Check::error(
         "own-name-resolves",
-        "The node's own name resolves to an address of its own that is not a loopback address (127.0.1.1).",
+        "The node's name resolves to one of its own addresses, and not to a loopback address such as \
+         127.0.1.1.",
+        "Add the node's address and name to `/etc/hosts`, and remove the name from the line for 127.0.1.1.",
         network::own_name_resolves,
     ),
     Check::error(
         "address-current",
-        "pmxcfs and corosync.conf have the address that a member has now, not a previous one; a certificate without it is a \
-         warning.",
+        "Both pmxcfs and corosync.conf use the member's current address. A certificate that lacks this \
+         address is a warning.",
+        "Restore the node's previous address, or run the commands in the message to announce the new one.",
         identity::address_current,
     ),
     Check::error(
         "names-resolve",
-        "The address of every node resolves on this node; a name that does not resolve to it is a warning, since Proxmox \
-         VE joins and migrates by address.",
+        "The address of every node resolves on this node. A node name that does not resolve to that address \
+         is only a warning, because Proxmox VE joins and migrates by address.",
+        "Add all nodes to `/etc/hosts`, as `site` does.",
         network::names_resolve,
     ),
     Check::warning(
         "known-hosts-agree",
-        "No file of known hosts has another ssh host key of a node than the one it has.",
+        "No known_hosts file contains an SSH host key for a node that differs from the node's actual key.",
+        "Find out why the key changed, then run `trust`. On a standalone node, use `ssh-keygen -R`.",
         identity::known_hosts_agree,
     ),
     Check::error(
         "sshd-lets-root-in",
-        "Root can log in with a key; a warning where the method of joining does not need it.",
+        "Root can log in with an SSH key. A failure is only a warning if the join method does not need this.",
+        "Set `PermitRootLogin prohibit-password`, add root to any `AllowUsers`, and leave \
+         `AuthorizedKeysFile` at its default.",
         access::sshd_lets_root_in,
     ),
     Check::error(
         "root-keys-kept",
-        "Keys that let root in on this node still do so in the cluster, whose C(/etc/pve/priv/authorized_keys) sshd \
-         reads first: none of them only runs a command there.",
+        "Root's authorised keys on this node still work after the join. In a cluster, sshd reads \
+         C(/etc/pve/priv/authorized_keys) first, so none of the keys may be restricted to a forced command \
+         in that file.",
+        "Remove the line given in the message, or log in with another key.",
         access::root_keys_kept,
     ),
     Check::error(
         "api-open-to-nodes",
-        "C(/etc/default/pveproxy) lets all nodes use this node's API, itself among them.",
+        "C(/etc/default/pveproxy) allows all nodes, including this one, to use this node's API.",
+        "Remove `LISTEN_IP`, allow all nodes in that file, and restart `pveproxy`.",
         access::api_open_to_nodes,
     ),
-    Check::error("bridge-up", "The bridges are there and up.", network::bridge_up),
+    Check::error(
+        "bridge-up",
+        "The bridges exist and are up.",
+        "Correct `/etc/network/interfaces` and run `ifreload -a`, or list your bridges in `pve_bridges`.",
+        network::bridge_up,
+    ),
     Check::error(
         "links-local",
-        "The addresses of the node's links are addresses of its interfaces: C(pvecm create) takes others, and leaves a \
-         cluster that nobody can reach.",
+        "Each link address is configured on one of the node's interfaces. C(pvecm create) accepts other \
+         addresses too, but the resulting cluster is unreachable.",
+        "Configure the address on the node, or correct the link in the inventory.",
         network::links_local,
     ),
     Check::error(
         "link-interfaces",
-        "The interfaces of the links are up; two links on one interface are a warning.",
+        "The link interfaces are up. Two links on the same interface are a warning.",
+        "Bring the interface up, and use a separate interface for each link.",
         links::link_interfaces,
     ),
     Check::warning(
         "link-addresses",
-        "Each link has one address on this node, on one interface.",
+        "Each link has exactly one address on this node, on one interface.",
+        "Keep only one address of the node in each link's network.",
         links::link_addresses,
     ),
     Check::warning(
         "link-networks",
-        "On each link all nodes are in one network, and each link has a network of its own.",
+        "On each link, all nodes are in the same network, and no two links share a network.",
+        "Use a separate, unrouted network for each link.",
         links::link_networks,
     ),
-    Check::warning("link-mtu", "All nodes have the same MTU on a link.", links::link_mtu),
+    Check::warning(
+        "link-mtu",
+        "All nodes use the same MTU on each link.",
+        "Set the same MTU on all interfaces in a network.",
+        links::link_mtu,
+    ),
     Check::warning(
         "bonds-suit",
-        "Bonds below links have a mode that corosync works with, and LACP the fast rate.",
+        "Bonds that carry links use a mode that is suitable for corosync, and LACP bonds use the fast rate.",
+        "Use active-backup, or LACP with the fast rate on both ends.",
         links::bonds_suit,
     ),
     Check::error(
         "corosync-ports-free",
-        "No other program has the UDP ports of the links.",
+        "No other program uses the UDP ports of the links.",
+        "Stop the program that `ss -ulpn` shows on the port.",
         links::corosync_ports_free,
     ),
     Check::error(
         "firewall-open",
-        "The rules of sddc.pve.node_prepare that open the cluster's ports are in force, and are loaded at boot; \
-         skipped where they are not installed and O(only) does not name the check.",
+        "The firewall rules with which sddc.pve.node_prepare opens the cluster ports are active and are \
+         loaded at boot. Skipped if the rules are not installed, unless the check is listed in O(only).",
+        "Run `site`, or restart `sddc-pve-firewall.service`.",
         network::firewall_open,
     ),
     Check::error(
         "packet-filter-open",
-        "nftables and iptables of this node let in ssh, the API and each link's UDP port from the other nodes; SPICE, \
-         rpcbind, consoles and migration are a warning.",
+        "The node's nftables and iptables rules allow SSH, the API and each link's UDP port from the other \
+         nodes. Blocked ports for SPICE, rpcbind, consoles and migration are a warning.",
+        "Allow these ports from the other nodes. `nft -a list ruleset` and `iptables -S` show the rules.",
         filter::packet_filter_open,
     ),
     Check::error(
         "pve-firewall-open",
-        "pve-firewall, if it is on, opens the UDP port of each link: its own rule opens those of link 0 only.",
+        "If pve-firewall is enabled, it allows the UDP port of each link. Its built-in rule covers only link \
+         0.",
+        "Run `site`, or allow UDP ports 5405 to 5412 from the nodes in `cluster.fw`.",
         filter::pve_firewall_open,
     ),
     Check::error(
         "peer-ports-reachable",
-        "The TCP ports are reachable on every other node.",
+        "The required TCP ports are reachable on every other node.",
+        "Start sshd or pveproxy on the other node, or open the port in the firewalls between the nodes.",
         network::peer_ports_reachable,
     ),
     Check::error(
         "versions-match",
-        "All nodes have the same major version of Proxmox VE.",
+        "All nodes run the same major version of Proxmox VE.",
+        "Upgrade the older nodes first.",
         cluster::versions_match,
     ),
     Check::warning(
         "package-versions-match",
         "All nodes have the same versions of pve-manager, pve-cluster and corosync.",
+        "Update the older nodes.",
         membership::package_versions_match,
     ),
     Check::error(
         "certificate-valid",
-        "The node's certificate matches its name and key, is signed by the authority in C(/etc/pve), and has not \
-         expired; less than 30 days left are a warning.",
+        "The node's certificate matches its name and key, is signed by the CA in C(/etc/pve), and has not \
+         expired. Expiry within 30 days is a warning.",
+        "Run `pvecm updatecerts --force` and restart `pveproxy`. In a cluster, run `trust`.",
         membership::certificate_valid,
     ),
     Check::error(
         "authkey-fits",
-        "corosync's key on a member has a size that corosync accepts.",
+        "On a member, the corosync key has a size that corosync accepts.",
+        "Copy `/etc/corosync/authkey` from another member, with mode 0400.",
         membership::authkey_fits,
     ),
     Check::error(
         "no-qdevice",
-        "The cluster has no quorum device: pvecm(1) says to remove it before nodes join.",
+        "The cluster has no quorum device. According to pvecm(1), it must be removed before nodes join.",
+        "Use `site`, which removes the device while nodes join. Alternatively, first run `qdevice` with \
+         `pve_qdevice_state=absent`.",
         membership::no_qdevice,
     ),
     Check::warning(
         "ha-quiet",
-        "High availability is not active on the member that admits others, and not set up on a node that joins.",
+        "HA is not active on a member while nodes are about to join, and is not configured on a joining \
+         node.",
+        "Set `pve_ha_disarm=true` when the second node joins. If a joining node had HA resources, configure \
+         them again after the join.",
         membership::ha_quiet,
     ),
     Check::warning(
         "no-replication",
-        "A node that joins has no replication jobs, which joining would replace.",
+        "A joining node has no replication jobs, because the join would replace them.",
+        "Create the jobs again after the join.",
         membership::no_replication,
     ),
     Check::error(
         "root-enabled",
-        "root@pam on the member that admits others is enabled and has not expired where O(method) logs in to the API.",
+        "If O(method) logs in to the API, root@pam is enabled and has not expired on the member that admits \
+         new nodes.",
+        "Use the join method `brokered`, or enable `root@pam`.",
         membership::root_enabled,
     ),
     Check::error(
         "root-without-second-factor",
-        "root@pam on the member that admits others has no second factor where O(method) gives a password.",
+        "If O(method) uses a password, root@pam has no second factor on the member that admits new nodes.",
+        "Use the join method `brokered` or `ticket`.",
         membership::root_without_second_factor,
     ),
     Check::guard(
         "not-in-foreign-cluster",
-        "The node is in no other cluster than the wanted one.",
+        "The node is not a member of a different cluster.",
+        "Correct `cluster_name` or the inventory, or remove the node from its cluster first.",
         cluster::not_in_foreign_cluster,
     ),
     Check::guard(
         "no-name-clash",
-        "No member of the cluster has this node's name or one of its addresses and is another machine.",
+        "No other host in the cluster has this node's name or one of its addresses.",
+        "Give the node a different name or address. If it replaces that member, run `rejoin`.",
         cluster::no_name_clash,
     ),
     Check::guard(
         "no-guests",
-        "A node that joins has no guests, or takes them along: joining replaces its C(/etc/pve), and with it their configuration.",
+        "A joining node has no guests, unless it imports them into the cluster. The join replaces its \
+         C(/etc/pve), including the guest configurations.",
+        "Import the guests with `pve_join_with_guests`, or create the cluster on this node.",
         cluster::no_guests,
     ),
     Check::error(
         "no-remnants",
-        "Nothing is left of an earlier cluster or of an unfinished join.",
+        "The node has no leftovers from an earlier cluster or an unfinished join.",
+        "If a run was interrupted, repeat it. Otherwise run `recover`, which reports the leftovers and how \
+         to remove them.",
         cluster::no_remnants,
     ),
     Check::error(
         "corosync-not-running",
-        "corosync does not run on a node that is not in a cluster.",
+        "Corosync is not running on a standalone node.",
+        "Correct `cluster_name`, or run `reset`. If corosync is the only leftover of a cluster, stop and \
+         disable it.",
         cluster::corosync_not_running,
     ),
 ];

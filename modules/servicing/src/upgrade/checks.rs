@@ -53,36 +53,107 @@ const OF_PACKAGES: [&str; 3] = ["up-to-date", "held-packages", "space"];
 
 /// Our own checks.
 const CHECKS: &[Check<Look>] = &[
-    Check::guard("release", "The node has a release from which the upgrade leads.", is_recent),
-    Check::error("up-to-date", "It has all updates of that release.", is_up_to_date),
-    Check::error("held-packages", "No package is held at its version.", has_no_holds),
+    Check::guard(
+        "release",
+        "The node runs a Proxmox VE version from which the upgrade is supported.",
+        "Run `update` first, and upgrade one major release at a time.",
+        is_recent,
+    ),
+    Check::error(
+        "up-to-date",
+        "The node has all updates for its current release.",
+        "Run `update` first.",
+        is_up_to_date,
+    ),
+    Check::error(
+        "held-packages",
+        "No package is on hold.",
+        "Release each package with `apt-mark unhold`.",
+        has_no_holds,
+    ),
     Check::error(
         "space",
-        "5 GiB are free for packages, and 300 MiB for the kernel; 1 GiB for Ceph alone.",
+        "At least 5 GiB are free for packages and 300 MiB for the kernel. An upgrade of Ceph alone needs 1 \
+         GiB.",
+        "Free up disk space with `apt-get autoremove --purge` and `apt-get clean`.",
         has_space,
     ),
-    Check::error("third-party-sources", "All package sources are Debian's or Proxmox's.", has_known_sources),
+    Check::error(
+        "third-party-sources",
+        "All package sources belong to Debian or Proxmox.",
+        "Ask the vendor whether its packages work with the new release. If you accept this finding, the \
+         source is switched to the new release too.",
+        has_known_sources,
+    ),
     Check::guard(
         "new-packages",
-        "With the new sources apt would install the new release, and remove nothing vital.",
+        "With the new sources, APT would install the new release without removing essential packages.",
+        "Add or correct the source given in the message, or remove the conflicting package.",
         would_arrive,
     ),
-    Check::warning("removed-packages", "apt would remove nothing but libraries.", removes_nothing),
-    Check::error("kernel", "No kernel is pinned, and Debian's own is not installed.", boots_new_kernel),
-    Check::error("grub-disks", "GRUB's package for BIOS knows the disks to boot from.", has_grub_disks),
-    Check::error("efi-loaders", "UEFI can start no GRUB that the upgrade would leave behind.", keeps_loaders),
+    Check::warning(
+        "removed-packages",
+        "The upgrade would remove only libraries.",
+        "Review the list, and make sure that you do not need these packages.",
+        removes_nothing,
+    ),
+    Check::error(
+        "kernel",
+        "No kernel is pinned, and the Debian kernel is not installed.",
+        "Unpin the kernel, or remove the Debian kernel package.",
+        boots_new_kernel,
+    ),
+    Check::error(
+        "grub-disks",
+        "The GRUB package for BIOS has its boot disks configured.",
+        "Select the disks with `dpkg-reconfigure grub-pc`. On a cloud image, prevent that package from being \
+         installed, as the message describes.",
+        has_grub_disks,
+    ),
+    Check::error(
+        "efi-loaders",
+        "UEFI cannot start a copy of GRUB that the upgrade would leave outdated.",
+        "Mirror the EFI partitions, or remove the boot loader. Alternatively, accept this finding and [copy \
+         the new boot loader](../collection/roles/upgrade/README.md#the-boot-loader) before the reboot.",
+        keeps_loaders,
+    ),
     Check::error(
         "backup-server",
-        "No Proxmox Backup Server is on the node, which would be upgraded too.",
+        "Proxmox Backup Server is not installed on the node. It would be upgraded too.",
+        "Prepare the Backup Server according to its own upgrade guide, keep a copy of your backups \
+         elsewhere, and accept this finding.",
         has_no_backup_server,
     ),
-    Check::error("card-names", "Each network card that is in use can be pinned to its name.", keeps_names),
-    Check::error("network-at-boot", "The next boot brings up the network that runs now.", keeps_network),
-    Check::guard("guests", "Its guests can leave, and the cluster can do without it.", can_leave),
-    Check::warning("ha-groups", "High availability has no groups, which become rules.", has_no_groups),
+    Check::error(
+        "card-names",
+        "The name of each NIC in use can be pinned.",
+        "Pin the names as described under \"Overriding Network Device Names\" in the Proxmox VE manual, and \
+         reboot. A custom `.link` file must set `Name=` and must not set `NamePolicy=`.",
+        keeps_names,
+    ),
+    Check::error(
+        "network-at-boot",
+        "The next boot will bring up the network configuration that is currently active.",
+        "Apply or revert pending changes under System → Network, or correct the line given in the message.",
+        keeps_network,
+    ),
+    Check::guard(
+        "guests",
+        "The node's guests can be moved, and the cluster can operate without the node.",
+        "See the refusals of [`maintenance`](#maintenance).",
+        can_leave,
+    ),
+    Check::warning(
+        "ha-groups",
+        "No HA groups exist. The upgrade converts them to rules.",
+        "Do not change any group during the upgrade, and adapt scripts that manage groups.",
+        has_no_groups,
+    ),
     Check::error(
         "checklist",
-        "Proxmox's checklist, as C(pve8to9), runs to its end. Each of its warnings and failures is an error with an id of its own.",
+        "The Proxmox upgrade checklist, such as C(pve8to9), runs to completion. Each warning or failure that \
+         it reports is an error with its own ID.",
+        "Run `pve8to9 --full` on the node, and fix what it reports.",
         has_listed,
     ),
 ];

@@ -140,6 +140,11 @@ const fn failure(id: &'static str, words: &'static [&'static str]) -> Topic {
     Topic { words, id: Some(id), is_failure: true }
 }
 
+/// Returns the IDs of the checklist messages that any release recognises.
+pub fn topic_ids() -> impl Iterator<Item = &'static str> {
+    RELEASES.iter().flat_map(|release| release.topics).filter_map(|topic| topic.id)
+}
+
 /// The release of this number.
 pub fn find(major: u32) -> anyhow::Result<&'static Release> {
     RELEASES.iter().find(|release| release.major == major).with_context(|| {

@@ -161,7 +161,7 @@ fn a_node_of_another_cluster_fails_a_guard_that_cannot_be_ignored() {
     assert_eq!(fatal(&reports), ["not-in-foreign-cluster"]);
     let guard = &reports["not-in-foreign-cluster"];
     assert_eq!(guard.finding, "the node is in cluster \"oracle\", not \"prod\"");
-    assert!(guard.hint.ends_with("this check guards data and cannot be ignored"), "{}", guard.hint);
+    assert!(guard.hint.ends_with("this check cannot be ignored"), "{}", guard.hint);
     assert_eq!(reports["corosync-not-running"].status, Status::Ignored);
 }
 

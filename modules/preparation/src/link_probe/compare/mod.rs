@@ -33,27 +33,43 @@ type Look = fn(&Mesh) -> anyhow::Result<Finding>;
 const CHECKS: &[Check<Look>] = &[
     Check::error(
         "links-pass",
-        "What each node sends arrives at corosync's port of every other, on every link; where a running corosync has \
-              that port, a blocked one beside it is a warning.",
+        "On every link, packets from each node reach the corosync port of every other node. If corosync is \
+         already using that port, a neighbouring port is tested, and a failure is only a warning.",
+        "Allow UDP ports 5405 to 5412 between the nodes, and check cables, VLANs and addresses.",
         checks::links_pass,
     ),
-    Check::warning("link-answers", "Every node that is heard gets its answers.", checks::link_answers),
+    Check::warning(
+        "link-answers",
+        "Every node whose probes arrive also receives the replies.",
+        "Corosync is not affected. A firewall drops the replies to the probe, so the link could not be \
+         measured.",
+        checks::link_answers,
+    ),
     Check::error(
         "link-latency",
-        "The shortest round trip of each pair of nodes is below O(latency_limit); a median of 5 ms and more is a warning.",
+        "The minimum round-trip time between each pair of nodes is below O(latency_limit). A median of 5 ms \
+         or more is a warning.",
+        "Give corosync a dedicated network, without routers or a VPN.",
         checks::link_latency,
     ),
     Check::warning(
         "link-jitter",
-        "Round trips of a pair differ by less than 5 ms from one to the next.",
+        "Consecutive round-trip times between two nodes differ by less than 5 ms.",
+        "Keep storage and migration traffic off the corosync network.",
         checks::link_jitter,
     ),
     Check::error(
         "link-loss",
-        "Less than O(loss_limit) percent of what is sent is lost, in each direction; any loss is a warning.",
+        "Packet loss is below O(loss_limit) percent in each direction. Any loss is a warning.",
+        "Look for errors with `ip -statistics link`, and check duplex and bond modes.",
         checks::link_loss,
     ),
-    Check::error("path-mtu", "Packets as long as the interfaces send pass.", checks::path_mtu),
+    Check::error(
+        "path-mtu",
+        "Packets as large as the interface MTU reach the other nodes.",
+        "Set the same MTU on interfaces and switches.",
+        checks::path_mtu,
+    ),
 ];
 
 /// What is checked.

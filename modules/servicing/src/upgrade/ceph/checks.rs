@@ -37,24 +37,42 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 pub const CHECKS: &[Check<Look>] = &[
     Check::guard(
         "ceph-next",
-        "That release of Ceph exists for the node's Proxmox VE, and the node's Ceph leads to it.",
+        "The target Ceph release is available for the node's Proxmox VE version, and the installed Ceph can \
+         be upgraded to it.",
+        "Follow the message: update the node, upgrade Proxmox VE, or replace the OSDs that use FileStore.",
         is_reached,
     ),
-    Check::guard("ceph-packages", "The sources have each release of Ceph on the way.", has_packages),
-    Check::error("ceph-elsewhere", "Ceph has no daemons outside of the cluster.", has_all_daemons),
+    Check::guard(
+        "ceph-packages",
+        "The package sources provide every Ceph release on the upgrade path.",
+        "Correct the Ceph package source, or add the release to your mirror.",
+        has_packages,
+    ),
+    Check::error(
+        "ceph-elsewhere",
+        "No Ceph daemon runs on a host outside the cluster.",
+        "Upgrade those daemons yourself. The playbook stops when Ceph's upgrade order requires them to be \
+         upgraded.",
+        has_all_daemons,
+    ),
     Check::error(
         "ceph-modules",
-        "Nobody uses a module of Ceph's managers that the new release lacks.",
+        "No Ceph manager module is in use that the new release lacks.",
+        "Replace anything that depends on the module, then accept this finding. The upgrade disables the \
+         module.",
         misses_no_module,
     ),
     Check::error(
         PAUSES[0],
-        "Ceph can do without the node's monitor and metadata server while they restart.",
+        "Ceph stays available while the node's monitor and metadata server restart.",
+        "Add a monitor or a standby metadata server, or accept that guest I/O pauses during the restart.",
         |subject| goes_on(subject, &["mon", "mds"], "add a monitor, or a standby metadata server"),
     ),
     Check::error(
         PAUSES[1],
-        "No data falls below its C(min_size) while the node's OSDs restart.",
+        "No placement group falls below its C(min_size) while the node's OSDs restart.",
+        "Give the pool more copies on more nodes, or accept that guest I/O pauses while the node's OSDs \
+         restart.",
         |subject| goes_on(subject, &["osd"], "give the pool more copies, on more nodes"),
     ),
 ];

@@ -1,0 +1,138 @@
+//! Lists the tables of checks of all areas for the documentation: by module for `ansible-doc`, and by playbook for
+//! `docs/checks.md`. The binaries do not use it.
+
+use formats::check::{Check, describe};
+use health::{causes, validate};
+use membership::preflight;
+use preparation::link_probe::compare;
+use servicing::upgrade;
+
+/// A table of `docs/checks.md`.
+pub struct Table {
+    /// The playbooks that can report these IDs. The table appears in the section of the first one.
+    pub playbooks: &'static [&'static str],
+    /// The heading. It is unique on the page, and consists of letters and spaces.
+    pub title: &'static str,
+    /// Markdown that explains when the checks run and how to ignore them.
+    pub text: String,
+    /// The rows.
+    pub checks: Vec<Check>,
+}
+
+/// Returns each module that runs checks, with all of its checks.
+pub fn by_module() -> [(&'static str, Vec<Check>); 10] {
+    [
+        ("pve_debian", describe(machines::debian::checks::CHECKS)),
+        ("pve_preflight", preflight::checks()),
+        ("pve_link_findings_info", compare::checks()),
+        ("pve_cluster_validate", validate::checks()),
+        ("pve_cluster_findings_info", causes::CHECKS.to_vec()),
+        ("pve_ceph_plan_info", ceph::plan::checks()),
+        ("pve_ha", ha_checks()),
+        ("pve_upgrade_info", upgrade::checks::all()),
+        ("pve_datacenter", describe(datacenter::checks::CHECKS)),
+        ("pve_api_address", describe(datacenter::address::checks::CHECKS)),
+    ]
+}
+
+/// Returns the tables in the order of the page. Tables in the same section are adjacent.
+pub fn by_playbook() -> Vec<Table> {
+    vec![
+        Table {
+            playbooks: &["site", "report"],
+            title: "Preflight checks",
+            text: "These checks run on each node before it creates or joins a cluster, and on the members. To ignore \
+                   one, add its ID to `pve_preflight_ignore`. To skip it, use `pve_preflight_skip`."
+                .into(),
+            checks: preflight::checks(),
+        },
+        Table {
+            playbooks: &["site", "links", "report"],
+            title: "Link measurements",
+            text: "These checks evaluate the measured corosync links. To ignore one, add its ID to \
+                   `pve_probe_ignore`."
+                .into(),
+            checks: compare::checks(),
+        },
+        Table {
+            playbooks: &["check", "report"],
+            title: "Node availability",
+            text: "To ignore one of these findings and its consequences, add its ID to `pve_validate_ignore`."
+                .into(),
+            checks: causes::CHECKS.to_vec(),
+        },
+        Table {
+            playbooks: &[
+                "check", "report", "monitoring", "site", "recover", "remove", "rejoin", "qdevice", "links", "update",
+                "upgrade", "start", "ceph", "ha",
+            ],
+            title: "Cluster health",
+            text: [
+                "`check`, `report` and `monitoring` ignore the IDs in `pve_validate_ignore`. If HA is in use, they \
+                 also run the [HA requirements](#ha-requirements).",
+                "The other playbooks skip the Ceph, HA, backup and replication checks, except that `ceph` waits for \
+                 the Ceph checks to pass and `ha` for the HA checks.",
+            ]
+            .join(" "),
+            checks: cluster_health(),
+        },
+        Table {
+            playbooks: &["upgrade"],
+            title: "Upgrade checks",
+            text: upgrade_text(),
+            checks: upgrade::checks::all(),
+        },
+        Table {
+            playbooks: &["ceph"],
+            title: "Ceph requirements",
+            text: "These checks run before Ceph is changed. To ignore one, add its ID to `pve_ceph_ignore`.".into(),
+            checks: ceph::plan::checks(),
+        },
+        Table {
+            playbooks: &["ha", "check", "report", "monitoring"],
+            title: "HA requirements",
+            text: "To ignore a check, add its ID to `pve_ha_ignore` for `ha`, or to `pve_validate_ignore` for the \
+                   other playbooks. Only `ha` runs `ha-nodes`."
+                .into(),
+            checks: ha_checks(),
+        },
+        Table {
+            playbooks: &["datacenter"],
+            title: "Datacenter settings",
+            text: "The checks whose IDs start with `address-` apply to the shared API address. To ignore a check, \
+                   add its ID to `pve_datacenter_ignore`."
+                .into(),
+            checks: [describe(datacenter::checks::CHECKS), describe(datacenter::address::checks::CHECKS)].concat(),
+        },
+        Table {
+            playbooks: &["provision"],
+            title: "Debian hosts",
+            text: "These checks run before Proxmox VE is installed on a Debian host. To ignore one, add its ID to \
+                   `pve_debian_ignore`."
+                .into(),
+            checks: describe(machines::debian::checks::CHECKS),
+        },
+    ]
+}
+
+fn ha_checks() -> Vec<Check> {
+    [describe(ha::checks::OF_ALL_NODES), describe(ha::checks::CHECKS)].concat()
+}
+
+/// Returns the checks of `pve_cluster_validate`, except those that it shares with `pve_ha`.
+fn cluster_health() -> Vec<Check> {
+    let mut checks = validate::checks();
+    checks.retain(|check| ha::checks::CHECKS.iter().all(|shared| shared.id != check.id));
+    checks
+}
+
+/// The messages of the Proxmox checklists have no rows, because the checklist supplies their text and remedy.
+fn upgrade_text() -> String {
+    let known: Vec<String> = upgrade::releases::topic_ids().map(|id| format!("`{id}`")).collect();
+    format!(
+        "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages of the checklists `pve8to9` and \
+         `pbs3to4` have these IDs: {}. Any other message gets an ID made of the checklist's name and its first words, \
+         such as `pve8to9-storage-enabled-but-not-active`.",
+        known.join(", ")
+    )
+}
