@@ -17,6 +17,7 @@ pub mod modules;
 pub mod osds;
 mod place;
 pub mod plan;
+pub mod refusals;
 pub mod release;
 mod succession;
 

@@ -3,9 +3,11 @@
 
 use formats::check::{Check, describe};
 use health::{causes, validate};
-use membership::preflight;
+use membership::leave::removal;
+use membership::modules::pve_cluster_reset;
+use membership::{preflight, qdevice, recovery};
 use preparation::link_probe::compare;
-use servicing::upgrade;
+use servicing::{maintenance, upgrade};
 
 /// A table of `docs/checks.md`.
 pub struct Table {
@@ -41,8 +43,9 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["site", "report"],
             title: "Preflight checks",
-            text: "These checks run on each node before it creates or joins a cluster, and on the members. To ignore \
-                   one, add its ID to `pve_preflight_ignore`. To skip it, use `pve_preflight_skip`."
+            text: "These checks run on each node before it creates or joins a cluster, and on the members. \
+                   To ignore one, add its ID to `pve_preflight_ignore`. To skip it, use \
+                   `pve_preflight_skip`."
                 .into(),
             checks: preflight::checks(),
         },
@@ -57,24 +60,78 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["check", "report"],
             title: "Node availability",
-            text: "To ignore one of these findings and its consequences, add its ID to `pve_validate_ignore`."
-                .into(),
+            text:
+                "To ignore one of these findings and its consequences, add its ID to `pve_validate_ignore`."
+                    .into(),
             checks: causes::CHECKS.to_vec(),
         },
         Table {
             playbooks: &[
-                "check", "report", "monitoring", "site", "recover", "remove", "rejoin", "qdevice", "links", "update",
-                "upgrade", "start", "ceph", "ha",
+                "check",
+                "report",
+                "monitoring",
+                "site",
+                "recover",
+                "remove",
+                "rejoin",
+                "qdevice",
+                "links",
+                "update",
+                "upgrade",
+                "start",
+                "ceph",
+                "ha",
             ],
             title: "Cluster health",
             text: [
-                "`check`, `report` and `monitoring` ignore the IDs in `pve_validate_ignore`. If HA is in use, they \
-                 also run the [HA requirements](#ha-requirements).",
-                "The other playbooks skip the Ceph, HA, backup and replication checks, except that `ceph` waits for \
-                 the Ceph checks to pass and `ha` for the HA checks.",
+                "`check`, `report` and `monitoring` ignore the IDs in `pve_validate_ignore`. If HA is in \
+                 use, they also run the [HA requirements](#ha-requirements).",
+                "The other playbooks skip the Ceph, HA, backup and replication checks, except that `ceph` \
+                 waits for the Ceph checks to pass and `ha` for the HA checks.",
             ]
             .join(" "),
             checks: cluster_health(),
+        },
+        Table {
+            playbooks: &["recover"],
+            title: "Diagnoses",
+            text: "With `pve_recover=apply`, the playbook [applies the safe \
+                   remedies](trouble.md#what-recover-says) and fails if any other diagnosis remains."
+                .into(),
+            checks: recovery::DIAGNOSES.to_vec(),
+        },
+        Table {
+            playbooks: &["remove", "rejoin", "reset", "recover"],
+            title: "Removing a node",
+            text:
+                "A remaining member checks these conditions before it removes a node. To ignore a refusal, \
+                   add its ID to `pve_leave_ignore`."
+                    .into(),
+            checks: removal::REFUSALS.to_vec(),
+        },
+        Table {
+            playbooks: &["reset", "remove", "rejoin"],
+            title: "Resetting a node",
+            text:
+                "A node checks these conditions before it leaves its cluster. To ignore a refusal, add its \
+                   ID to `pve_reset_ignore` if you reset the whole cluster, and to `pve_leave_ignore` \
+                   otherwise."
+                    .into(),
+            checks: pve_cluster_reset::REFUSALS.to_vec(),
+        },
+        Table {
+            playbooks: &["qdevice", "site", "remove", "rejoin", "reinstate"],
+            title: "Quorum device",
+            text: "These conditions are checked whenever the quorum device is added or removed, including \
+                   temporarily while nodes join or leave."
+                .into(),
+            checks: qdevice::REFUSALS.to_vec(),
+        },
+        Table {
+            playbooks: &["maintenance", "update", "upgrade"],
+            title: "Taking a node out of service",
+            text: "To ignore a refusal, add its ID to `pve_maintenance_ignore`.".into(),
+            checks: maintenance::REFUSALS.to_vec(),
         },
         Table {
             playbooks: &["upgrade"],
@@ -83,32 +140,50 @@ pub fn by_playbook() -> Vec<Table> {
             checks: upgrade::checks::all(),
         },
         Table {
+            playbooks: &["upgrade"],
+            title: "Before the reboot",
+            text: "The checklist runs again after the packages are installed, and its failures that concern \
+                   booting also stop the upgrade. To accept a finding, add its ID to `pve_upgrade_accept`."
+                .into(),
+            checks: upgrade::install::REFUSALS.to_vec(),
+        },
+        Table {
             playbooks: &["ceph"],
             title: "Ceph requirements",
-            text: "These checks run before Ceph is changed. To ignore one, add its ID to `pve_ceph_ignore`.".into(),
+            text: "To ignore a check, add its ID to `pve_ceph_ignore`.".into(),
             checks: ceph::plan::checks(),
+        },
+        Table {
+            playbooks: &["ceph", "remove"],
+            title: "Removing OSDs or Ceph",
+            text:
+                "These refusals apply when OSDs, a lost node or all of Ceph are removed. `pve_ceph_ignore` \
+                   has no effect on them."
+                    .into(),
+            checks: ceph::refusals::REFUSALS.to_vec(),
         },
         Table {
             playbooks: &["ha", "check", "report", "monitoring"],
             title: "HA requirements",
-            text: "To ignore a check, add its ID to `pve_ha_ignore` for `ha`, or to `pve_validate_ignore` for the \
-                   other playbooks. Only `ha` runs `ha-nodes`."
+            text: "To ignore a check, add its ID to `pve_ha_ignore` for `ha`, or to `pve_validate_ignore` \
+                   for the other playbooks. Only `ha` runs `ha-nodes`."
                 .into(),
             checks: ha_checks(),
         },
         Table {
             playbooks: &["datacenter"],
             title: "Datacenter settings",
-            text: "The checks whose IDs start with `address-` apply to the shared API address. To ignore a check, \
-                   add its ID to `pve_datacenter_ignore`."
+            text: "The checks whose IDs start with `address-` apply to the shared API address. To ignore a \
+                   check, add its ID to `pve_datacenter_ignore`."
                 .into(),
-            checks: [describe(datacenter::checks::CHECKS), describe(datacenter::address::checks::CHECKS)].concat(),
+            checks: [describe(datacenter::checks::CHECKS), describe(datacenter::address::checks::CHECKS)]
+                .concat(),
         },
         Table {
             playbooks: &["provision"],
             title: "Debian hosts",
-            text: "These checks run before Proxmox VE is installed on a Debian host. To ignore one, add its ID to \
-                   `pve_debian_ignore`."
+            text: "These checks run before Proxmox VE is installed on a Debian host. To ignore one, add its \
+                   ID to `pve_debian_ignore`."
                 .into(),
             checks: describe(machines::debian::checks::CHECKS),
         },
@@ -130,9 +205,9 @@ fn cluster_health() -> Vec<Check> {
 fn upgrade_text() -> String {
     let known: Vec<String> = upgrade::releases::topic_ids().map(|id| format!("`{id}`")).collect();
     format!(
-        "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages of the checklists `pve8to9` and \
-         `pbs3to4` have these IDs: {}. Any other message gets an ID made of the checklist's name and its first words, \
-         such as `pve8to9-storage-enabled-but-not-active`.",
+        "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages of the checklists `pve8to9` \
+         and `pbs3to4` have these IDs: {}. Any other message gets an ID made of the checklist's name and its \
+         first words, such as `pve8to9-storage-enabled-but-not-active`.",
         known.join(", ")
     )
 }

@@ -24,7 +24,7 @@ use tools::quorumtool::{self, QuorumStatus};
 use tools::{names, services};
 
 use crate::admission::LOCK;
-pub use refusals::{against_removal, against_setup, offline};
+pub use refusals::{REFUSALS, against_removal, against_setup, offline};
 
 /// Port of QNetd (corosync-qnetd(8)).
 pub const PORT: u16 = 5403;

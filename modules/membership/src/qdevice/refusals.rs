@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use formats::check::Check;
 use formats::corosync_conf::ConfNode;
 use formats::finding::Finding;
 use formats::network::is_same;
@@ -12,6 +13,73 @@ use host::Node;
 use tools::lrm::DISARM;
 
 use super::{Facts, PORT, Request, UNIT, address, helps};
+
+/// Describes every refusal to add or remove a quorum device, for the documentation.
+pub const REFUSALS: &[Check] = &[
+    Check::guard(
+        "not-installed",
+        "The package corosync-qdevice is installed on the members, and corosync-qnetd on the QNetd host.",
+        "Run `qdevice`, which installs them.",
+        (),
+    ),
+    Check::guard(
+        "other-device",
+        "The cluster has no other quorum device.",
+        "First run `qdevice` with `pve_qdevice_state=absent`.",
+        (),
+    ),
+    Check::guard(
+        "odd-votes",
+        "The cluster has an even number of votes. With an odd number, the whole cluster would depend on the \
+         device.",
+        "Add or remove a node first.",
+        (),
+    ),
+    Check::guard(
+        "corosync-conf",
+        "The cluster's corosync.conf would be valid with the device.",
+        "Correct the setting in `/etc/pve/corosync.conf` that is given in the message, and increase \
+         `config_version`.",
+        (),
+    ),
+    Check::guard(
+        "nodes-offline",
+        "All members are online. An offline member would come back with an outdated corosync.conf.",
+        "Bring all nodes online.",
+        (),
+    ),
+    Check::guard(
+        "no-quorum",
+        "The cluster has quorum.",
+        "Bring the members online. See [No quorum](trouble.md#no-quorum).",
+        (),
+    ),
+    Check::guard(
+        "host-is-member",
+        "The address of the QNetd host does not belong to a member.",
+        "Use a host outside the cluster.",
+        (),
+    ),
+    Check::guard(
+        "qnetd-unreachable",
+        "Every member can reach TCP port 5403 on the QNetd host.",
+        "Check the address and the firewalls.",
+        (),
+    ),
+    Check::guard(
+        "quorum-forecast",
+        "The cluster keeps quorum during and after the removal of the device.",
+        "Bring the other members online.",
+        (),
+    ),
+    Check::guard(
+        "ha-active",
+        "HA is not active when the device is removed. Without the device, the next node failure could cost \
+         quorum and fence the remaining nodes.",
+        "Disarm HA as the message describes, and arm it again afterwards.",
+        (),
+    ),
+];
 
 /// Every reason against adding the device, or against what is left to do on this member.
 pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Finding>> {

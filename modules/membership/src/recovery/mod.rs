@@ -5,6 +5,7 @@
 //! else the silent ones may be the cluster, and the others cut off.
 
 mod apply;
+mod diagnoses;
 pub mod gone;
 mod members;
 
@@ -17,6 +18,7 @@ use observe::standing::Standing;
 
 use crate::pmxcfs_down;
 pub use apply::apply;
+pub use diagnoses::DIAGNOSES;
 use members::{duplicates, listed_node, lost_key, no_quorum};
 
 /// Id of the diagnosis that two nodes have the same node id.

@@ -19,6 +19,7 @@ mod plan;
 mod power;
 pub mod reboots;
 mod record;
+mod refusals;
 #[cfg(test)]
 mod tests;
 pub mod update;
@@ -43,6 +44,7 @@ pub use look::{ensure_empty, guests_of, is_done, look, out_of_service};
 pub use plan::{Plan, plan};
 pub(crate) use power::SHUTDOWN;
 pub use record::{Moved, Record, Stopped, all as in_maintenance};
+pub use refusals::REFUSALS;
 
 /// The mark that holds the request.
 const MARK: &str = "maintenance";

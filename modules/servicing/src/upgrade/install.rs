@@ -2,6 +2,7 @@
 //! there is only the way forward: what failed or was cut off goes on.
 
 use anyhow::{Context, ensure};
+use formats::check::Check;
 use formats::finding::{Finding, fatal_lines};
 use host::{Cmd, Node};
 use operation::audit::Entry;
@@ -22,6 +23,15 @@ use crate::maintenance::update;
 const MARK: &str = "upgrade";
 /// The id of a GRUB that is still the old one when the reboot is due.
 pub(super) const OLD_LOADER: &str = "old-efi-loader";
+
+/// Describes the refusal to reboot after the installation, for the documentation.
+pub const REFUSALS: &[Check] = &[Check::error(
+    "old-efi-loader",
+    "After the packages are installed, every copy of GRUB on an EFI partition is the new version.",
+    "[Copy the new boot loader](../collection/roles/upgrade/README.md#the-boot-loader) over the old one, \
+         or remove the old one. Accept this finding only if the firmware never starts that boot loader.",
+    (),
+)];
 
 /// The upgrade that is wanted.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

@@ -27,7 +27,7 @@ use crate::reload;
 pub use keys::Keys;
 pub use leftovers::{Edit, Leftovers};
 pub use look::{Facts, answers, look};
-pub use refusals::{IGNORABLE, refusals, will_end};
+pub use refusals::{IGNORABLE, REFUSALS, refusals, will_end};
 
 /// Where copies of a removed node's directory are kept.
 const COPIES: &str = "/var/lib/sddc-pve/removed";

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::dependents;
 use crate::leave::reset;
 use plan::Plan;
+pub use plan::REFUSALS;
 use spec::Args;
 
 /// The module.

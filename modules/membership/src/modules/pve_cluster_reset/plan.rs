@@ -1,5 +1,6 @@
 //! What resetting means for a node with these facts. Pure.
 
+use formats::check::Check;
 use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts, Remnant};
 use formats::network::is_same;
 use tools::ceph;
@@ -8,6 +9,25 @@ use super::spec::{Args, Scope};
 use crate::dependents::Dependents;
 use crate::leave::reset::{Other, Request};
 use crate::pmxcfs_down;
+
+/// Describes the refusals to reset a node that have an ID, for the documentation.
+pub const REFUSALS: &[Check] = &[
+    Check::error(
+        "ceph-services",
+        "The node has no Ceph daemons, which the cluster could no longer manage.",
+        "Run `ceph` with `pve_ceph_drain` to move the node's data first, or with `pve_ceph_destroy` to \
+         [remove Ceph and all its data](../collection/roles/ceph/README.md#remove-all-of-ceph).",
+        (),
+    ),
+    Check::error(
+        "shared-storages",
+        "No guest that stays on the node has a disk on a shared storage that the other nodes continue to \
+         use.",
+        "Migrate the guests, or move their disks to the node's local storage. If you ignore this refusal, \
+         the node keeps the shared storages, but no longer shares locks with the cluster.",
+        (),
+    ),
+];
 
 /// What is to be done.
 pub(super) enum Plan {

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use formats::check::Check;
 use formats::finding::Finding;
 use tools::{ceph, lrm};
 
@@ -15,6 +16,105 @@ pub const IGNORABLE: [&str; 4] = ["node-answers", "replication", "ceph-services"
 /// corosync takes a node for online until its token and the consensus without it have timed out: 5 s for three nodes, half a
 /// minute for thirty.
 const NOTICE: Duration = Duration::from_secs(45);
+
+/// Describes every refusal to remove a node, for the documentation.
+pub const REFUSALS: &[Check] = &[
+    Check::guard(
+        "own-node",
+        "The member that performs the removal is not the node being removed.",
+        "Run the module on another member.",
+        (),
+    ),
+    Check::guard(
+        "guests",
+        "The node has no guests, apart from those that you have agreed to give up.",
+        "Migrate the guests, or [move their \
+         configurations](../collection/roles/leave/README.md#a-lost-node-that-had-guests) if the node is \
+         lost. To give them up, list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A copy of \
+         their configurations is kept.",
+        (),
+    ),
+    Check::guard(
+        "no-quorum",
+        "The cluster has quorum.",
+        "Bring the other members online. See [No quorum](trouble.md#no-quorum).",
+        (),
+    ),
+    Check::guard(
+        "quorum-forecast",
+        "The remaining members keep quorum when the node leaves.",
+        "Bring the other members online. To dissolve a two-node cluster, run `reset`.",
+        (),
+    ),
+    Check::guard(
+        "node-online",
+        "The node is offline, and its corosync does not respond on any link.",
+        "Make the node reachable from the controller so that the playbook can separate it, or power it off.",
+        (),
+    ),
+    Check::error(
+        "node-answers",
+        "No host responds at the addresses of an offline node, unless the node has been verified to be \
+         standalone.",
+        "Power the node off, or make it reachable from the controller.",
+        (),
+    ),
+    Check::guard(
+        "ha-resources",
+        "No HA resource is assigned to the node.",
+        "Wait until the resources are recovered on other nodes, migrate them, or remove them from HA. See \
+         also [frozen HA resources](trouble.md#frozen-ha-resources).",
+        (),
+    ),
+    Check::guard(
+        "ha-active",
+        "HA can no longer be running guests on the node, and is not fencing it.",
+        "Wait two minutes, or make the node reachable from the controller so that the playbook can separate \
+         it.",
+        (),
+    ),
+    Check::error(
+        "ceph-services",
+        "The node has no Ceph daemons. Nodes with OSDs must be removed one at a time, even if this refusal \
+         is ignored.",
+        "Run `ceph` with `pve_ceph_drain` first. Ignore this refusal only if the node rejoins immediately, \
+         or was lost together with its daemons.",
+        (),
+    ),
+    Check::error(
+        "replication",
+        "No replication job has the node as its target.",
+        "Remove the jobs with `pvesr delete JOB`. Add `--force` if the node is offline.",
+        (),
+    ),
+    Check::error(
+        "login-key",
+        "This run does not log in with one of the node's SSH keys, which the removal revokes on every \
+         member.",
+        "Log in with another key.",
+        (),
+    ),
+    Check::guard(
+        "qdevice",
+        "The cluster has no quorum device.",
+        "`remove` takes the device out temporarily if the other nodes have a majority without it. Otherwise, \
+         first run `qdevice` with `pve_qdevice_state=absent`.",
+        (),
+    ),
+    Check::guard(
+        "pending-admission",
+        "No other node has been admitted without ever coming online. Such a node could be starting right \
+         now.",
+        "Finish that join with `site`, or remove that node with `remove`.",
+        (),
+    ),
+    Check::guard(
+        "was-member",
+        "A node that is withdrawn after an unfinished join has never been a member.",
+        "Run `remove` to remove the node, or `rejoin` to let it leave and join again.",
+        (),
+    ),
+];
 
 /// Every reason against it, none ignored that may not be.
 pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {

@@ -1,0 +1,91 @@
+//! Describes the refusals of maintenance for the documentation.
+
+use formats::check::Check;
+
+/// Every refusal to take a node out of service or to return it, including those whose ID only appears in a hint.
+pub const REFUSALS: &[Check] = &[
+    Check::guard(
+        "no-quorum",
+        "The cluster has quorum.",
+        "Run `recover` to find the cause. See [No quorum](trouble.md#no-quorum).",
+        (),
+    ),
+    Check::error(
+        "quorum-forecast",
+        "The other nodes keep quorum without this node.",
+        "Bring the missing nodes online. A two-node cluster needs a [quorum \
+         device](../collection/roles/qdevice/README.md). Ignore this refusal only if the node stays powered \
+         on.",
+        (),
+    ),
+    Check::error(
+        "maintenance-forecast",
+        "The other nodes keep quorum without this node and the nodes that are already in maintenance.",
+        "Return the other nodes to service first.",
+        (),
+    ),
+    Check::error(
+        "ceph-forecast",
+        "All Ceph data can still be read and written without this node.",
+        "Repair Ceph, or wait until it has recovered. `ceph -s` shows what is missing.",
+        (),
+    ),
+    Check::error(
+        "tasks-running",
+        "Backups, restores, replication and other tasks on the node finish in time, and Proxmox VE is not \
+         restarting Ceph daemons.",
+        "Run the playbook again later, or increase `pve_maintenance_timeout`.",
+        (),
+    ),
+    Check::guard(
+        "ha-disarmed",
+        "HA is armed. While it is disarmed, it does not move guests.",
+        "Run `ha-manager crm-command arm-ha`.",
+        (),
+    ),
+    Check::guard(
+        "guest-stays",
+        "Every guest can either be moved or be shut down with your permission.",
+        "Remove the [obstacle](../collection/roles/maintenance/README.md#refusals) given in the message, or \
+         list the guest in `pve_maintenance_shutdown`. If the message gives one of the IDs in this table, \
+         you can ignore that ID instead.",
+        (),
+    ),
+    Check::error(
+        "memory-forecast",
+        "The other nodes have enough memory for the guests.",
+        "Shut down guests that you can do without.",
+        (),
+    ),
+    Check::error(
+        "space-forecast",
+        "Copying a guest's local disks does not fill the target storage.",
+        "Free up space on that storage. Each disk counts with its full size, and 5% of the storage must stay \
+         free.",
+        (),
+    ),
+    Check::error(
+        "processor-forecast",
+        "No VM would migrate back to a CPU that lacks features of the one it ran on in the meantime.",
+        "Give the VM a CPU type that all nodes support, such as `x86-64-v3`.",
+        (),
+    ),
+    Check::error(
+        "release-forecast",
+        "No guest would migrate between two major releases of Proxmox VE.",
+        "[Finish the upgrade](../collection/roles/upgrade/README.md#two-releases-in-one-cluster) first.",
+        (),
+    ),
+    Check::error(
+        "unknown-settings",
+        "No guest has a setting or an HA rule that this version of the collection does not recognise.",
+        "If the guest can migrate regardless, ignore this refusal.",
+        (),
+    ),
+    Check::error(
+        "guest-off",
+        "When the node returns to service, every guest that was shut down for the maintenance starts again.",
+        "Fix the cause and run the playbook again. If you ignore this failure, the guests stay off.",
+        (),
+    ),
+];
