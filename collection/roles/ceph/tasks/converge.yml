@@ -55,7 +55,7 @@
 - name: Wait until Ceph is healthy, as each node sees it
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks if __pve_ceph_plan.waiting else __pve_ha_checks + __pve_ceph_plan.out_of_reach }}"
+    skip: "{{ ['ceph', 'ha'] if __pve_ceph_plan.waiting else ['ha'] + __pve_ceph_plan.out_of_reach }}"
     timeout: 300
   register: __pve_ceph_seen
   failed_when: __pve_ceph_seen.failed | default(false) and not __pve_ceph_only_fills

@@ -23,7 +23,7 @@
 - name: Check that the cluster is healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks + (['no-remnants'] if ansible_check_mode else []) }}"
+    skip: "{{ ['ceph', 'ha'] + (['no-remnants'] if ansible_check_mode else []) }}"
     timeout: 20
   any_errors_fatal: true
 

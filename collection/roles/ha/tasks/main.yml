@@ -8,7 +8,7 @@
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     # Of links, ha-links tells, which can be ignored.
-    skip: "{{ __pve_upper_checks + ['links-connected'] }}"
+    skip: [ceph, ha, links-connected]
     timeout: 20
   any_errors_fatal: true
 
@@ -50,7 +50,7 @@
 - name: Wait until high availability is active, as each node sees it
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_ceph_checks + ['links-connected'] + __pve_ha_ignored | difference(['ha-nodes']) }}"
+    skip: "{{ ['ceph', 'links-connected'] + __pve_ha_ignored | difference(['ha-nodes']) }}"
     # The manager begins some 20 seconds after its first resource.
     timeout: 120
   when: not ansible_check_mode

@@ -59,13 +59,6 @@ __pve_nodes_with_room: >-
 # Lines are shown as they stand in a text where the output is YAML, and in a list where it is JSON.
 __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') == 'yaml' }}"
 
-# For who changes the cluster: Ceph or high availability that recovers, as after a boot, says nothing against that. check.yml tells how
-# they are.
-__pve_ceph_checks: [ceph-monitors, ceph-osds, ceph-data, ceph-copies, ceph-space, ceph-keys, ceph-health]
-__pve_ha_checks:
-  [ha-manager, ha-votes, ha-links, ha-networks, ha-timeouts, ha-services, ha-rules, ha-guests, ha-memory, ha-mail]
-__pve_upper_checks: "{{ __pve_ceph_checks + __pve_ha_checks }}"
-
 # The host to ask about the whole cluster: a member with quorum, else one without, else any that has answered.
 __pve_answering_states: "{{ __pve_answering | sddc.pve.collect(hostvars, '__pve_info.info.state') | dict2items }}"
 __pve_best_member: >-

@@ -172,7 +172,7 @@
 - name: Validate the remaining cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
   when:
@@ -182,7 +182,7 @@
 - name: Validate the remaining cluster from members outside of --limit
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
   delegate_to: "{{ item }}"

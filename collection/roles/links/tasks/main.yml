@@ -36,6 +36,6 @@
 - name: Validate the cluster on its links
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"
   when: not ansible_check_mode and inventory_hostname in __pve_links_members

@@ -25,7 +25,7 @@
 - name: Validate the cluster and the vote of the device
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     nodes: "{{ __pve_qdevice_listed }}"
     timeout: "{{ pve_validate_timeout }}"
   when: not ansible_check_mode

@@ -31,5 +31,5 @@
       sddc.pve.pve_cluster_validate:
         cluster_name: "{{ cluster_name }}"
         nodes: "{{ __pve_quorum.survivors }}"
-        skip: "{{ __pve_upper_checks }}"
+        skip: [ceph, ha]
         timeout: "{{ pve_recover_timeout }}"

@@ -48,6 +48,6 @@
 - name: Validate the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"
   when: __pve_info.info is defined and not ansible_check_mode

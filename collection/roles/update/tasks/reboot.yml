@@ -49,7 +49,7 @@
 - name: Wait until the node is a member again
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
     timeout: "{{ pve_update_boot_timeout }}"
   when: __pve_name == __pve_updating

@@ -2,7 +2,7 @@
 - name: Validate the cluster as each node sees it
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
     # An API that is being reloaded shows its certificate within 20 seconds.
     timeout: "{{ pve_validate_timeout if __pve_settles else [pve_validate_timeout | int, 20] | min }}"
@@ -13,7 +13,7 @@
 - name: Compare what the nodes see
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ __pve_upper_checks }}"
+    skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
     views: "{{ ansible_play_hosts | map('extract', hostvars, ['__pve_seen', 'view']) | list }}"
     timeout: "{{ pve_validate_timeout }}"

@@ -46,6 +46,19 @@ pub fn upper_checks() -> impl Iterator<Item = &'static str> {
     checks().into_iter().skip(CHECKS.len() + 1).map(|check| check.id)
 }
 
+/// Replaces the group names `ceph` and `ha` with the IDs of their checks, and keeps all other entries.
+pub fn expand_groups(names: Vec<String>) -> Vec<String> {
+    let mut ids = Vec::new();
+    for name in names {
+        match name.as_str() {
+            "ceph" => ids.extend(ceph::CHECKS.iter().map(|check| check.id.to_owned())),
+            "ha" => ids.extend(ha::checks().iter().map(|check| check.id.to_owned())),
+            _ => ids.push(name),
+        }
+    }
+    ids
+}
+
 /// What is expected of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Expected {

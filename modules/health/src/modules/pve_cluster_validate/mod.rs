@@ -242,6 +242,21 @@ mod tests {
     }
 
     #[test]
+    fn a_group_name_in_skip_stands_for_all_checks_with_its_prefix() {
+        for group in ["ceph", "ha"] {
+            let prefix = format!("{group}-");
+            let mut expected: Vec<&str> = validate::checks().iter().map(|check| check.id).collect();
+            expected.retain(|id| id.starts_with(&prefix));
+            assert!(!expected.is_empty());
+            expected.push("quorate");
+            assert_eq!(validate::expand_groups(vec![group.to_owned(), "quorate".to_owned()]), expected);
+        }
+        let args = json!({"cluster_name": "oracle", "nodes": ["pve1"], "skip": ["ceph", "ha"]});
+        let result = fields(called(run, &member().node(), &invocation(&MODULE, args)));
+        assert_eq!(result["ok"], true, "{result:?}");
+    }
+
+    #[test]
     fn what_is_ignored_is_silent_and_a_report_never_fails() {
         let fake = member();
         let run = |more: serde_json::Value| {

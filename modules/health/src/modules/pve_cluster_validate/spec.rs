@@ -5,7 +5,7 @@ use module_support::limits;
 use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, ROOT, SECONDS, STEPS};
 use serde::Deserialize;
 
-use crate::validate::{Expected, View};
+use crate::validate::{Expected, View, expand_groups};
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -29,7 +29,9 @@ pub struct Args {
     /// C(null), which a node that is not a member returns, counts as no view of it.
     #[option(kind = Raw, most = limits::NODES)]
     pub views: Option<Vec<Option<View>>>,
-    /// Checks to skip, such as those that ran a moment ago when O(views) are compared.
+    /// IDs of checks to skip. The group names V(ceph) and V(ha) stand for all Ceph checks and all HA checks.
+    ///
+    /// Skip these groups to validate cluster membership while Ceph or HA is still recovering, for example after a reboot.
     #[option(default = [])]
     pub skip: Vec<String>,
     /// Checks whose failure is known and accepted. They are still made and returned, without failure or warning.
@@ -61,7 +63,7 @@ impl From<Args> for Expected {
             count: args.count,
             links: args.links,
             views: args.views.map(|views| views.into_iter().flatten().collect()),
-            skip: args.skip,
+            skip: expand_groups(args.skip),
             ignore: args.ignore,
             is_read_only: false,
         }
