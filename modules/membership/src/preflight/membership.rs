@@ -3,6 +3,7 @@
 
 use formats::corosync_conf::AUTHKEY;
 use formats::finding::Finding;
+use formats::inventory::node_name;
 use observe::node_certificate;
 
 use super::{Context, Purpose};
@@ -64,12 +65,26 @@ pub(super) fn ha_quiet(context: &Context<'_>) -> anyhow::Result<Finding> {
             "set it up again in the cluster",
         ),
         (Purpose::Join, ..) => Finding::passed("no high availability on this node"),
+        (Purpose::Member, true, _) if !has_joining_nodes(context) => {
+            Finding::skipped("HA is active, but no node is about to join")
+        }
         (_, true, _) => Finding::warned(
             "high availability is active: while quorum is lost for 60 seconds this node fences itself",
             "only before a second node joins: run sddc.pve.site with -e pve_ha_disarm=true",
         ),
         _ => Finding::passed("high availability is not active"),
     }
+}
+
+/// Whether any of the requested nodes, given by name or by link address, is not yet in the node list of corosync.conf.
+fn has_joining_nodes(context: &Context<'_>) -> bool {
+    let is_member = |name: &str| {
+        context.facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|member| {
+            node_name(name).eq_ignore_ascii_case(&member.name)
+                || member.links.values().any(|address| address == name)
+        })
+    };
+    context.peers().map(|peer| &peer.name).chain(&context.wanted.named).any(|name| !is_member(name.as_str()))
 }
 
 pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {

@@ -180,9 +180,14 @@ const CASES: &[Case] = &[
         let device = "device {\n    model: net\n  }\n  provider: corosync_votequorum";
         fake.write("/etc/pve/corosync.conf", three().replace("provider: corosync_votequorum", device));
     }),
-    Case("ha-quiet", Member, nothing, |fake, _| {
-        fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
-    }),
+    Case(
+        "ha-quiet",
+        Member,
+        |_, wanted| wanted.nodes[2].name = "pve4".into(),
+        |fake, _| {
+            fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
+        },
+    ),
     Case("no-replication", Fresh, nothing, |fake, _| {
         fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
     }),

@@ -55,6 +55,24 @@ fn certificates() {
 }
 
 #[test]
+fn active_ha_on_a_member_is_a_warning_only_if_a_node_is_about_to_join() {
+    let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+    let fake = Fake::member("pve1", "10.88.0.11", &conf);
+    fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
+    let status = |described: &[&str], named: &[&str]| {
+        let mut wanted = wanted(described);
+        wanted.cluster_name = "oracle".into();
+        wanted.named = named.iter().map(|name| (*name).to_owned()).collect();
+        wanted.only = Some(vec!["ha-quiet".to_owned()]);
+        check_for(&fake, &wanted, Purpose::Member).remove("ha-quiet").unwrap().status
+    };
+    assert_eq!(status(&["pve1", "pve2", "pve3"], &[]), Status::Skipped);
+    assert_eq!(status(&["pve1"], &["pve2.example.org", "10.88.0.13"]), Status::Skipped);
+    assert_eq!(status(&["pve1", "pve2", "pve4"], &[]), Status::Failed);
+    assert_eq!(status(&["pve1"], &["pve4"]), Status::Failed);
+}
+
+#[test]
 fn what_a_member_or_a_joiner_carries_along() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let member = |spoil: &dyn Fn(&Fake)| {
@@ -81,8 +99,6 @@ fn what_a_member_or_a_joiner_carries_along() {
         fake.write("/etc/pve/corosync.conf", text);
     };
     assert!(id_of(&device, "no-qdevice").starts_with("the cluster has a quorum device"));
-    let active = |fake: &Fake| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
-    assert!(id_of(&active, "ha-quiet").starts_with("high availability is active"));
     let second =
         |fake: &Fake| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#);
     let finding = "root@pam has a second factor (totp), which method api can't give";
