@@ -251,6 +251,11 @@ fn markdown(text: &str) -> String {
             _ => None,
         };
         if let Some((mark, (inner, behind))) = mark.zip(after.split_once(')')) {
+            // For options and return values, the prefix `ignore:` only stops Ansible from resolving the name.
+            let inner = match &before[plain.len()..] {
+                "O" | "RV" => inner.strip_prefix("ignore:").unwrap_or(inner),
+                _ => inner,
+            };
             cell.extend([plain, mark, &inner.replace("#role", "").replace("#module:", ": "), mark]);
             rest = behind;
         } else {
@@ -311,6 +316,14 @@ mod tests {
         assert_eq!(
             ["`1`", "It also takes [`v`](#a).", "`2`"].map(|text| page.matches(text).count()),
             [1, 1, 1]
+        );
+    }
+
+    #[test]
+    fn the_ignore_prefix_of_a_reference_is_not_shown() {
+        assert_eq!(
+            markdown("RV(ignore:a), O(ignore:b), O(ignore), C(ignore:c)"),
+            "`a`, `b`, `ignore`, `ignore:c`"
         );
     }
 
