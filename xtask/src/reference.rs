@@ -28,7 +28,7 @@ const VARIABLES: &str = "# Variables\n\n\
     use `inventory` and the role of their own name. [Playbooks](playbooks.md#variables) says how to set a variable, and has the\n\
     few that belong to no role.\n\n";
 const CHECKS: &str = "# Checks\n\n\
-    Every failed check, refusal and diagnosis has an ID, such as `[node-off]`. The message gives the remedy for your case, and this\n\
+    Checks, diagnoses and many refusals have an ID, such as `[node-off]`. The message gives the remedy for your case, and this\n\
     page gives the usual one. The same ID can appear in several tables, so look under the playbook that you ran.\n\n\
     An error stops the run, and a warning does not. A check that could not be performed counts as failed. You can\n\
     [accept a finding](trouble.md#accept-a-finding) unless its table says that it cannot be ignored.\n\n\
