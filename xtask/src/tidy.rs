@@ -5,11 +5,11 @@ mod ansible;
 mod boundaries;
 mod commands;
 mod documents;
+mod messages;
 mod shape;
 mod sources;
 mod templates;
 mod texts;
-mod words;
 
 use anyhow::{Context, Result, bail};
 
@@ -37,7 +37,7 @@ const RULES: &[Rule] = &[
     Rule { name: "only-modules-know-ansible", check: boundaries::only_modules_know_ansible },
     Rule { name: "files-through-host-seam", check: boundaries::files_through_host_seam },
     Rule { name: "file-header", check: shape::file_header },
-    Rule { name: "telling-names", check: shape::telling_names },
+    Rule { name: "descriptive-names", check: shape::descriptive_names },
     Rule { name: "no-silenced-lints", check: shape::no_silenced_lints },
     Rule { name: "no-registry-hosts", check: shape::no_registry_hosts },
     Rule { name: "roles-orchestrate", check: ansible::roles_orchestrate },
@@ -46,10 +46,8 @@ const RULES: &[Rule] = &[
     Rule { name: "role-variables-declared", check: ansible::role_variables_declared },
     Rule { name: "links-lead-somewhere", check: documents::links_lead_somewhere },
     Rule { name: "values-escaped", check: templates::values_escaped },
-    Rule { name: "plain-words", check: words::plain_words },
-    Rule { name: "plain-names", check: words::plain_names },
-    Rule { name: "short-messages", check: words::short_messages },
-    Rule { name: "named-things-exist", check: words::names_exist },
+    Rule { name: "short-messages", check: messages::short_messages },
+    Rule { name: "named-things-exist", check: messages::names_exist },
     Rule { name: "commands-are-typed", check: commands::commands_are_typed },
     Rule { name: "scripts-are-run", check: commands::scripts_are_run },
 ];

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::messages::findings;
 use super::sources::Source;
-use super::words::findings;
 use super::{Finding, texts};
 
 /// The scripts that type commands on nodes, each in a line `typed "COMMAND" …` or `typed 'COMMAND' …`.

@@ -17,7 +17,7 @@ pub fn file_header(sources: &[Source]) -> Vec<Finding> {
 }
 
 /// A name says what is inside.
-pub fn telling_names(sources: &[Source]) -> Vec<Finding> {
+pub fn descriptive_names(sources: &[Source]) -> Vec<Finding> {
     let empty = sources.iter().filter_map(|source| {
         let name = source.path.split('/').map(|part| part.split('.').next().unwrap_or(part));
         let name = name.into_iter().find(|part| EMPTY_NAMES.contains(part))?;
@@ -86,9 +86,9 @@ mod tests {
 
     #[test]
     fn an_empty_name_is_found_in_files_and_folders() {
-        assert_eq!(found(telling_names, "modules/ceph/src/utils.rs", ""), 1);
-        assert_eq!(found(telling_names, "modules/ceph/src/common/a.rs", ""), 1);
-        assert_eq!(found(telling_names, "collection/plugins/plugin_utils/_binary.py", ""), 0);
+        assert_eq!(found(descriptive_names, "modules/ceph/src/utils.rs", ""), 1);
+        assert_eq!(found(descriptive_names, "modules/ceph/src/common/a.rs", ""), 1);
+        assert_eq!(found(descriptive_names, "collection/plugins/plugin_utils/_binary.py", ""), 0);
     }
 
     #[test]

@@ -26,30 +26,6 @@ pub fn of_product(source: &Source) -> Vec<(usize, String)> {
     texts.into_iter().filter(|(_, text)| text.contains(' ')).collect()
 }
 
-/// The paragraphs of a page for users, without what is set as code.
-pub fn of_page(source: &Source) -> Vec<(usize, String)> {
-    let path = source.path.as_str();
-    let is_page = ["README.md", "CHANGELOG.md", "inventory.example"].contains(&path)
-        || source.is("md") && (path.starts_with("docs/") || path.starts_with("collection/"));
-    let (mut found, mut number) = (Vec::new(), 1);
-    for paragraph in source.text.split("\n\n").filter(|_| is_page) {
-        found.push((number, paragraph.split('`').step_by(2).collect::<Vec<_>>().join("_")));
-        number += paragraph.matches('\n').count() + 2;
-    }
-    found
-}
-
-/// What the lab's programs print, and their comments.
-pub fn of_lab(source: &Source) -> Vec<(usize, String)> {
-    if !source.is("rs") || !source.path.starts_with("lab/") {
-        return Vec::new();
-    }
-    let comments = source.lines().filter(|(_, line)| line.trim_start().starts_with("//"));
-    let texts = comments.map(|(number, line)| (number, line.to_owned())).chain(literals(source));
-    // A text that begins with a new line is a script.
-    texts.filter(|(_, text)| text.contains(' ') && !text.starts_with('\n')).collect()
-}
-
 /// A text with `value` in place of each placeholder of Rust or Jinja.
 pub fn filled(text: &str, value: &str) -> String {
     let (mut filled, mut depth) = (String::new(), 0_usize);
