@@ -1,11 +1,12 @@
 ---
 argument_specs:
   main:
-    short_description: Make logins for tools that use the API of a Proxmox VE cluster
+    short_description: Create API tokens for tools that use the API of a Proxmox VE cluster
     description:
-      - Makes a user, a role and a token for each tool, with M(sddc.pve.pve_access). Logins that are not named stay as they are.
-      - Writes each secret and the cluster's authority to files of the controller, and shows what to paste. No secret is shown or logged.
-      - A file that is missing or outdated, as on a colleague's controller, is written again without a change to the token.
+      - Creates a user, a role and an API token for each tool, using M(sddc.pve.pve_access). Tokens that you do not list are left unchanged.
+      - Writes each token's secret and the cluster's CA certificate to files on the controller, and shows the settings to paste into each
+        tool. Secrets are never shown or logged.
+      - If a file is missing or outdated, for example on a colleague's controller, it is written again without changing the token.
     options:
       pve_access_logins:
         type: list
@@ -13,35 +14,40 @@ argument_specs:
         default:
           - name: ansible
         description: >-
-          Logins, each with a C(name) and any of C(purposes) (V(read), V(storages), V(guests), V(templates),
-          V(downloads), V(backups)), further C(privileges), and the C(tool) (V(ansible), V(opentofu), V(packer)).
-          M(sddc.pve.pve_access) says what each purpose allows. With only a name, a new login reads and one that exists keeps its rights.
+          The API tokens to create. Each entry has a C(name) and optionally C(purposes) (V(read), V(storages), V(guests), V(templates),
+          V(downloads), V(backups)), additional C(privileges), and a C(tool) (V(ansible), V(opentofu), V(packer)). See
+          M(sddc.pve.pve_access) for what each purpose allows. If an entry has only a name, a new token is read-only and an existing token
+          keeps its privileges.
       pve_access_rotate:
         type: list
         elements: str
         default: []
-        description: Logins that get a new secret, by name. The former one stops working at once. Give it with C(-e).
+        description: Names of the tokens that get a new secret. The old secret stops working immediately. Pass this variable with C(-e).
       pve_access_revoke:
         type: list
         elements: str
         default: []
-        description: Logins that are removed with their files, by name. One that stays in O(pve_access_logins) returns in a later run.
+        description: >-
+          Names of the tokens to remove, together with their users and files. A token that is still listed in O(pve_access_logins) is
+          created again by a later run.
       pve_access_directory:
         type: str
         default: ~/.config/sddc-pve
-        description: Directory of the controller that gets C(CLUSTER/NAME.token) and C(CLUSTER/authority.pem).
+        description: Directory on the controller in which C(CLUSTER/NAME.token) and C(CLUSTER/authority.pem) are stored.
       pve_access_vault_password:
         type: str
         default: ""
         no_log: true
-        description: Password with which Ansible Vault encrypts each C(NAME.token). The lookup C(file) reads such a file like any other.
+        description: Ansible Vault password used to encrypt each C(NAME.token). The C(file) lookup reads an encrypted file like any other.
       pve_access_host:
         type: str
-        description: Name or address of the API in what is shown. Default is the cluster's address, else that of the first node that answers.
+        description: >-
+          Host name or address of the API in the settings that are shown. Defaults to the cluster's API address if it has one, otherwise to
+          the address of the first reachable node.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

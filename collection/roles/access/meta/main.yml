@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Makes logins for tools that use the API of a Proxmox VE cluster
+  description: Creates API tokens for tools that use the API of a Proxmox VE cluster
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,13 +1,13 @@
 ---
-# A token must be revocable while a node is off.
-- name: Gather the facts of the nodes
+# It must be possible to revoke a token while a node is offline.
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
 
-- name: Make the directory for the secrets on the controller
+- name: Create the directory for the secrets on the controller
   ansible.builtin.file:
     path: "{{ __pve_access_path }}"
     state: directory
@@ -18,7 +18,7 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Look for encrypted secrets
+- name: Find encrypted secrets
   ansible.builtin.find:
     paths: "{{ __pve_access_path }}"
     patterns: "{{ __pve_access_names | difference(__pve_access_revoked) | map('regex_replace', '$', '.token') | list or ['.'] }}"
@@ -30,16 +30,16 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Refuse without the password of the encrypted secrets
+- name: Refuse to overwrite encrypted secrets without the vault password
   ansible.builtin.fail:
     msg: >-
-      {{ __pve_access_vaulted.files | map(attribute='path') | join(', ') }} would be replaced by plain text. Nothing has changed.
-      Set pve_access_vault_password, or remove the file if the secret may be stored unencrypted
+      nothing was changed: {{ __pve_access_vaulted.files | map(attribute='path') | join(', ') }} would be overwritten with plain text. Set
+      pve_access_vault_password, or remove the file if the secret may be stored unencrypted
   when: __pve_access_vaulted.matched | default(0) > 0
   run_once: true
   any_errors_fatal: true
 
-- name: Make, rotate and revoke logins
+- name: Create, rotate and revoke API tokens
   sddc.pve.pve_access:
     cluster_name: "{{ cluster_name }}"
     logins: "{{ pve_access_logins }}"
@@ -54,13 +54,13 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Keep the files on the controller
-  # A check run has made no token.
+- name: Store the files on the controller
+  # Check mode does not create tokens, so there may be no secret to read.
   when: not (ansible_check_mode and __pve_access is changed)
   run_once: true
   any_errors_fatal: true
   block:
-    - name: Read the secrets and the cluster's authority
+    - name: Read the secrets and the cluster's CA certificate
       sddc.pve.pve_access_info:
         cluster_name: "{{ cluster_name }}"
         secrets_of: "{{ __pve_access.names }}"
@@ -68,7 +68,7 @@
       register: __pve_access_info
       no_log: true
 
-    - name: Write the cluster's authority
+    - name: Write the cluster's CA certificate
       ansible.builtin.copy:
         content: "{{ __pve_access_info.authority }}"
         dest: "{{ __pve_access_path }}/authority.pem"
@@ -79,21 +79,21 @@
 
     - name: Write the secrets
       ansible.builtin.copy:
-        # A salt that follows from the secret keeps the file the same until the secret changes.
+        # The salt is derived from the secret, so that the file changes only when the secret does.
         content: >-
           {{ __pve_access_info.secrets[item] | ansible.builtin.vault(pve_access_vault_password | string,
           salt=__pve_access_info.secrets[item] | hash('sha256')) if pve_access_vault_password else __pve_access_info.secrets[item] }}
         decrypt: false
         dest: "{{ __pve_access_path }}/{{ item }}.token"
         mode: "0600"
-      # Only you name files of the controller, not a node.
+      # File names on the controller must come from the user's variables, never from a node.
       loop: "{{ __pve_access.names | select('in', __pve_access_names) | list }}"
       delegate_to: localhost
       vars: *controller
       diff: false
       no_log: true
 
-    - name: Remove the secrets of revoked logins
+    - name: Remove the secrets of revoked tokens
       ansible.builtin.file:
         path: "{{ __pve_access_path }}/{{ item }}.token"
         state: absent
@@ -101,7 +101,7 @@
       delegate_to: localhost
       vars: *controller
 
-    - name: Show what to paste
+    - name: Show the settings to paste into each tool
       ansible.builtin.debug:
         msg: "{{ __pve_access.usage if __pve_is_yaml else __pve_access.usage.splitlines() }}"
       when: __pve_access.names | length > 0

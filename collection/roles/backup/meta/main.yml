@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Writes an encrypted archive of the configuration of a Proxmox VE cluster to the controller
+  description: Writes an encrypted archive of a Proxmox VE cluster's configuration to the controller
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,43 +1,44 @@
 ---
-- name: Look for the directory on the controller
+- name: Inspect the archive directory on the controller
   ansible.builtin.stat:
     path: "{{ __pve_archive_dir }}"
     follow: true
   delegate_to: localhost
   vars: &controller
     ansible_become: false
-  register: __pve_archive_place
+  register: __pve_archive_stat
   run_once: true
   any_errors_fatal: true
 
 - name: Check the directory and the password
   ansible.builtin.assert:
-    that: __pve_archive_place.stat.isdir | default(false) and pve_archive_password is defined
+    that: __pve_archive_stat.stat.isdir | default(false) and pve_archive_password is defined
     fail_msg: >-
-      {{ 'make the directory %s, or name another one in pve_archive_dir' | format(__pve_archive_dir) if pve_archive_password is defined
-      else 'set pve_archive_password, in a vault: the archive has all keys of the cluster, and is encrypted with it' }}
+      {{ '%s is not a directory: create it, or specify another directory in pve_archive_dir' | format(__pve_archive_dir)
+      if pve_archive_password is defined
+      else 'the archive contains all keys of the cluster and must be encrypted: set pve_archive_password in a vault' }}
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Check that the password is text
+- name: Check that the password is a string
   ansible.builtin.assert:
     that: pve_archive_password is string or pve_archive_password is vault_encrypted
     fail_msg: >-
-      put pve_archive_password in quotes: without them it is not read as text, and the archive could be encrypted with another password
-      than the one you wrote
+      pve_archive_password is not a string, so the archive could be encrypted with a different password from the one you wrote: put the
+      password in quotes
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
 
-- name: Take the archive
+- name: Create the archive
   sddc.pve.pve_backup:
     cluster_name: "{{ cluster_name }}"
     password: "{{ pve_archive_password }}"
@@ -47,12 +48,12 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Keep the archive on the controller
+- name: Store the archive on the controller
   when: not ansible_check_mode
   run_once: true
   any_errors_fatal: true
   block:
-    - name: Name the file by the controller's clock
+    - name: Build the file name from the controller's time
       ansible.builtin.set_fact:
         __pve_backup_file: "{{ __pve_archive_dir }}/{{ cluster_name }}-{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}.tar.gz.age"
 
@@ -67,10 +68,10 @@
       diff: false
       register: __pve_archive_written
 
-    - name: Check that the name was free
+    - name: Check that the file did not already exist
       ansible.builtin.assert:
         that: __pve_archive_written is changed
-        fail_msg: "no archive was written, because {{ __pve_backup_file }} exists: check the controller's clock, and run this again"
+        fail_msg: "no archive was written, because {{ __pve_backup_file }} already exists: check the controller's clock and run the playbook again"
         quiet: true
 
     - name: Read the file back
@@ -80,13 +81,13 @@
       vars: *controller
       register: __pve_archive_read
 
-    - name: Open what was read
+    - name: Verify that the file can be decrypted
       sddc.pve.pve_backup_info:
         content: "{{ __pve_archive_read.content }}"
         password: "{{ pve_archive_password }}"
       delegate_to: "{{ __pve_best_member }}"
       register: __pve_archive_opened
 
-    - name: Show the archive
+    - name: Show the contents of the archive
       ansible.builtin.debug:
-        msg: "{{ __pve_backup_file }} has {{ __pve_archive_opened.msg }}"
+        msg: "{{ __pve_backup_file }} contains {{ __pve_archive_opened.msg }}"

@@ -1,5 +1,5 @@
 ---
-- name: Make a plan
+- name: Compute the plan
   ansible.builtin.import_tasks: plan.yml
 
 - name: Check whether the OSDs and daemons can be removed
@@ -23,14 +23,14 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Take out the OSDs whose disks are replaced
+- name: Remove the OSDs whose disks are being replaced
   ansible.builtin.include_tasks: leave.yml
   loop: "{{ __pve_ceph_plan.replaced }}"
   loop_control:
-    loop_var: __pve_ceph_leaver
+    loop_var: __pve_ceph_leaving_node
   when: not ansible_check_mode
 
-- name: Set up what is missing
+- name: Set up missing packages, daemons and OSDs
   ansible.builtin.import_tasks: set_up.yml
   when: not ansible_check_mode and __pve_ceph_plan.steps | length > 0
 
@@ -44,22 +44,22 @@
   when: not (ansible_check_mode and __pve_ceph_plan.steps | length > 0)
   any_errors_fatal: true
 
-# The others have their monitors and managers by now.
+# Draining comes last, so that the remaining nodes already run their monitors and managers.
 - name: Drain nodes and OSDs
   ansible.builtin.include_tasks: leave.yml
   loop: "{{ __pve_ceph_plan.drained }}"
   loop_control:
-    loop_var: __pve_ceph_leaver
+    loop_var: __pve_ceph_leaving_node
   when: not ansible_check_mode
 
-- name: Wait until Ceph is healthy, as each node sees it
+- name: Wait until every node reports Ceph as healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: "{{ ['ceph', 'ha'] if __pve_ceph_plan.waiting else ['ha'] + __pve_ceph_plan.out_of_reach }}"
     timeout: 300
-  register: __pve_ceph_seen
-  failed_when: __pve_ceph_seen.failed | default(false) and not __pve_ceph_only_fills
-  # While data moves, some of it can't be read for a moment, which may be that of the last look.
+  register: __pve_ceph_validation
+  failed_when: __pve_ceph_validation.failed | default(false) and not __pve_ceph_is_backfilling
+  # While data is being moved, some of it is briefly unreadable. Retry in case the last poll hit such a moment.
   until: __pve_ceph_unmet != ['ceph-copies', 'ceph-data']
   retries: 1
   delay: 1
@@ -68,15 +68,15 @@
 
 - name: Report that Ceph is still copying data
   ansible.builtin.debug:
-    msg: Ceph is still copying data. You can use it meanwhile; "ceph -s" shows the progress
+    msg: Ceph is still copying data, but is ready for use. Run "ceph -s" to see the progress
   run_once: true
-  when: not ansible_check_mode and __pve_ceph_only_fills
+  when: not ansible_check_mode and __pve_ceph_is_backfilling
 
 - name: Show the next step
   ansible.builtin.debug:
     msg: >-
-      The CRUSH position of {{ __pve_ceph_plan.waiting | join(', ') }} is kept. Put the new disk in, name it in pve_ceph_osds instead of the
-      old one, and run this again without pve_ceph_replace. Without a new disk,
-      -e pve_ceph_drain={{ __pve_ceph_plan.waiting | first }} removes it
+      The CRUSH position of {{ __pve_ceph_plan.waiting | join(', ') }} is reserved. Install the new disk, list it in pve_ceph_osds instead
+      of the old disk, and run the playbook again without pve_ceph_replace. To remove the OSD without replacing its disk, use
+      -e pve_ceph_drain={{ __pve_ceph_plan.waiting | first }}
   run_once: true
   when: __pve_ceph_plan.waiting | length > 0 and not ansible_check_mode

@@ -1,24 +1,24 @@
 ---
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
-    __pve_why: its daemons and storages would keep their old keys
+    __pve_reason: Their daemons and storages would keep the old keys
 
-- name: Have Proxmox's program replace the keys, which may take many minutes
+- name: Replace the keys with the Proxmox tool (this can take many minutes)
   sddc.pve.pve_ceph_keys:
     cluster_name: "{{ cluster_name }}"
     step: "{{ pve_ceph_keys }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ 4 * pve_ceph_timeout | int }}"
   register: __pve_ceph_keys
-  when: inventory_hostname == __pve_ceph_keeper
+  when: inventory_hostname == __pve_ceph_key_host
   any_errors_fatal: true
 
-- name: Show what was done, and what is next
+- name: Show the result and the next steps
   ansible.builtin.debug:
-    msg: "{{ __pve_ceph_said | join('\n') if __pve_is_yaml else __pve_ceph_said }}"
+    msg: "{{ __pve_ceph_key_lines | join('\n') if __pve_is_yaml else __pve_ceph_key_lines }}"
   vars:
-    __pve_ceph_said: "{{ [__pve_ceph_keys.msg] + __pve_ceph_keys.next }}"
-  when: inventory_hostname == __pve_ceph_keeper
+    __pve_ceph_key_lines: "{{ [__pve_ceph_keys.msg] + __pve_ceph_keys.next }}"
+  when: inventory_hostname == __pve_ceph_key_host

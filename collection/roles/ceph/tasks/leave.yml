@@ -7,17 +7,17 @@
     successor: "{{ __pve_ceph_leaving.successor }}"
     audit: "{{ pve_audit }}"
   register: __pve_ceph_left
-  when: __pve_name == __pve_ceph_leaver
+  when: __pve_name == __pve_ceph_leaving_node
   any_errors_fatal: true
 
 - name: Show the progress
   ansible.builtin.debug:
     msg: "{{ __pve_ceph_left.msg }}"
   when:
-    - __pve_name == __pve_ceph_leaver
+    - __pve_name == __pve_ceph_leaving_node
     - not __pve_ceph_left.is_done
 
-# Terabytes take hours.
+# Moving terabytes of data takes hours, so this file includes itself until the move has finished.
 - name: Continue until the data has moved
   ansible.builtin.include_tasks: leave.yml
-  when: not hostvars[__pve_host_of[__pve_ceph_leaver]].__pve_ceph_left.is_done
+  when: not hostvars[__pve_host_of[__pve_ceph_leaving_node]].__pve_ceph_left.is_done

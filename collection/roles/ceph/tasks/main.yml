@@ -1,14 +1,14 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_asked: "{{ __pve_ceph_named }}"
-    # Ceph may still know a node that is gone.
-    __pve_asked_may_be_gone: true
+    __pve_requested_names: "{{ __pve_ceph_named }}"
+    # Ceph may still list a node that is no longer in the cluster.
+    __pve_requested_may_be_gone: true
 
-- name: Finish what an earlier run began
+- name: Finish any operation left by an earlier run
   sddc.pve.pve_ceph:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
@@ -19,7 +19,7 @@
     - not ansible_check_mode
   any_errors_fatal: true
 
-# Ceph writes to /etc/pve, and monitors need the cluster's network.
+# Ceph writes to /etc/pve, and the monitors depend on the cluster's network.
 - name: Check that the cluster is healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
@@ -27,11 +27,11 @@
     timeout: 20
   any_errors_fatal: true
 
-- name: List Ceph's daemons and the disks of the nodes
+- name: List the Ceph daemons and disks on each node
   sddc.pve.pve_ceph_info:
   register: __pve_ceph
 
-- name: Remove all of Ceph
+- name: Remove Ceph completely
   ansible.builtin.include_tasks: destroy.yml
   when: pve_ceph_destroy | length > 0
 

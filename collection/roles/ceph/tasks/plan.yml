@@ -1,5 +1,5 @@
 ---
-- name: Plan what each node gets
+- name: Plan the daemons and OSDs for each node
   sddc.pve.pve_ceph_plan_info:
     nodes: "{{ __pve_ceph_nodes }}"
     disks: "{{ groups[pve_group] | sddc.pve.collect(hostvars, 'pve_ceph_osds') }}"
@@ -16,30 +16,29 @@
     drain: "{{ [pve_ceph_drain] | flatten }}"
     replace: "{{ [pve_ceph_replace] | flatten }}"
     ignore: "{{ pve_ceph_ignore }}"
-    # Refused below, with the disks that could be used.
+    # A later task fails instead, after the available disks have been shown.
     fail_on_refuse: false
   run_once: true
   register: __pve_ceph_plan
   any_errors_fatal: true
 
-- name: Show the plan and the disks that could be used
+- name: Show the plan and the available disks
   ansible.builtin.debug:
-    # A mapping that can be copied into the variables of the group.
+    # The disks are printed as a mapping that can be copied into the group variables.
     msg: "{{ __pve_is_yaml | ternary(__pve_ceph_lines | join('\n'), __pve_ceph_lines) }}"
   run_once: true
   when: ansible_check_mode or __pve_ceph_plan.is_without_disks
 
-- name: Stop if something prevents it
+- name: Stop if Ceph cannot be set up
   ansible.builtin.fail:
     msg: "{{ (['nothing was changed: Ceph cannot be set up'] + __pve_ceph_plan.refusals) | join('\n') }}"
   run_once: true
   when: __pve_ceph_plan.refusals | length > 0
   any_errors_fatal: true
 
-- name: Stop if no disk is named
+- name: Stop if no disks are specified
   ansible.builtin.fail:
-    msg: >-
-      Nothing has changed: pve_ceph_osds is empty. Choose from the disks above
+    msg: "nothing was changed: pve_ceph_osds is empty. Choose from the disks listed above"
   run_once: true
   when: __pve_ceph_plan.is_without_disks and not ansible_check_mode
   any_errors_fatal: true

@@ -23,11 +23,11 @@
 - name: Create the other monitors, managers and metadata servers
   sddc.pve.pve_ceph: *services
   when: __pve_ceph_services | length > 0 and not __pve_ceph_is_first
-  # Monitors that are made at the same time fail on the lock of ceph.conf.
+  # Monitors that are created concurrently fail to acquire the lock on ceph.conf.
   throttle: 1
   any_errors_fatal: true
 
-- name: Create OSDs on the named disks
+- name: Create OSDs on the specified disks
   sddc.pve.pve_ceph:
     cluster_name: "{{ cluster_name }}"
     osds: "{{ __pve_ceph_plan.osds[__pve_name] }}"

@@ -23,5 +23,5 @@ pve_trust_renew_days: 30
 pve_trust_timeout: 120
 pve_validate_timeout: 60
 pve_validate_stable_for: 6
-# Set by site.yml: the role node_prepare supplies what the nodes lack, once they have passed their checks.
+# Set by site.yml. If true, the node_prepare role sets up missing prerequisites once the nodes have passed their checks.
 __pve_is_preparing: false

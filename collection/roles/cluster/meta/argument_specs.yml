@@ -3,88 +3,93 @@ argument_specs:
   main:
     short_description: Form a Proxmox VE cluster
     description:
-      - Gathers the facts of every node, plans which one creates the cluster and which ones join, checks the nodes before anything changes,
-        then creates, joins the others in waves, and validates the cluster from every member's point of view.
-      - With O(pve_join_method=brokered) the nodes join in waves of 2, 2, 4, 8 and so on, all nodes of a wave at once. Each
-        wave is as large as the members before it can outvote, so that quorum is lost for the second node only, until it
-        is up. By other methods one node joins after the other.
-      - A cluster is only created when every node of the group was checked and none is a member of one. An unreachable
-        node, or C(--limit), never leads to a second cluster.
-      - A join that fails is undone; the nodes that joined stay, and the play fails and names the node.
-      - The nodes, their addresses and links come from the inventory, see P(sddc.pve.inventory#role).
+      - Gathers facts from every node, plans which node creates the cluster and which nodes join it, and checks the nodes before changing
+        anything. Then creates the cluster, joins the other nodes in batches, and validates the cluster from every member's point of view.
+      - With O(pve_join_method=brokered), the nodes join in batches of 2, 2, 4, 8 and so on, and all nodes in a batch join concurrently.
+        Each batch is small enough for the existing members to outvote it, so quorum is lost only while the second node comes up. With the
+        other methods, the nodes join one at a time.
+      - A cluster is created only if every node in the group has been checked and none of them is already a cluster member. An unreachable
+        node or C(--limit) therefore never results in a second cluster.
+      - A failed join is rolled back. The nodes that have already joined stay in the cluster, and the play fails and reports the affected
+        node.
+      - The nodes, their addresses and their links are taken from the inventory. See P(sddc.pve.inventory#role).
     options:
       pve_primary:
         type: str
-        description: Name of the node that should create the cluster. Default is the only node with guests that does not take them along, else the first.
+        description: >-
+          Name of the node that creates the cluster. If exactly one node has guests and is not set to join with them, that node is the
+          default. Otherwise the default is the first node.
       pve_join_method:
         type: str
         choices: [brokered, ticket, token, ssh, auto, api, expect]
         default: brokered
         description:
-          - V(brokered) needs no password and nothing between the nodes but corosync. A member admits the node and seals
-            the cluster's key to it; this play only carries the sealed text.
-          - V(ticket) joins over the member's API with a ticket that root of the member makes, sealed to the joining node. It
-            needs no password, and works where root has a second factor or a locked password.
-          - V(token) gives the joining node a token for one join, sealed to it, with which it asks the member over ssh.
-          - V(ssh) is C(pvecm add --use_ssh) with a key that serves this one join from this one node, under the member's host keys
-            as this play read them; or the dedicated user O(pve_join_ssh_user), whose sudo rule admits nodes and nothing else.
-          - V(auto) gives root of the member a random password for the duration of one join, types it at a terminal of
-            C(pvecm add), and restores the previous password. Refused where root has a second factor.
-          - V(api) joins over the member's API with root's password, see O(pve_join_password).
-          - V(expect) does so at a terminal of C(pvecm add), comparing the fingerprint that it shows before saying yes.
+          - V(brokered) requires no password and no connection between the nodes other than corosync. A member admits the node and encrypts
+            the cluster's key for it. The play only transports the encrypted data.
+          - V(ticket) joins through the member's API with a ticket that root creates on the member and that is encrypted for the joining
+            node. It requires no password, and works even if root has a second factor or a locked password.
+          - V(token) gives the joining node an encrypted token that is valid for one join. The node presents the token to the member over
+            SSH.
+          - V(ssh) runs C(pvecm add --use_ssh) with a key that is valid only for this join from this node, and verifies the member against
+            the host keys that the play has read. Alternatively it uses the dedicated user O(pve_join_ssh_user), whose sudo rule only allows
+            admitting nodes.
+          - V(auto) sets a random root password on the member for the duration of one join, enters it at the C(pvecm add) prompt, and then
+            restores the previous password. It is refused if root has a second factor.
+          - V(api) joins through the member's API with the root password. See O(pve_join_password).
+          - V(expect) enters the root password at the C(pvecm add) prompt, and verifies the displayed fingerprint before accepting it.
       pve_join_with_guests:
         type: list
         elements: str
         default: []
         description: >-
-          Nodes that take their guests along when they join, separated by commas or in a list. The guests keep running. Any other
-          node that has guests is refused, unless it creates the cluster. Needs O(pve_join_method=brokered).
+          Nodes that keep their guests when they join, as a list or separated by commas. The guests keep running. Any other node that has
+          guests is refused, unless it creates the cluster. Requires O(pve_join_method=brokered).
       pve_join_password:
         type: str
         no_log: true
         description: >-
-          Password of root@pam on the member, for O(pve_join_method=api) and O(pve_join_method=expect). Keep it in a vault; Ansible itself shows what is
-          given with C(-e) at higher verbosity.
+          Password of root@pam on the member, for O(pve_join_method=api) and O(pve_join_method=expect). Keep it in a vault, because at
+          higher verbosity Ansible prints values that are passed with C(-e).
       pve_join_fingerprint:
         type: str
         description: >-
-          SHA-256 fingerprint of the certificate that the member's API must show, for every method that uses it. Default
-          is what the member itself says over the connection of this play.
+          SHA-256 fingerprint of the certificate that the member's API must present, for all methods that use the API. Defaults to the
+          fingerprint that the member reports over the play's connection.
       pve_join_ssh_user:
         type: str
         default: root
         description: >-
-          Account on the member for O(pve_join_method=ssh). Any other than root is the user that the role
-          P(sddc.pve.cluster_admin#role) has made.
+          Account on the member for O(pve_join_method=ssh). An account other than root must be the user created by the
+          P(sddc.pve.cluster_admin#role) role.
       pve_join_ssh_key:
         type: str
         default: /etc/sddc-pve/admin/key
-        description: File on the joining node with the private key of O(pve_join_ssh_user), where that is not root.
+        description: Path of the private key for O(pve_join_ssh_user) on the joining node. Used only if that user is not root.
       pve_join_host_keys:
         type: list
         elements: str
         description: >-
-          ssh host keys that the member must show for O(pve_join_method=ssh), as C(ssh-keyscan), C(known_hosts) or a C(.pub) file
-          has them. Default is what the member itself says over the connection of this play.
+          SSH host keys that the member must present with O(pve_join_method=ssh), in the format of C(ssh-keyscan), C(known_hosts) or a
+          C(.pub) file. Defaults to the keys that the member reports over the play's connection.
       pve_join_wave:
         type: int
         description: >-
-          The most nodes that may join together by O(pve_join_method=brokered). Default is as many as quorum allows. More
-          than C(forks) hosts at once need more C(forks), or a wave takes longer.
+          Maximum number of nodes that join concurrently with O(pve_join_method=brokered). Defaults to as many as quorum allows. A batch
+          with more hosts than C(forks) takes longer unless you increase C(forks).
       pve_join_token_ttl:
         type: int
         default: 3600
-        description: Seconds that the token of a join is valid for, for O(pve_join_method=token).
+        description: Lifetime of a join token in seconds, for O(pve_join_method=token).
       pve_token_coefficient:
         type: int
-        description: corosync's token coefficient in milliseconds, for a new cluster. Default is Proxmox VE's.
+        description: The corosync token coefficient of a new cluster, in milliseconds. If it is not set, the Proxmox VE default applies.
       pve_ha_disarm:
         type: bool
         default: false
         description: >-
-          Whether high availability may be disarmed while quorum is at stake (M(sddc.pve.pve_ha_disarm)), as when the second node of a
-          cluster joins, a quorum device is taken out for a join, or an interrupted join is undone. No guest is started elsewhere
-          meanwhile. Without it, that is refused where high availability is active.
+          Whether HA may be disarmed with M(sddc.pve.pve_ha_disarm) while quorum is at risk, for example when the second node joins, when
+          the quorum device is removed for a join, or when an interrupted join is rolled back. While HA is disarmed, it does not restart
+          guests on other nodes. If this is false, these operations are refused while HA is active.
       pve_bridges:
         type: list
         elements: str
@@ -94,105 +99,105 @@ argument_specs:
         type: list
         elements: int
         default: [22, 8006]
-        description: TCP ports of every node that all others must reach.
+        description: TCP ports that must be reachable on every node from all other nodes.
       pve_preflight_ignore:
         type: list
         elements: str
         default: []
-        description: Ids of checks that should warn instead of fail. Checks that guard data can't be ignored.
+        description: IDs of the checks that only warn instead of failing. Mandatory checks, which protect data, cannot be ignored.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.
       pve_preflight_skip:
         type: list
         elements: str
         default: []
-        description: Ids of checks to skip. Checks that guard data always run.
+        description: IDs of the checks to skip. Mandatory checks, which protect data, always run.
       pve_probe:
         type: bool
         default: true
         description:
-          - Whether the nodes measure corosync's links to each other before the cluster is formed or grows, see
-            M(sddc.pve.pve_link_probe). A link that is blocked in a direction, too slow, loses packets or takes shorter ones
-            than its interfaces send is named, and nothing is changed.
-          - Not in check mode, since the nodes must answer each other for that.
+          - Whether the nodes measure the corosync links between them before the cluster is formed or extended. See
+            M(sddc.pve.pve_link_probe). If a link is blocked in one direction, is too slow, loses packets or has a lower MTU than its
+            interfaces, the role reports the link and changes nothing.
+          - The links are not measured in check mode, because the nodes would have to listen for each other's probes.
       pve_probe_count:
         type: int
         default: 20
-        description: Probes to each node on each link, one every 10 milliseconds. More measure loss more finely.
+        description: Number of probes sent to each node on each link, one every 10 milliseconds. More probes measure packet loss more precisely.
       pve_probe_latency_limit:
         type: int
         default: 10
-        description: Milliseconds. A link whose fastest round trip takes as long is refused.
+        description: Latency limit in milliseconds. A link is refused if even its fastest round trip reaches this limit.
       pve_probe_loss_limit:
         type: int
         default: 10
-        description: Percent. A direction of a link that loses as much is refused.
+        description: Packet loss limit in percent. A link is refused if the loss in either direction reaches this limit.
       pve_probe_ignore:
         type: list
         elements: str
         default: []
-        description: Ids of the probe's checks that should warn instead of refuse, see O(sddc.pve.pve_link_probe#module:ignore).
+        description: IDs of the link probe checks that only warn instead of failing. See O(sddc.pve.pve_link_probe#module:ignore).
       pve_probe_lifetime:
         type: int
         default: 300
         description: >-
-          Seconds after which a node stops answering by itself, in case the run is interrupted. It must outlast the measuring
-          on all nodes: more with hundreds of nodes and few C(forks).
+          Number of seconds after which a node automatically stops responding to probes, in case the run is interrupted. It must be longer
+          than the measurement takes on all nodes, so increase it if you have hundreds of nodes and few C(forks).
       pve_create_timeout:
         type: int
         default: 120
-        description: Seconds for creating the cluster.
+        description: Timeout in seconds for creating the cluster.
       pve_join_timeout:
         type: int
         default: 180
-        description: Seconds for each node's join.
+        description: Timeout in seconds for joining one node.
       pve_trust:
         type: bool
         default: true
         description: >-
-          Whether members' host keys in lists of known hosts, root's shared keys and the members' certificates are repaired
-          before the cluster is validated, see M(sddc.pve.pve_cluster_trust).
+          Whether to repair the members' entries in the known hosts files, root's shared keys and the members' certificates before the
+          cluster is validated. See M(sddc.pve.pve_cluster_trust).
       pve_trust_renew_days:
         type: int
         default: 30
-        description: A member's certificate that expires within this many days is renewed.
+        description: A member's certificate is renewed if it expires within this number of days.
       pve_trust_timeout:
         type: int
         default: 120
-        description: Seconds that the repair of a member may take. Members are repaired one after the other.
+        description: Timeout in seconds for repairing one member. Members are repaired one at a time.
       pve_validate_timeout:
         type: int
         default: 60
-        description: Seconds that the cluster may take to become healthy after a change; 10 at most where nothing was changed.
+        description: Timeout in seconds for the cluster to become healthy after a change. If nothing was changed, it is limited to 10 seconds.
       pve_validate_stable_for:
         type: int
         default: 6
         description: >-
-          Seconds for which it must then stay so, one less than O(pve_validate_timeout) at most: corosync may take five to
-          notice that a member is gone. Not waited for where nothing was changed.
+          Number of seconds for which the cluster must stay healthy once it has become healthy, because corosync can take five seconds to
+          detect a lost member. It is limited to one second less than O(pve_validate_timeout). If nothing was changed, this wait is skipped.
   trust:
     short_description: Repair host keys and certificates of a Proxmox VE cluster
     description:
-      - Only what C(pve_trust) does, as after a node was reinstalled. Needs what M(sddc.pve.pve_cluster_info) found
-        on every node; C(sddc.pve.trust) gathers it.
+      - Runs only the repair that C(pve_trust) enables, for example after a node has been reinstalled. Requires the facts from
+        M(sddc.pve.pve_cluster_info) for every node, which C(sddc.pve.trust) gathers.
     options:
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.
       pve_trust_renew_days:
         type: int
         default: 30
-        description: A member's certificate that expires within this many days is renewed.
+        description: A member's certificate is renewed if it expires within this number of days.
       pve_trust_timeout:
         type: int
         default: 120
-        description: Seconds that the repair of a member may take. Members are repaired one after the other.
+        description: Timeout in seconds for repairing one member. Members are repaired one at a time.

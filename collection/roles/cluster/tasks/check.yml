@@ -1,5 +1,6 @@
 ---
-# Each node reports, and the step `judge` decides for all: what preparing will supply may be missing yet.
+# Each node only reports its findings. The `judge` step evaluates them for all nodes, because a prerequisite may be missing at this point if
+# preparing the node will provide it.
 - name: Check the nodes
   sddc.pve.pve_preflight:
     cluster_name: "{{ cluster_name }}"
@@ -17,7 +18,7 @@
   register: __pve_step
   any_errors_fatal: true
 
-- name: Try the package sources and the password
+- name: Test the package sources and the password
   sddc.pve.pve_site:
     step: try
     plan: "{{ __pve_plan.own[inventory_hostname] }}"

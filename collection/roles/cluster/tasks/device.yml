@@ -1,10 +1,10 @@
 ---
-- name: Set the quorum device up again where the nodes need one
+- name: Restore the quorum device if the cluster needs one
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
     tasks_from: resume
 
-- name: Plan again
+- name: Recompute the plan
   ansible.builtin.include_tasks: main.yml
   vars:
     __pve_plans_again: true

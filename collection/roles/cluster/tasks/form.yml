@@ -1,9 +1,9 @@
 ---
-# The cluster is to be created, or nodes are to join it. Nothing changes before all nodes have passed their checks.
+# Runs when the cluster must be created or nodes must join it. Nothing is changed until all nodes have passed their checks.
 - name: Check the nodes
   ansible.builtin.import_tasks: check.yml
 
-- name: Go ahead if every node passes and no other controller is at work
+- name: Confirm that all nodes passed and no other controller is active
   sddc.pve.pve_site:
     step: judge
     plan: "{{ __pve_plan.document }}"
@@ -11,7 +11,8 @@
   delegate_to: "{{ __pve_plan.first }}"
   run_once: true
   register: __pve_checked
-  # The claim of a controller that has died ends much sooner; one that is at its joins is waited for.
+  # The retries are long enough to wait for another controller that is joining nodes. The lock of a controller that has died expires much
+  # sooner.
   until: not __pve_checked.claimed_by_another | default(false)
   retries: 300
   delay: 2
@@ -24,9 +25,9 @@
         - name: Prepare the nodes
           ansible.builtin.import_role:
             name: sddc.pve.node_prepare
-            tasks_from: supply
+            tasks_from: prepare
 
-        - name: Claim the nodes
+        - name: Lock the nodes
           sddc.pve.pve_site:
             step: claim
             plan: "{{ __pve_checked.own[inventory_hostname] }}"
@@ -34,7 +35,7 @@
           register: __pve_step
           any_errors_fatal: true
 
-        - name: Measure corosync's links
+        - name: Measure the corosync links
           sddc.pve.pve_site:
             step: measure
             plan: "{{ __pve_checked.own[inventory_hostname] }}"
@@ -53,8 +54,9 @@
           register: __pve_info
           any_errors_fatal: true
 
-        # Where a task with run_once fails directly in the outer block, Ansible runs `always` for its own host only.
-        - name: Decide once for all nodes
+        # This extra block is needed because, if a run_once task fails directly in the outer block, Ansible runs `always` only for the host
+        # that ran the task.
+        - name: Plan once for all nodes
           block:
             - name: Confirm the plan
               sddc.pve.pve_site:
@@ -79,8 +81,9 @@
           when: inventory_hostname in __pve_plan.acts.create
           any_errors_fatal: true
 
-        - name: Join wave after wave
-          # No join has failed before the first wave. A quorum device goes before it, and is settled after the last one.
+        - name: Join the nodes in batches
+          # The first batch skips wave.yml, because no join can have failed yet. A quorum device is removed before the first batch and, if
+          # it is still needed, restored after the last one.
           ansible.builtin.include_tasks: "{{ 'device' if not __pve_wave else 'wave' if __pve_wave_index else __pve_first_wave }}.yml"
           loop: "{{ __pve_plan.waves + ([[]] if __pve_plan.device is defined else []) }}"
           loop_control:
@@ -89,13 +92,13 @@
           vars:
             __pve_first_wave: "{{ 'pause' if __pve_plan.device is defined else 'join' }}"
       always:
-        - name: Release the nodes
+        - name: Unlock the nodes
           sddc.pve.pve_site:
             step: release
-            # A plan that has failed has no parts.
+            # If planning failed, the result has no per-host parts, so the earlier plan is used.
             plan: "{{ (__pve_plan.own | default(__pve_checked.own))[inventory_hostname] }}"
 
-    - name: Prove that the cluster is healthy
+    - name: Verify that the cluster is healthy
       ansible.builtin.import_tasks: validate.yml
   always:
     - name: Summarise the run

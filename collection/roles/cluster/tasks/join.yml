@@ -18,17 +18,17 @@
     nodeid: "{{ __pve_entry.nodeid | default(omit) }}"
     votes: "{{ __pve_entry.votes | default(omit) }}"
     with_guests: "{{ inventory_hostname in __pve_plan.with_guests }}"
-    # What the member has sealed for this node.
+    # The join data and the credential that the member has encrypted for this node.
     material: "{{ __pve_entry.material | default(omit) }}"
     credential: "{{ __pve_entry.credential | default(omit) }}"
-    # For a node that asks the member itself.
+    # These options are for the methods in which the node contacts the member directly.
     peer: "{{ __pve_entry.peer | default(omit) }}"
     fingerprint: "{{ __pve_entry.fingerprint | default(omit) }}"
     host_keys: "{{ __pve_entry.host_keys | default(omit) }}"
     ssh_user: "{{ pve_join_ssh_user }}"
     ssh_key: "{{ __pve_entry.ssh_key | default(omit) }}"
     password: "{{ pve_join_password if inventory_hostname in __pve_plan.needs_password else omit }}"
-    # The next wave needs members, not their API: the validation waits for all of them at once.
+    # The next batch only requires these nodes to be members. The validation later waits for all their APIs concurrently.
     wait_for_api: "{{ __pve_entry.method != 'brokered' }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_join_timeout }}"
@@ -38,10 +38,10 @@
   when: inventory_hostname in __pve_admitted.joins
   no_log: "{{ inventory_hostname in __pve_plan.needs_password }}"
   register: __pve_step
-  # The join is undone next, and the node fails when it is released.
+  # The following tasks roll back a failed join, and the node fails when it is unlocked.
   ignore_errors: true
 
-- name: Stop what a failed join has left running
+- name: Stop anything left running by a failed join
   sddc.pve.pve_site:
     step: stop
     plan: "{{ __pve_plan.own[inventory_hostname] }}"
@@ -52,7 +52,7 @@
   register: __pve_step
   ignore_errors: true
 
-- name: Undo failed joins and revoke credentials
+- name: Roll back failed joins and revoke credentials
   sddc.pve.pve_site:
     step: close
     plan: "{{ __pve_plan.document }}"

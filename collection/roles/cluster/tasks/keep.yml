@@ -1,8 +1,8 @@
 ---
-# No node is to join.
-- name: Keep and validate the cluster
+# Runs when no node needs to join.
+- name: Maintain and validate the existing cluster
   block:
-    - name: Set up what the members lack, and validate the cluster
+    - name: Set up missing prerequisites and validate the cluster
       sddc.pve.pve_site:
         step: keep
         plan: "{{ __pve_plan.own[inventory_hostname] }}"
@@ -10,7 +10,7 @@
       register: __pve_step
       any_errors_fatal: true
 
-    - name: Compare what the members see
+    - name: Compare the members' views of the cluster
       sddc.pve.pve_site:
         step: compare
         plan: "{{ __pve_plan.own[inventory_hostname] }}"
@@ -18,7 +18,7 @@
       register: __pve_step
       any_errors_fatal: true
 
-    - name: Repair what is left, and prove that the cluster is healthy
+    - name: Repair remaining problems and verify that the cluster is healthy
       ansible.builtin.include_tasks: validate.yml
       when: not __pve_step.is_proven
   always:

@@ -1,22 +1,23 @@
 ---
-# The first wave of a cluster that has a quorum device: its votes are for the nodes that it was set up with.
-- name: Check the QNetd host, which the device needs again afterwards
+# Joins the first batch to a cluster that has a quorum device. The device is removed first, because its votes apply to the nodes that it was
+# set up with.
+- name: Check the QNetd host that is needed to restore the quorum device
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
     tasks_from: host
   when: __pve_plan.device == 'returns'
 
-- name: Disarm high availability meanwhile
+- name: Disarm HA temporarily
   sddc.pve.pve_site:
     step: disarm
     plan: "{{ __pve_plan.own[inventory_hostname] }}"
   when: inventory_hostname in __pve_plan.acts.disarm
   any_errors_fatal: true
 
-- name: Take the quorum device out
+- name: Remove the quorum device temporarily
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
     tasks_from: pause
 
-- name: Join the first nodes
+- name: Join the first batch of nodes
   ansible.builtin.import_tasks: join.yml

@@ -1,9 +1,10 @@
 ---
-# Your script is due, or a member was off while the cluster changed. Either may change what the plan was made of.
+# Runs when the post-install script is pending, or when a member was offline while the cluster changed. Either can change the facts that the
+# plan is based on, so the plan is recomputed afterwards.
 - name: Check the nodes
   ansible.builtin.import_tasks: check.yml
 
-- name: Go ahead if every node passes
+- name: Confirm that all nodes passed
   sddc.pve.pve_site:
     step: judge
     plan: "{{ __pve_plan.document }}"
@@ -14,22 +15,22 @@
 - name: Prepare the nodes
   ansible.builtin.import_role:
     name: sddc.pve.node_prepare
-    tasks_from: supply
+    tasks_from: prepare
 
-- name: Run your script
+- name: Run the post-install script
   ansible.builtin.include_role:
     name: sddc.pve.node_prepare
     tasks_from: post_install
   when: inventory_hostname in __pve_plan.acts.script
 
-- name: Give the cluster's corosync.conf to members that were offline
+- name: Copy the cluster's corosync.conf to members that were offline
   sddc.pve.pve_site:
     step: return
     plan: "{{ __pve_plan.document }}"
   when: inventory_hostname in __pve_plan.acts.return
   any_errors_fatal: true
 
-- name: Plan again
+- name: Recompute the plan
   ansible.builtin.include_tasks: main.yml
   vars:
     __pve_plans_again: true

@@ -1,5 +1,5 @@
 ---
-- name: Check that every node can have the package sources
+- name: Check that every node can use the package sources
   sddc.pve.pve_site:
     step: try
     plan: "{{ __pve_plan.own[inventory_hostname] }}"
@@ -7,5 +7,5 @@
   when: inventory_hostname in __pve_plan.acts.try
   any_errors_fatal: true
 
-- name: Keep the cluster
+- name: Maintain the existing cluster
   ansible.builtin.import_tasks: keep.yml

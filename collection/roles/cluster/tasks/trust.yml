@@ -1,10 +1,10 @@
 ---
-- name: Load the variables that describe the inventory
+- name: Load the inventory role's variables
   ansible.builtin.import_role:
     name: sddc.pve.inventory
     public: true
 
-- name: Complete the inventory with the facts of the nodes
+- name: Complete the inventory with the node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: read

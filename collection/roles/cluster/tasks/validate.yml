@@ -4,11 +4,11 @@
     step: trust
     plan: "{{ __pve_plan.own[inventory_hostname] }}"
     nodes: "{{ __pve_plan.nodes }}"
-    # Ansible keeps connections open, and would not notice that nobody gets in any more.
+    # Ansible reuses open connections, and would otherwise not detect that new logins fail.
     disconnect: "{{ __pve_plan.phase == 'form' }}"
   when: inventory_hostname in __pve_plan.patience
 
-- name: Validate the cluster as each member sees it
+- name: Validate the cluster from each member
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_plan.members }}"
@@ -20,7 +20,7 @@
   register: __pve_step
   any_errors_fatal: true
 
-- name: Compare what the members see
+- name: Compare the members' views of the cluster
   sddc.pve.pve_site:
     step: compare
     plan: "{{ __pve_plan.own[inventory_hostname] }}"

@@ -1,6 +1,6 @@
 ---
-# A wave is as large as the members before it allow, and after a failed join there are fewer of them.
-- name: Join the nodes of a wave together, or one at a time once a join has failed
+# The size of a batch depends on the number of existing members. After a failed join, there are fewer members than planned.
+- name: Join the batch concurrently, or one node at a time after a failed join
   ansible.builtin.include_tasks: renew.yml
   loop: "{{ __pve_wave | batch(1 if __pve_plan.has_failed_join else __pve_wave | length) }}"
   loop_control:

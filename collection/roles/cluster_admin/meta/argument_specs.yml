@@ -1,17 +1,15 @@
 ---
 argument_specs:
   main:
-    short_description: Create the user that admits nodes over ssh, or remove it
+    short_description: Create or remove the user that admits nodes over SSH
     description:
-      - Creates a user on every node whose sudo rule is one line, with one program, one argument and no wildcard. It asks a member to
-        admit a node, and goes through all checks that the modules make. It is who O(sddc.pve.cluster#role:main:pve_join_ssh_user)
-        names.
-      - Each node gets a key of its own and the host keys of all others. sshd lets these keys in from the addresses of their
-        node only, and runs the one command whatever is asked for. The user has no password, and can change neither its keys
-        nor the program.
-      - A node that is admitted is a member, and a member is root of the cluster. Whoever has one of the keys and one of the
-        addresses can let a machine of theirs in; that is what the user is for. It can do nothing else.
-      - Runs on the whole group only. Run it again after an update of this collection, and when a node is added.
+      - Creates the user for O(sddc.pve.cluster#role:main:pve_join_ssh_user) on every node. Its sudo rule is a single line that allows one
+        program with one argument and has no wildcard. That command makes a member admit a node, subject to the same checks as the modules.
+      - Each node gets its own key and the host keys of all other nodes. sshd accepts a key only from the addresses of its node, and always
+        runs the permitted command, whichever command is requested. The user has no password and cannot modify its keys or the program.
+      - An admitted node becomes a member, and every member has root access to the cluster. Anyone who has one of the keys and the matching
+        address can therefore add their own host to the cluster. That is the purpose of the user, and it can do nothing else.
+      - Must run on the whole group. Run it again after updating this collection and after adding a node.
     options:
       pve_admin_user:
         type: str
@@ -21,11 +19,11 @@ argument_specs:
         type: str
         choices: [present, absent]
         default: present
-        description: With V(absent) the user, its rule, its program and all keys are removed.
+        description: V(absent) removes the user, its sudo rule, its program and all keys.
       pve_admin_keys:
         type: list
         elements: str
         default: []
         description: >-
-          Further public keys that may ask, each one a line of a C(.pub) file without options, such as that of a host that
-          provisions nodes. A text with several lines has several keys.
+          Additional public keys that may request an admission, such as the key of a host that provisions nodes. Each key is a line from a
+          C(.pub) file, without options. In a multi-line string, each line is a separate key.

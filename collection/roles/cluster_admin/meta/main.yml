@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: A user that may admit nodes to a Proxmox VE cluster over ssh, and nothing else
+  description: Creates a user that can only admit nodes to a Proxmox VE cluster over SSH
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

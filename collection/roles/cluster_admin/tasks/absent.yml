@@ -9,11 +9,12 @@
     - "{{ __pve_admin_directory }}"
     - /usr/local/lib/sddc-pve/admin
 
-# A login lasts beyond the keys that opened it, and systemd keeps the user's manager for some seconds after the last one.
+# A session outlives the key that opened it, and systemd keeps the user's service manager running for a few seconds after the last session
+# ends.
 - name: Stop the user's processes
   ansible.builtin.command:
     argv: [loginctl, terminate-user, "{{ pve_admin_user }}"]
-  # Nobody of that name is logged in, as a rule; removing the user fails where something of it runs on.
+  # This command usually fails, because the user is not logged in. If any of the user's processes survive, the next task fails.
   failed_when: false
   changed_when: false
 

@@ -1,21 +1,21 @@
 ---
 - name: Check the additional keys
   ansible.builtin.assert:
-    that: __pve_admin_strange | length == 0
+    that: __pve_admin_invalid_keys | length == 0
     fail_msg: >-
-      pve_admin_keys has {{ __pve_admin_strange | first | default('') | truncate(40) }}, which is not a public key: give the line of a .pub
-      file, without options before it and without a line break in it. Convert a PuTTY key with ssh-keygen -i -f FILE
+      pve_admin_keys contains {{ __pve_admin_invalid_keys | first | default('') | truncate(40) }}, which is not a public key: use the line
+      from a .pub file, without leading options or line breaks. To convert a PuTTY key, run ssh-keygen -i -f FILE
     quiet: true
   any_errors_fatal: true
   vars:
-    __pve_admin_strange: "{{ __pve_admin_further_keys | reject('match', __pve_admin_key_form) }}"
+    __pve_admin_invalid_keys: "{{ __pve_admin_further_keys | reject('match', __pve_admin_key_form) }}"
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
 
-- name: Read the machine architecture
+- name: Read the CPU architecture
   ansible.builtin.setup:
     gather_subset: ["!all", "!min", "platform"]
     filter: ansible_architecture
@@ -28,7 +28,7 @@
   vars:
     __pve_packages: [sudo]
 
-- name: Create the directories that only root may change
+- name: Create the directories that only root can modify
   ansible.builtin.file:
     path: "{{ item.path }}"
     state: directory
@@ -42,7 +42,7 @@
     - {path: "{{ __pve_admin_home }}", mode: "0755"}
     - {path: "{{ __pve_admin_home }}/.ssh", mode: "0755"}
 
-- name: Install the program
+- name: Install the pve binary
   ansible.builtin.copy:
     src: "{{ role_path }}/../../plugins/plugin_utils/_bin/{{ __pve_admin_platform.ansible_facts.ansible_architecture }}/pve"
     dest: "{{ __pve_admin_program }}"
@@ -56,9 +56,9 @@
     name: "{{ pve_admin_user }}"
     comment: Admits nodes to the cluster
     system: true
-    # No password, and yet an account that sshd lets in.
+    # This disables the password without locking the account, so sshd still accepts key logins.
     password: "*"
-    # A forced command is run by the shell.
+    # sshd runs a forced command through the user's shell.
     shell: /bin/sh
     home: "{{ __pve_admin_home }}"
     create_home: false
@@ -87,7 +87,7 @@
     dest: "{{ __pve_admin_home }}/.ssh/authorized_keys"
     owner: root
     group: root
-    # sshd reads it as the user.
+    # sshd reads this file with the user's permissions.
     mode: "0644"
 
 - name: Pin the host keys of all nodes

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Sets the migration network, the mail and the nightly backup of a Proxmox VE cluster
+  description: Configures the migration network, mail notifications and nightly backup of a Proxmox VE cluster
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

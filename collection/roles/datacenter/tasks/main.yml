@@ -6,25 +6,25 @@
       - __pve_mail.faults | length == 0
     fail_msg: >-
       {{ __pve_mail.faults | first
-      | default('nothing is named: set pve_migration_network, pve_notification_mail, pve_backup_storage or pve_api_address') }}
+      | default('no setting is specified: set pve_migration_network, pve_notification_mail, pve_backup_storage or pve_api_address') }}
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
 
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
-    __pve_why: the settings must work on every node
+    __pve_reason: The settings must work on every node
 
 - name: Check on every node whether the settings would work
-  sddc.pve.pve_datacenter: &wanted
+  sddc.pve.pve_datacenter: &desired
     cluster_name: "{{ cluster_name }}"
     migration_network: "{{ pve_migration_network }}"
     mail: "{{ __pve_mail.route | default(omit) }}"
@@ -40,7 +40,7 @@
   changed_when: false
   any_errors_fatal: true
 
-- name: Check on every node whether it can take the API's address
+- name: Check on every node whether it can hold the API address
   sddc.pve.pve_api_address: &address
     cluster_name: "{{ cluster_name }}"
     address: "{{ pve_api_address }}"
@@ -55,27 +55,27 @@
   changed_when: false
   any_errors_fatal: true
 
-- name: Change the settings of the cluster
-  sddc.pve.pve_datacenter: *wanted
+- name: Apply the cluster settings
+  sddc.pve.pve_datacenter: *desired
   run_once: true
   any_errors_fatal: true
 
-- name: Set up the API's address, or remove it
+- name: Set up or remove the API address
   sddc.pve.pve_api_address: *address
   when: pve_api_address | length > 0
   any_errors_fatal: true
 
-- name: Prove the API's address
+- name: Verify the API address
   when: pve_api_address not in ['', 'absent'] and not ansible_check_mode
   any_errors_fatal: true
   block:
-    - name: Ask from every node who answers at the address
+    - name: Check from every node which member responds at the address
       sddc.pve.pve_api_address: *address
       vars:
         __pve_waits: true
       register: __pve_address
 
-    - name: Leave the address to one node where several have it
+    - name: Release the address on all but one node if several hold it
       ansible.builtin.systemd_service:
         name: sddc-pve-api-address
         state: stopped
@@ -84,17 +84,17 @@
         - __pve_address_holders | length > 1
         - __pve_name != __pve_address_holders | first
 
-    - name: Check that only one node has the address
+    - name: Check that only one node holds the address
       ansible.builtin.assert:
         that: __pve_address_holders | length == 1
         fail_msg: >-
-          {{ __pve_address_holders | join(' and ') }} had {{ pve_api_address }} at the same time, since they do not hear each other.
-          keepalived was stopped on all nodes but the first of them. Let VRRP (IP protocol 112) pass between the nodes and run this
-          again, or set pve_api_address=absent
+          {{ __pve_address_holders | join(' and ') }} held {{ pve_api_address }} at the same time, because they do not receive each other's
+          VRRP packets. keepalived was stopped on all nodes except the first of these. Allow VRRP (IP protocol 112) between the nodes and
+          run the playbook again, or set pve_api_address=absent
         quiet: true
       run_once: true
 
-- name: Send a test message from each node that has not sent one
+- name: Send a test message from each node that has not sent one yet
   sddc.pve.pve_datacenter:
     cluster_name: "{{ cluster_name }}"
     mail: "{{ __pve_mail.route }}"

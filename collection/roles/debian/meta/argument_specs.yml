@@ -1,64 +1,68 @@
 ---
 argument_specs:
   main:
-    short_description: Install Proxmox VE on machines that run Debian
+    short_description: Install Proxmox VE on hosts that run Debian
     description:
-      - Checks all hosts, then installs Proxmox VE on those that lack it, with M(sddc.pve.pve_debian) and two reboots. A machine that
-        nobody reaches after a reboot goes back to its former kernel or network by itself.
-      - Ends with the role C(sddc.pve.network), on every node that is in no cluster.
-      - Passes over hosts that are meant for the installer, which have C(pve_install_mac) or C(pve_install_serial).
+      - Checks all hosts, then uses M(sddc.pve.pve_debian) to install Proxmox VE on those that do not have it. This takes two reboots. A
+        host that cannot be reached after a reboot automatically rolls back to its previous kernel or network configuration.
+      - Finally runs the C(sddc.pve.network) role on every node that is not in a cluster.
+      - Skips hosts that have C(pve_install_mac) or C(pve_install_serial), because they are set up by the Proxmox VE installer.
     options:
       pve_mirror:
         type: str
         default: http://download.proxmox.com/debian
-        description: Where Proxmox's packages come from, the URL above C(pve/dists). A machine that has such a source keeps it.
+        description: URL of the Proxmox package mirror, without the trailing C(pve/dists). A host that already has a Proxmox package source keeps it.
       pve_mirror_key:
         type: str
         no_log: false
-        description: URL of the key that signs them. Default is Proxmox's, under its own name in O(pve_mirror).
+        description: URL of the key that signs the packages. Defaults to the Proxmox key, under its usual file name at O(pve_mirror).
       pve_mirror_key_checksum:
         type: str
         no_log: false
-        description: SHA-256 of that key, if you sign the mirror yourself.
+        description: SHA-256 checksum of the signing key. Set it if you sign the mirror yourself.
       pve_install_domain:
         type: str
-        description: Domain of the nodes. Default is that of a node's name in the inventory.
+        description: DNS domain of the nodes. Defaults to the domain part of each node's inventory name.
       pve_convert:
         type: list
         elements: str
         default: []
-        description: Hosts that get Proxmox VE although they have services or data. One without either gets it unnamed.
+        description: >-
+          Hosts on which Proxmox VE is installed even though they run services or hold data. A host that has neither does not need to be
+          listed.
       pve_debian_ignore:
         type: list
         elements: str
         default: []
-        description: Checks of M(sddc.pve.pve_debian) that may fail, by id.
+        description: IDs of the M(sddc.pve.pve_debian) checks that are allowed to fail.
       pve_debian_timeout:
         type: int
         default: 3600
-        description: Seconds for the packages before each reboot.
+        description: Timeout in seconds for installing the packages before each reboot.
       pve_debian_undo_after:
         type: int
         default: 300
-        description: Seconds after the packages, and after a boot, in which Ansible must get in, or the machine goes back.
+        description: >-
+          Number of seconds within which Ansible must reconnect after the packages are installed and after each boot. Otherwise the host
+          rolls back.
       pve_install_boot_timeout:
         type: int
         default: 900
-        description: Seconds that a machine may take to come back from a reboot, beside O(pve_debian_undo_after).
+        description: Timeout in seconds for a host to come back up after a reboot. O(pve_debian_undo_after) is added to it.
       pve_networks:
         type: list
         elements: dict
         default: []
-        description: Interfaces of the nodes, see the role C(sddc.pve.network).
+        description: Network interfaces of the nodes. See the C(sddc.pve.network) role.
       pve_bridges:
         type: list
         elements: str
         default: [vmbr0]
-        description: A machine that would have no bridge gets the first of these, over the interface with its gateway.
+        description: If a host would otherwise have no bridge, the first bridge in this list is created on the interface that leads to its gateway.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a host whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a host is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

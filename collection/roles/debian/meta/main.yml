@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Installs Proxmox VE on machines that run Debian
+  description: Installs Proxmox VE on hosts that run Debian
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

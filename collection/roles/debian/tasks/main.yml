@@ -1,5 +1,5 @@
 ---
-- name: Check the machines that lack Proxmox VE
+- name: Check the hosts that do not have Proxmox VE
   sddc.pve.pve_debian:
   module_defaults: &arguments
     sddc.pve.pve_debian: "{{ __pve_debian_arguments }}"
@@ -10,19 +10,19 @@
   ignore_unreachable: "{{ __pve_may_be_off }}"
   any_errors_fatal: true
 
-- name: Show which machines get Proxmox VE
+- name: Show the hosts on which Proxmox VE will be installed
   ansible.builtin.debug:
     msg: >-
-      {{ inventory_hostname }} runs Debian, gets Proxmox VE and reboots twice at most{{
-      '. These stay as they are: ' ~ __pve_in_use | join(', ') if __pve_in_use else '' }}
+      {{ inventory_hostname }} runs Debian. Proxmox VE will be installed on it, with at most two reboots{{
+      '. These services and data are left unchanged: ' ~ __pve_in_use | join(', ') if __pve_in_use else '' }}
   vars:
     __pve_in_use: "{{ __pve_debian.services | default([]) + __pve_debian.data | default([]) }}"
   when: __pve_lacks_pve
 
-- name: Check that Ansible does not run on a machine that must reboot
+- name: Check that Ansible is not running on a host that must reboot
   ansible.builtin.assert:
     that: ansible_connection | default('ssh') != 'local'
-    fail_msg: "You are running this on {{ inventory_hostname }}, which must reboot. Nothing has changed. Run it from another machine"
+    fail_msg: "nothing was changed: Ansible is running on {{ inventory_hostname }}, which must reboot. Run the playbook from another host"
     quiet: true
   when: __pve_lacks_pve
   any_errors_fatal: true
@@ -31,13 +31,13 @@
   module_defaults: *arguments
   when: __pve_lacks_pve and not ansible_check_mode
   block:
-    - name: Install the kernel, then the packages, then remove Debian's kernels
+    - name: Install the kernel and the packages, then remove the Debian kernels
       ansible.builtin.include_tasks: stage.yml
-      loop: [Proxmox's kernel, Proxmox VE, the last changes]
+      loop: [the Proxmox kernel, Proxmox VE, the remaining changes]
       loop_control:
         loop_var: __pve_stage
 
-- name: Set up the networks of the nodes that are in no cluster
+- name: Configure the network on nodes that are not in a cluster
   ansible.builtin.include_role:
     name: sddc.pve.network
   vars:

@@ -14,7 +14,7 @@ __pve_debian_arguments:
   timeout: "{{ pve_debian_timeout }}"
   audit: "{{ pve_audit }}"
 
-# A list may be a text with commas.
+# A list variable may also be given as a comma-separated string.
 __pve_bridge: "{{ [pve_bridges] | flatten | join(',') | split(',') | first | trim }}"
 __pve_convert: "{{ [pve_convert] | flatten | join(',') | split(',') | map('trim') | list }}"
 __pve_lacks_pve: "{{ not __pve_debian.is_installed | default(true) }}"

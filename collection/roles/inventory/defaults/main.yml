@@ -1,11 +1,11 @@
 ---
 cluster_name: sddc-cluster
 pve_group: proxmox_nodes
-# Names that somebody has given for nodes, which read.yml looks for.
-__pve_asked: []
-__pve_asked_may_be_gone: false
-__pve_asked_are_members: false
-# Whether the play goes on with hosts that can't be reached.
+# Node names specified by the user, which read.yml resolves.
+__pve_requested_names: []
+__pve_requested_may_be_gone: false
+__pve_requested_must_be_members: false
+# Whether the play continues if some hosts are unreachable.
 __pve_may_be_off: false
-# The host that reads the inventory if no node answers.
-__pve_stand_in: ""
+# The host that processes the inventory if no node is reachable.
+__pve_fallback_host: ""

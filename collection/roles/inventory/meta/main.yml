@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: How the other roles read the inventory; has no tasks of its own
+  description: Reads the inventory for the other roles and runs no tasks by default
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,57 +1,57 @@
 ---
 argument_specs:
   main:
-    short_description: Let nodes leave a Proxmox VE cluster
+    short_description: Remove nodes from a Proxmox VE cluster
     description:
-      - A node that can be reached is separated over its own connection and can join a cluster at once. One that can't be
-        reached must be off, as far as its cluster and its addresses show.
-      - Then a member removes it from the cluster, and every member removes its leftovers, of which the first keeps a copy below
-        C(/var/lib/sddc-pve/removed), the newest ten. In the end the remaining cluster is validated.
-      - Everything is checked before the first node changes. What was interrupted in the middle is continued by the next run.
-      - Runs on the whole group. Take the node out of the inventory afterwards, or C(sddc.pve.site) lets it join again.
+      - A reachable node is separated from the cluster over its own connection and can join a cluster again immediately. An unreachable node
+        must be powered off, as far as can be determined from the cluster and from the node's addresses.
+      - A member then removes the node from the cluster, and every member removes the node's leftovers. The first member keeps a copy of
+        them under C(/var/lib/sddc-pve/removed), where the ten newest copies are retained. Finally the remaining cluster is validated.
+      - All checks run before the first node is changed. If a run is interrupted, the next run resumes it.
+      - Runs on the whole group. Remove the node from the inventory afterwards, otherwise C(sddc.pve.site) joins it to the cluster again.
     options:
       pve_leave_nodes:
         type: list
         elements: str
         default: []
-        description: Names of the nodes that leave, one after the other. They need not be in the inventory any more.
+        description: Names of the nodes to remove. They are removed one at a time, and do not have to be in the inventory.
       pve_leave_reachable:
         type: bool
         default: false
-        description: Whether a node that can't be reached is an error, as for a rejoin.
+        description: Whether an unreachable node is an error, as it is for a rejoin.
       pve_leave_guests:
         type: list
         elements: int
         default: []
         description: >-
-          IDs of the guests that may be on the nodes. They stay where they are; the cluster forgets their configuration, of
-          which the copy is kept.
+          IDs of the guests that are allowed to be on the nodes. The guests stay on their nodes. Their configuration is removed from the
+          cluster, and a copy of it is kept.
       pve_leave_ignore:
         type: list
         elements: str
         choices: [node-answers, replication, ceph-services, shared-storages, login-key]
         default: []
         description: >-
-          Refusals to ignore, see M(sddc.pve.pve_cluster_member) and M(sddc.pve.pve_cluster_reset). Those that guard
-          guests and quorum can't be ignored.
+          IDs of the refusals to ignore. See M(sddc.pve.pve_cluster_member) and M(sddc.pve.pve_cluster_reset). Refusals that protect guests
+          or quorum cannot be ignored.
       pve_leave_timeout:
         type: int
         default: 180
-        description: Seconds for the separation of a node, and for its removal.
+        description: Timeout in seconds for separating a node, and for removing it.
       pve_ha_disarm:
         type: bool
         default: false
         description: >-
-          Whether high availability may be disarmed while nodes leave (M(sddc.pve.pve_ha_disarm)). No guest is started elsewhere meanwhile. Without
-          it, that is refused where high availability is active.
+          Whether HA may be disarmed with M(sddc.pve.pve_ha_disarm) while nodes are removed. While HA is disarmed, it does not restart
+          guests on other nodes. If this is false, the removal is refused while HA is active.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.
       pve_validate_timeout:
         type: int
         default: 60
-        description: Seconds that the remaining cluster may take to become healthy.
+        description: Timeout in seconds for the remaining cluster to become healthy.

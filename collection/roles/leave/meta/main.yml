@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Lets nodes leave a Proxmox VE cluster, and removes what they leave behind
+  description: Removes nodes from a Proxmox VE cluster and cleans up their leftovers
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

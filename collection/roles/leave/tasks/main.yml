@@ -1,29 +1,29 @@
 ---
-- name: Check that nodes are named
+- name: Check that nodes are specified
   ansible.builtin.assert:
     that: pve_leave_nodes | length > 0
-    fail_msg: Name the nodes to remove, as in -e 'pve_remove=node4' (sddc.pve.remove) or -e 'pve_rejoin=node4' (sddc.pve.rejoin)
+    fail_msg: specify the nodes to remove, for example with -e 'pve_remove=node4' (sddc.pve.remove) or -e 'pve_rejoin=node4' (sddc.pve.rejoin)
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
-    __pve_asked: "{{ pve_leave_nodes }}"
-    # Of a node that is neither in the inventory nor on the list, something may be left.
-    __pve_asked_may_be_gone: "{{ not pve_leave_reachable | bool }}"
+    __pve_requested_names: "{{ pve_leave_nodes }}"
+    # A node that is in neither the inventory nor corosync.conf may still have leftovers.
+    __pve_requested_may_be_gone: "{{ not pve_leave_reachable | bool }}"
 
-- name: Plan who does what
+- name: Plan the removal
   sddc.pve.pve_leave_plan_info:
     cluster_name: "{{ cluster_name }}"
     nodes: >-
-      {{ (__pve_answering | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
+      {{ (__pve_reachable | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
       only=['node', 'state', 'cluster', 'ha', 'root_keys'])).values() | list }}
-    # By their own names, whatever they were called.
+    # Pass the actual node names, whichever names the user gave.
     leave: "{{ pve_leave_nodes | map('extract', __pve_found) }}"
     unknown: "{{ __pve_inventory.unknown | list }}"
     reachable: "{{ pve_leave_reachable }}"
@@ -31,12 +31,12 @@
     ignore: "{{ [pve_leave_ignore] | flatten }}"
     disarm: "{{ pve_ha_disarm }}"
     timeout: "{{ pve_leave_timeout }}"
-  delegate_to: "{{ __pve_answering | first }}"
+  delegate_to: "{{ __pve_reachable | first }}"
   run_once: true
   register: __pve_leave_plan
   any_errors_fatal: true
 
-- name: Check whether Ceph can do without the nodes that are gone
+- name: Check whether the lost nodes can be removed from Ceph
   sddc.pve.pve_ceph_leave: &forget
     cluster_name: "{{ cluster_name }}"
     lost: "{{ item }}"
@@ -56,17 +56,17 @@
     guests: "{{ pve_leave_guests }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"
-    # What the cluster has not noticed yet of a node that was just switched off is waited for.
+    # If a node was just powered off, the module waits until the cluster has detected this.
     timeout: "{{ pve_leave_timeout }}"
   check_mode: true
   delegate_to: "{{ __pve_leave_member_host }}"
   run_once: true
-  register: __pve_leave_look
+  register: __pve_leave_check
   changed_when: false
   failed_when:
-    - __pve_leave_look.failed | default(false)
-    - __pve_leave_look.refusals | default(['error']) | difference(__pve_leave_plan.foreseen) | length > 0
-  # All or none: nothing has changed yet.
+    - __pve_leave_check.failed | default(false)
+    - __pve_leave_check.refusals | default(['error']) | difference(__pve_leave_plan.foreseen) | length > 0
+  # Nothing has been changed yet, so a failure on one node stops all nodes.
   any_errors_fatal: true
 
 - name: Report unknown node names
@@ -86,15 +86,15 @@
   when: inventory_hostname in __pve_leave_plan.separated
   any_errors_fatal: true
 
-- name: Check the QNetd host, which the quorum device needs again afterwards
+- name: Check the QNetd host that is needed to restore the quorum device
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
     tasks_from: host
   when: __pve_leave_plan.device == 'returns'
 
-- name: Let the nodes leave, while high availability is disarmed
+- name: Remove the nodes while HA is disarmed
   block:
-    - name: Disarm high availability
+    - name: Disarm HA
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ cluster_name }}"
         lifetime: "{{ __pve_leave_plan.lifetime }}"
@@ -104,30 +104,30 @@
       when: __pve_leave_plan.disarm
       any_errors_fatal: true
 
-    - name: Let the nodes leave, while a quorum device is out
+    - name: Remove the nodes while the quorum device is paused
       block:
-        - name: Take the quorum device out
+        - name: Remove the quorum device temporarily
           ansible.builtin.include_role:
             name: sddc.pve.qdevice
             tasks_from: pause
           when: __pve_leave_plan.device is string
 
-        - name: Let one node after the other leave
+        - name: Remove one node at a time
           ansible.builtin.include_tasks: node.yml
           loop: "{{ __pve_leave_plan.turns }}"
           loop_control:
             loop_var: __pve_turn
             label: "{{ __pve_turn.name }}"
       always:
-        - name: Set the quorum device up again where the nodes need one
+        - name: Restore the quorum device if the cluster needs one
           ansible.builtin.include_role:
             name: sddc.pve.qdevice
             tasks_from: resume
-          # For nodes that join again, the role cluster does so afterwards.
+          # If the nodes rejoin, the cluster role restores the device afterwards.
           when: __pve_leave_plan.device is string and not __pve_leave_returns | default(false)
   always:
-    # Also what an earlier run has left that was cut off.
-    - name: Arm high availability again
+    # This also re-arms HA if an interrupted run left it disarmed.
+    - name: Re-arm HA
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ cluster_name }}"
         state: absent
@@ -142,7 +142,7 @@
   run_once: true
   any_errors_fatal: true
 
-# A member may have identified a key that the members before it could not, or Proxmox VE may have merged one back.
+# One member may have identified a key that the previous members could not, or Proxmox VE may have merged a key back in.
 - name: Search the members for keys of the removed nodes
   sddc.pve.pve_cluster_member:
     cluster_name: "{{ cluster_name }}"
@@ -160,11 +160,11 @@
 
 - name: Check that the removed nodes cannot log in
   ansible.builtin.assert:
-    that: __pve_leave_open | length == 0
+    that: __pve_leave_exposed | length == 0
     fail_msg: >-
-      The nodes were removed, but can still log in as root on {{ __pve_leave_open | map(attribute='item') | join(', ') }}:
-      follow the warnings above and run this again,
-      or delete their keys from {{ __pve_leave_open | map(attribute='key_files') | flatten | unique | join(', ') }}
+      the nodes were removed, but can still log in as root on {{ __pve_leave_exposed | map(attribute='item') | join(', ') }}: follow the
+      warnings above and run the playbook again, or delete their keys from
+      {{ __pve_leave_exposed | map(attribute='key_files') | flatten | unique | join(', ') }}
     quiet: true
   when: not ansible_check_mode
   run_once: true
@@ -179,7 +179,7 @@
     - inventory_hostname in __pve_leave_plan.members
     - not ansible_check_mode
 
-- name: Validate the remaining cluster from members outside of --limit
+- name: Validate the remaining cluster from members excluded by --limit
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]

@@ -20,7 +20,7 @@
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"
     timeout: "{{ pve_leave_timeout }}"
-  when: not __pve_leave_is_pretended
+  when: not __pve_leave_is_simulated
   delegate_to: "{{ __pve_leave_member_host }}"
   run_once: true
   any_errors_fatal: true
@@ -29,11 +29,11 @@
   sddc.pve.pve_cluster_member: *absent
   when:
     - inventory_hostname in __pve_leave_plan.members[1:]
-    - not __pve_leave_is_pretended
+    - not __pve_leave_is_simulated
 
-- name: Remove the node's leftovers on members outside of --limit
+- name: Remove the node's leftovers on members excluded by --limit
   sddc.pve.pve_cluster_member: *absent
   delegate_to: "{{ item }}"
   loop: "{{ __pve_leave_outside | difference([__pve_leave_member_host]) }}"
-  when: not __pve_leave_is_pretended
+  when: not __pve_leave_is_simulated
   run_once: true

@@ -1,45 +1,45 @@
 ---
 argument_specs:
   main:
-    short_description: Change corosync's links of a running Proxmox VE cluster
+    short_description: Change the corosync links of a running Proxmox VE cluster
     description:
-      - Makes the links those of the inventory, see P(sddc.pve.inventory#role), with M(sddc.pve.pve_cluster_links).
-      - Opens the ports for new addresses and measures each new link first. High availability is disarmed meanwhile.
-      - Runs on the whole group, and needs every member online.
+      - Uses M(sddc.pve.pve_cluster_links) to make the links match the inventory. See P(sddc.pve.inventory#role).
+      - First opens the firewall ports for the new addresses and measures each new link. HA is disarmed while the links are changed.
+      - Runs on the whole group and requires every member to be online.
     options:
       pve_links_timeout:
         type: int
         default: 300
-        description: Seconds for all changes. After that they are undone.
+        description: Timeout in seconds for applying all changes. If it expires, the changes are rolled back.
       pve_probe:
         type: bool
         default: true
-        description: Whether new links are measured before corosync gets them.
+        description: Whether new links are measured before they are added to corosync.
       pve_probe_count:
         type: int
         default: 20
-        description: Probes to each node on each new link.
+        description: Number of probes sent to each node on each new link.
       pve_probe_latency_limit:
         type: int
         default: 10
-        description: Milliseconds. A link whose fastest round trip takes as long is refused.
+        description: Latency limit in milliseconds. A link is refused if even its fastest round trip reaches this limit.
       pve_probe_loss_limit:
         type: int
         default: 10
-        description: Percent. A direction of a link that loses as much is refused.
+        description: Packet loss limit in percent. A link is refused if the loss in either direction reaches this limit.
       pve_probe_ignore:
         type: list
         elements: str
         default: []
-        description: Ids of the probe's checks that should warn instead of refuse.
+        description: IDs of the link probe checks that only warn instead of failing.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.
       pve_validate_timeout:
         type: int
         default: 60
-        description: Seconds that the cluster may take to become healthy.
+        description: Timeout in seconds for the cluster to become healthy.

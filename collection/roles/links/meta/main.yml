@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Changes corosync's links of a running Proxmox VE cluster
+  description: Changes the corosync links of a running Proxmox VE cluster
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

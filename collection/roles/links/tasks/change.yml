@@ -1,5 +1,5 @@
 ---
-- name: Check that high availability can be disarmed
+- name: Check that HA can be disarmed
   sddc.pve.pve_ha_disarm:
     cluster_name: "{{ cluster_name }}"
   check_mode: true
@@ -9,12 +9,12 @@
   changed_when: ansible_check_mode and __pve_links_disarming.changed | default(false)
   any_errors_fatal: true
 
-- name: Open the ports for the former and the new addresses
+- name: Open the ports for the old and new addresses
   ansible.builtin.include_role:
     name: sddc.pve.node_prepare
     tasks_from: ports
   vars:
-    __pve_further_sources: "{{ __pve_links_plan.addresses + pve_links | default({}) | dict2items | map(attribute='value') }}"
+    __pve_extra_sources: "{{ __pve_links_plan.addresses + pve_links | default({}) | dict2items | map(attribute='value') }}"
   when: __pve_name in __pve_links_plan.new_links
 
 - name: Measure the new links
@@ -23,19 +23,19 @@
     - pve_probe | bool and not ansible_check_mode
     - __pve_name in __pve_links_plan.new_links and __pve_links_plan.new_links | length > 1
 
-- name: Change the links while high availability is disarmed
+- name: Change the links while HA is disarmed
   when: not ansible_check_mode
   block:
-    - name: Disarm high availability
+    - name: Disarm HA
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ cluster_name }}"
-        # It is not armed while the change or its undoing goes on.
+        # HA must stay disarmed until the change or its rollback has finished.
         lifetime: "{{ [pve_links_timeout | int + 60, 3600] | min }}"
         audit: "{{ pve_audit }}"
       when: inventory_hostname == __pve_links_host
       any_errors_fatal: true
 
-    - name: Change one link after the other, and prove each change on every member
+    - name: Change one link at a time and verify each change on every member
       sddc.pve.pve_cluster_links:
         cluster_name: "{{ cluster_name }}"
         hosts: "{{ __pve_hosts }}"
@@ -45,7 +45,7 @@
       when: inventory_hostname == __pve_links_host
       any_errors_fatal: true
   always:
-    - name: Arm high availability again
+    - name: Re-arm HA
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ cluster_name }}"
         state: absent

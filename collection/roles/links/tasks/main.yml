@@ -1,15 +1,15 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
 
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
-    __pve_why: all members have the same links
+    __pve_reason: All members must have the same links
 
 - name: Compare the links with the inventory
   sddc.pve.pve_cluster_links:
@@ -33,7 +33,7 @@
   ansible.builtin.include_tasks: change.yml
   when: __pve_links_plan.is_due
 
-- name: Validate the cluster on its links
+- name: Validate the cluster and its links
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]

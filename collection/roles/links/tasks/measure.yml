@@ -5,9 +5,9 @@
   run_once: true
   no_log: true
 
-- name: Measure while the nodes answer each other
+- name: Run the link probe
   block:
-    - name: Answer the other nodes on the new links
+    - name: Listen for probes on the new links
       sddc.pve.pve_link_probe:
         state: listening
         node: "{{ __pve_name }}"
@@ -28,16 +28,16 @@
       register: __pve_probed
       any_errors_fatal: true
   always:
-    - name: Stop answering
+    - name: Stop listening for probes
       sddc.pve.pve_link_probe:
         state: absent
-      register: __pve_heard
+      register: __pve_probe_stopped
       changed_when: false
 
-- name: Refuse links that are not fit for corosync
+- name: Refuse links that are unsuitable for corosync
   sddc.pve.pve_link_findings_info:
     rows: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_probed.row')).values() | list }}"
-    listeners: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_heard.listener')).values() | list }}"
+    listeners: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_probe_stopped.listener')).values() | list }}"
     latency_limit: "{{ pve_probe_latency_limit }}"
     loss_limit: "{{ pve_probe_loss_limit }}"
     ignore: "{{ pve_probe_ignore }}"

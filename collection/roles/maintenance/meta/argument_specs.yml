@@ -1,11 +1,11 @@
 ---
 argument_specs:
   main:
-    short_description: Take a Proxmox VE node out of service, or back
+    short_description: Take a Proxmox VE node out of service or return it to service
     description:
-      - Moves all running guests off a node, so that it can be switched off, and brings them back afterwards, by
-        M(sddc.pve.pve_maintenance).
-      - Runs on the whole group, since every node may have guests of the one that comes back.
+      - Uses M(sddc.pve.pve_maintenance) to migrate all running guests off a node so that it can be powered off, and to migrate them back
+        afterwards.
+      - Runs on the whole group, because any node may be running guests that belong to the returning node.
     options:
       pve_maintenance:
         type: str
@@ -15,23 +15,22 @@ argument_specs:
         type: str
         choices: [present, absent]
         default: present
-        description: V(present) takes the node out of service, V(absent) brings it back.
+        description: V(present) takes the node out of service. V(absent) returns it to service.
       pve_maintenance_shutdown:
         type: list
         elements: int
         default: []
-        description: >-
-          IDs of guests that may be shut down where they can't move. They are started again when the node comes back.
+        description: IDs of the guests that may be shut down if they cannot be migrated. They are started again when the node returns to service.
       pve_maintenance_local_disks:
         type: bool
         default: false
-        description: Whether disks on local storages may be copied to another node. That takes time, and space on that node.
+        description: Whether disks on local storages may be copied to another node. Copying takes time and uses space on the target node.
       pve_maintenance_return:
         type: bool
         default: true
         description: >-
-          Whether guests that migrated are moved back with O(pve_maintenance_state=absent). High availability brings its own back in any
-          case.
+          Whether migrated guests are moved back with O(pve_maintenance_state=absent). HA moves the guests that it manages back regardless
+          of this setting.
       pve_maintenance_ignore:
         type: list
         elements: str
@@ -40,24 +39,22 @@ argument_specs:
            unknown-settings, tasks-running, guest-off]
         default: []
         description: >-
-          Refusals to ignore. V(quorum-forecast) refuses where the others would have no quorum without the node,
-          V(maintenance-forecast) where they would have none without it and those that are out of service already,
-          V(ceph-forecast) where Ceph would have data that can't be read or written,
-          V(memory-forecast) where the other nodes lack memory for the guests,
-          V(space-forecast) where their disks would fill a storage,
-          V(processor-forecast) where a VM with the processor type C(host) would come back to a lesser processor,
-          V(unknown-settings) where a guest has a setting or rule that the collection does not know,
-          V(release-forecast) where guests would move between two major releases, in the middle of an upgrade.
-          With V(tasks-running) backups are not waited for, and with V(guest-off) a guest that does not start again is left off.
+          IDs of the refusals to ignore. Maintenance is refused if the other nodes would have no quorum without this node
+          (V(quorum-forecast)), if they would have no quorum without this node and the nodes that are already out of service
+          (V(maintenance-forecast)), if some Ceph data could not be read or written (V(ceph-forecast)), if the other nodes do not have
+          enough memory for the guests (V(memory-forecast)), if the guests' disks would fill a storage (V(space-forecast)), if a VM with the
+          CPU type C(host) would return to a less capable CPU (V(processor-forecast)), if a guest has a setting or rule that the collection
+          does not recognise (V(unknown-settings)), or if guests would migrate between two major releases during an upgrade
+          (V(release-forecast)). With V(tasks-running), the role does not wait for backups. With V(guest-off), a guest that fails to start
+          again is left stopped.
       pve_maintenance_timeout:
         type: int
         default: 3600
-        description: >-
-          Seconds to wait for a node's backups and other tasks, and for a migration that makes no progress.
+        description: Timeout in seconds for a node's backups and other tasks to finish, and for a migration that makes no progress.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

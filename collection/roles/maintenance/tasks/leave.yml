@@ -1,14 +1,14 @@
 ---
-- name: Ask the nodes what they have for guests
+- name: Gather each node's capacity for guests
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: room
+    tasks_from: capacity
 
-- name: Move the guests off the node
+- name: Migrate the guests off the node
   sddc.pve.pve_maintenance:
     cluster_name: "{{ cluster_name }}"
     node: "{{ __pve_serviced }}"
-    nodes: "{{ __pve_nodes_with_room }}"
+    nodes: "{{ __pve_nodes_with_capacity }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     stays_on: "{{ __pve_stays_on | default(false) }}"
     local_disks: "{{ pve_maintenance_local_disks }}"

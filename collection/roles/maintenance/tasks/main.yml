@@ -1,28 +1,28 @@
 ---
-- name: Check that a node is named
+- name: Check that a node is specified
   ansible.builtin.assert:
     that: pve_maintenance | length > 0
-    fail_msg: Name the node, as in -e pve_maintenance=node3
+    fail_msg: specify the node, for example with -e pve_maintenance=node3
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
     __pve_may_be_off: true
-    __pve_why: the other nodes take guests, and give them back. Run this without --limit
+    __pve_reason: Guests are migrated to and from the other nodes, so run the playbook without --limit
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
-    __pve_asked_are_members: true
-    __pve_asked: ["{{ pve_maintenance }}"]
+    __pve_requested_must_be_members: true
+    __pve_requested_names: ["{{ pve_maintenance }}"]
 
 - name: Take the node out of service
   ansible.builtin.include_tasks: leave.yml

@@ -12,18 +12,18 @@
   when: __pve_name == __pve_serviced
   any_errors_fatal: true
 
-- name: Ask the nodes what they have for guests
+- name: Gather each node's capacity for guests
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: room
+    tasks_from: capacity
 
-- name: Move its guests back
+- name: Migrate the guests back to the node
   sddc.pve.pve_maintenance:
     <<: *absent
-    nodes: "{{ __pve_nodes_with_room }}"
+    nodes: "{{ __pve_nodes_with_capacity }}"
   when:
     - __pve_name != __pve_serviced
     - __pve_info.info is defined
-  # They come to one node, and share the list of those that are to come.
+  # All guests migrate to the same node, and the source nodes share one list of pending guests.
   throttle: 1
   any_errors_fatal: true

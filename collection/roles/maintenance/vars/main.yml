@@ -1,3 +1,3 @@
 ---
-# The node by its own name, whatever it was called.
+# The actual name of the node, whichever name the user gave.
 __pve_serviced: "{{ __pve_found[pve_maintenance] | default('') }}"

@@ -1,5 +1,5 @@
 ---
-- name: Set up the networks
+- name: Configure the network
   module_defaults:
     sddc.pve.pve_network:
       cluster_name: "{{ cluster_name }}"
@@ -9,16 +9,16 @@
       audit: "{{ pve_audit }}"
   any_errors_fatal: true
   block:
-    - name: Check the networks of all nodes
+    - name: Check the network configuration of all nodes
       sddc.pve.pve_network:
       check_mode: true
       diff: "{{ ansible_check_mode and ansible_diff_mode }}"
       changed_when: ansible_check_mode and __pve_network is changed
       register: __pve_network
 
-    - name: Change one node after the other
+    - name: Apply the change to one node at a time
       ansible.builtin.include_tasks: node.yml
       loop: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_network.is_due') | dict2items | selectattr('value') | map(attribute='key') | list }}"
       loop_control:
-        loop_var: __pve_networked
+        loop_var: __pve_network_host
       when: not ansible_check_mode

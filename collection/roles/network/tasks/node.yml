@@ -1,4 +1,4 @@
 ---
-- name: Change the networks of {{ __pve_networked }}
+- name: Change the network configuration of {{ __pve_network_host }}
   sddc.pve.pve_network:
-  when: inventory_hostname == __pve_networked
+  when: inventory_hostname == __pve_network_host

@@ -3,89 +3,91 @@ argument_specs:
   main:
     short_description: Prepare Proxmox VE nodes for a cluster
     description:
-      - Supplies what a cluster needs of each node and what the node lacks, with M(sddc.pve.pve_node_prepare).
-      - Changes nothing on any node if the inventory does not match the nodes.
-      - The nodes, their addresses and links come from the inventory, see P(sddc.pve.inventory#role).
+      - Uses M(sddc.pve.pve_node_prepare) to set up any cluster prerequisites that a node is missing.
+      - If the inventory does not match the nodes, no node is changed.
+      - The nodes, their addresses and their links are taken from the inventory. See P(sddc.pve.inventory#role).
     options:
       pve_repository:
         type: str
         choices: [keep, no-subscription, enterprise]
         default: keep
         description:
-          - Where the packages of Proxmox VE come from. V(keep) leaves the sources of apt as they are.
-          - V(no-subscription) adds Proxmox's public repository and switches off the enterprise one, for Ceph too. A fresh node
-            without a subscription can't install any package until then.
-          - V(enterprise) adds the repository for nodes with a subscription, and refuses on a node without one.
-          - Only C(/etc/apt/sources.list.d/sddc-pve.sources) is written. Mirrors, and what you disabled, stay.
+          - Repository for the Proxmox VE packages. V(keep) leaves the apt sources unchanged.
+          - V(no-subscription) adds the public Proxmox repository and disables the enterprise repository, including the one for Ceph. Until
+            this is done, a freshly installed node without a subscription cannot install any packages.
+          - V(enterprise) adds the repository for nodes with a subscription. It is refused on a node without a subscription.
+          - Only C(/etc/apt/sources.list.d/sddc-pve.sources) is written. Mirrors and sources that you have disabled are left unchanged.
       pve_packages:
         type: list
         elements: str
         default: [chrony, iptables]
-        description: Debian packages that every node should have.
+        description: Debian packages to install on every node.
       pve_hosts_manage:
         type: bool
         default: true
         description:
-          - Whether C(/etc/hosts) should name every node of the group, each by the address that the others reach it at.
-          - The node's own name is removed from 127.0.1.1, where Proxmox VE would not find it.
+          - Whether to list every node of the group in C(/etc/hosts), with the address at which the other nodes reach it.
+          - The node's own name is removed from the 127.0.1.1 entry, because Proxmox VE cannot use that address.
       pve_time_service:
         type: str
         choices: [auto, none]
         default: auto
         description: >-
-          V(auto) starts chrony, or systemd-timesyncd where chrony can't be installed, on a node whose time is not
-          synchronised. V(none) leaves time to you.
+          V(auto) starts chrony on a node whose clock is not synchronised, or systemd-timesyncd if chrony cannot be installed. V(none)
+          leaves time synchronisation to you.
       pve_time_wait:
         type: int
         default: 30
-        description: Seconds to wait for a time service that was just started to synchronise.
+        description: Timeout in seconds for a newly started time service to synchronise the clock.
       pve_firewall_manage:
         type: bool
         default: true
         description:
-          - Whether to open the ports below to the addresses of the group's nodes.
-          - Existing access is kept. The TCP ports are open to the controller too, where other rules of the node would drop
-            it. Where an earlier release opened them to everybody and other rules would drop somebody, they stay open to everybody, unless
-            pve-firewall filters the node.
-          - Where new rules replace others, the role opens a new connection. If that fails, the node loads its former rules
-            again within two minutes, and the play says so.
-          - Where pve-firewall is on, they become rules in C(/etc/pve/firewall/cluster.fw), behind those that are there. Elsewhere they
-            are an iptables chain C(SDDC-PVE) of its own, loaded at every boot by C(sddc-pve-firewall.service).
+          - Whether to open the ports below to the addresses of the nodes in the group.
+          - Existing access is preserved. The TCP ports are also opened to the controller if the node's other rules would block it. If an
+            earlier release opened the ports to all addresses and other rules would block some clients, the ports stay open to all
+            addresses, unless pve-firewall is filtering on the node.
+          - When new rules replace existing ones, the role tests a new connection. If the test fails, the node restores its previous rules
+            within two minutes, and the play reports this.
+          - If pve-firewall is enabled, the rules are added to C(/etc/pve/firewall/cluster.fw) after the existing rules. Otherwise they go
+            into a separate iptables chain, C(SDDC-PVE), which C(sddc-pve-firewall.service) loads at every boot.
       pve_firewall_tcp_ports:
         type: list
         elements: str
         default: ["22", "83", "85", "111", "2049", "3128", "8006", "5900:5999", "60000:60050"]
-        description: TCP ports, single or as FIRST:LAST.
+        description: TCP ports to open. Each entry is a single port or a range written as FIRST:LAST.
       pve_firewall_udp_ports:
         type: list
         elements: str
         default: ["111", "2049"]
-        description: UDP ports, single or as FIRST:LAST.
+        description: UDP ports to open. Each entry is a single port or a range written as FIRST:LAST.
       pve_firewall_corosync_ports:
         type: list
         elements: str
         default: ["5404:5412"]
-        description: UDP ports of corosync. Its link N is on 5405 + N.
+        description: UDP ports to open for corosync. Link N uses port 5405 + N.
       pve_host_keys_manage:
         type: bool
         default: true
         description:
-          - Whether every node should know the ssh host keys of all, in C(/etc/ssh/ssh_known_hosts2), which sshd reads
-            beside C(ssh_known_hosts) and Proxmox VE never writes.
-          - The keys come from the nodes themselves over the connections of this play, never from the network. The file is
-            only written when every node of the group was reached.
+          - Whether to store the SSH host keys of all nodes on every node, in C(/etc/ssh/ssh_known_hosts2). SSH reads this file in addition
+            to C(ssh_known_hosts), and Proxmox VE never writes to it.
+          - The keys are read from the nodes over the play's connections and are never scanned from the network. The file is written only if
+            every node in the group was reached.
       pve_audit_rotate:
         type: bool
         default: true
         description: >-
-          Whether logrotate should rotate the audit trail C(/var/log/pve-cluster-audit.jsonl) each month, in a way that
-          keeps its chain of hashes whole.
+          Whether logrotate rotates the audit log C(/var/log/pve-cluster-audit.jsonl) monthly. The rotation keeps the log's hash chain
+          intact.
       pve_audit_keep:
         type: int
         default: 24
-        description: How many months of the audit trail are kept.
+        description: Number of months for which the audit log is kept.
       pve_post_install_script:
         type: path
         description:
-          - A script of yours, such as C(proxmox-post-install.sh), looked for as the M(ansible.builtin.script) module does.
-          - Runs as root once for each content; a file below C(/var/lib/sddc-pve/post-install) remembers it.
+          - Your own script to run on each node, such as C(proxmox-post-install.sh). It is looked up in the same way as by the
+            M(ansible.builtin.script) module.
+          - The script runs as root, and runs again only if its content changes. A marker file under C(/var/lib/sddc-pve/post-install)
+            records each version that has run.

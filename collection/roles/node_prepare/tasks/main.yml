@@ -1,10 +1,10 @@
 ---
-- name: Look at the nodes and make the plan
-  ansible.builtin.import_tasks: look.yml
+- name: Inspect the nodes and compute the plan
+  ansible.builtin.import_tasks: plan.yml
   vars:
     __pve_roles: [inventory, node_prepare]
 
-- name: Check that every node can have the package sources
+- name: Check that every node can use the package sources
   sddc.pve.pve_site:
     step: try
     plan: "{{ __pve_plan.own[inventory_hostname] }}"
@@ -13,8 +13,8 @@
   any_errors_fatal: true
 
 - name: Prepare the nodes
-  ansible.builtin.import_tasks: supply.yml
+  ansible.builtin.import_tasks: prepare.yml
 
-- name: Run your script
+- name: Run the post-install script
   ansible.builtin.include_tasks: post_install.yml
   when: inventory_hostname in __pve_plan.acts.script

@@ -1,9 +1,10 @@
 ---
-# Debian's packages, named in __pve_packages, on any host. A new one has no package lists yet; and a source that can't be read, as that of
-# a subscription that is missing, says nothing about the others.
+# Installs the Debian packages in __pve_packages on any host. A new host has no package lists yet, so they are refreshed if the first
+# attempt fails. Errors during the refresh are ignored, because one unreadable source, such as a repository that requires a missing
+# subscription, does not affect the others.
 - name: Install packages
   block:
-    - name: Install them from the cached package lists
+    - name: Install the packages using the cached package lists
       ansible.builtin.apt: &packages
         name: "{{ __pve_packages }}"
         install_recommends: false
@@ -14,9 +15,9 @@
       changed_when: false
       failed_when: false
 
-    - name: Install them from fresh lists
+    - name: Install the packages using the refreshed package lists
       ansible.builtin.apt: *packages
-      register: __pve_packages_late
-      # A check run reads no lists.
-      failed_when: __pve_packages_late.failed | default(false) and not ansible_check_mode
+      register: __pve_packages_retry
+      # Check mode does not refresh the package lists.
+      failed_when: __pve_packages_retry.failed | default(false) and not ansible_check_mode
       any_errors_fatal: true

@@ -1,10 +1,10 @@
 ---
-# Only the ports, for the nodes of the inventory and the addresses in __pve_further_sources.
+# Only opens the firewall ports, to the nodes in the inventory and the addresses in __pve_extra_sources.
 - name: Open the cluster's ports
   sddc.pve.pve_node_prepare:
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_nodes }}"
-    networks: "{{ __pve_further_sources }}"
+    networks: "{{ __pve_extra_sources }}"
     firewall: "{{ pve_firewall_manage }}"
     tcp_ports: "{{ pve_firewall_tcp_ports }}"
     udp_ports: "{{ pve_firewall_udp_ports }}"

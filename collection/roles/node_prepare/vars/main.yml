@@ -1,7 +1,8 @@
 ---
-# As an editor on Windows may have saved it: a byte-order mark and carriage returns would be part of the interpreter's name.
+# The script as it was saved. A Windows editor may have added a byte order mark and carriage returns, which would break the interpreter
+# line.
 __pve_post_install_saved: "{{ lookup('ansible.builtin.file', __pve_post_install_path) }}"
-# By itself, Ansible looks for it in the collection only.
+# By default, Ansible would search for the file only inside the collection.
 __pve_post_install_path: >-
   {{ lookup('ansible.builtin.first_found', [pve_post_install_script | expanduser], skip=true,
   paths=[lookup('ansible.builtin.env', 'PWD'), inventory_dir] | select | list) | default(pve_post_install_script, true) }}

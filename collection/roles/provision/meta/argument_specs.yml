@@ -1,18 +1,18 @@
 ---
 argument_specs:
   main:
-    short_description: Install Proxmox VE on bare machines
+    short_description: Install Proxmox VE on bare-metal machines
     description:
-      - Runs a service on a nearby host that gives each machine its answer for Proxmox VE's automatic installer, once, with
-        M(sddc.pve.pve_provision). It keeps running, for machines that boot from the network.
-      - Waits until all nodes are installed, reaches them under the ssh host keys that their machines reported, and configures them.
-      - Before anything changes, it refuses a member of a cluster, a node with guests or Ceph, and an answer that would not work.
+      - Uses M(sddc.pve.pve_provision) to run a service on a nearby host. The service sends each machine its answer file for the Proxmox VE
+        automated installer, once. It keeps running afterwards for machines that boot from the network.
+      - Waits until all nodes are installed, connects to them using the SSH host keys that the machines reported, and configures them.
+      - Stops before changing anything if a node is a cluster member or has guests or Ceph, or if an answer file would not work.
     options:
       pve_reinstall:
         type: raw
         description: >-
-          Nodes to install, in a list or separated by commas. Everything on their O(pve_install_disks) is lost. No node is
-          installed without being named here.
+          Nodes to install, as a list or separated by commas. All data on their O(pve_install_disks) is lost. A node is installed only if it
+          is listed here.
       pve_reinstall_again:
         type: bool
         default: false
@@ -22,142 +22,145 @@ argument_specs:
         choices: [present, absent]
         default: present
         description: >-
-          With V(absent) the service is removed, and nothing else done. Not while a node is being installed, unless O(pve_reinstall) names
-          it: that cancels its installation.
+          V(absent) removes the service and does nothing else. This is refused while a node is being installed, unless the node is listed in
+          O(pve_reinstall), in which case its installation is cancelled.
       pve_provision_group:
         type: str
         default: provisioner
         description: >-
-          The inventory group whose first host the service runs on, any Debian that the machines reach. Its C(pve_address) is the IPv4
-          address or DNS name at which they do. Default is the address that it has in their network. Over IPv6 it must be a name.
+          The inventory group whose first host runs the service. This can be any Debian host that the machines can reach. Its C(pve_address)
+          is the IPv4 address or DNS name at which they reach it, and defaults to its address in their network. For IPv6, it must be a DNS
+          name.
       pve_provision_http_port:
         type: int
         default: 8080
-        description: Port of the service for C(/api/status) and C(/boot/MAC).
+        description: Port on which the service provides C(/api/status) and C(/boot/MAC).
       pve_provision_https_port:
         type: int
         default: 8443
-        description: Port of the service for the installer.
+        description: Port on which the service accepts requests from the installer.
       pve_install_mac:
         type: str
-        description: MAC address of the network card that gets the node's address. It identifies the machine. A host variable.
+        description: MAC address of the NIC that gets the node's IP address. It identifies the machine. This is a host variable.
       pve_install_serial:
         type: str
         description: >-
-          Serial number or UUID of the machine, in place of O(pve_install_mac) or beside it. A host variable. Give the serial number where
-          others can read the medium, as with O(pve_install_medium): a MAC address is known to the whole network.
+          Serial number or UUID of the machine, instead of or in addition to O(pve_install_mac). This is a host variable. Specify the serial
+          number if other people can read the installation medium, for example with O(pve_install_medium), because a MAC address is visible
+          to the whole network.
       pve_install_interface:
         type: str
-        description: Name of the network card, as in V(eno1), where O(pve_install_mac) is not given.
+        description: Name of the NIC, for example V(eno1). Used if O(pve_install_mac) is not set.
       pve_install_network:
         type: str
         description: >-
-          Network of the nodes' addresses, as in V(10.10.1.0/24). Without it, O(pve_install_gateway) and O(pve_install_dns), each node keeps
-          the address that DHCP gives it, which must be the one that the inventory has.
+          Network of the nodes' addresses, for example V(10.10.1.0/24). If this variable, O(pve_install_gateway) and O(pve_install_dns) are
+          not set, each node keeps the address that it gets from DHCP, which must match its address in the inventory.
       pve_install_gateway:
         type: str
-        description: Gateway of the nodes.
+        description: Default gateway of the nodes.
       pve_install_dns:
         type: str
-        description: Name server of the nodes.
+        description: DNS server of the nodes.
       pve_install_domain:
         type: str
-        description: Domain of the nodes. Default is that of a node's name in the inventory.
+        description: DNS domain of the nodes. Defaults to the domain part of each node's inventory name.
       pve_install_disks:
         type: raw
         description: >-
-          Disks that are wiped and get the system, each by its serial number as in V(ID_SERIAL_SHORT=S4XX01), by a path below C(/dev/disk),
-          or by another property that udev knows of it, whose value may have V(*) in it. The kernel's names, as in V([sda, sdb]), can refer to other
-          disks at the next boot. For a node that runs Proxmox VE the play finds out which disks they are; for others it warns.
+          Disks to wipe and install the system on. Specify each disk by its serial number, for example V(ID_SERIAL_SHORT=S4XX01), by a path
+          under C(/dev/disk), or by another udev property, whose value may contain V(*). Kernel names such as V([sda, sdb]) can refer to
+          different disks after a reboot. If the node is running Proxmox VE, the play resolves these names to the actual disks. Otherwise it
+          shows a warning.
       pve_install_answer:
         type: str
         no_log: true
         description: >-
-          An answer file of Proxmox VE's installer, or a part of one, as its text or as a path on the controller, relative to where you are or
-          to the inventory. Each node gets it with its own name and address. Variables that you set take precedence. It may have all
-          that the installer offers and no variable does, such as sizes of LVM, fixed names of network cards, a script for the first boot, or a
+          A complete or partial answer file for the Proxmox VE installer, given as text or as a path on the controller, relative to the
+          current directory or the inventory. Each node receives it with its own name and address filled in. Variables that you set take
+          precedence. Use it for installer settings that have no variable, such as LVM sizes, pinned NIC names, a first-boot script or a
           subscription key.
       pve_install_filesystem:
         type: str
         choices: [ext4, xfs, zfs, btrfs]
-        description: File system of the disks. Default is V(ext4).
+        description: File system to create on the disks. Defaults to V(ext4).
       pve_install_raid:
         type: str
-        description: RAID level of V(zfs) or V(btrfs), as in V(raid1), V(raid10) or V(raidz-1). Two disks are mirrored by default.
+        description: RAID level for V(zfs) or V(btrfs), for example V(raid1), V(raid10) or V(raidz-1). Two disks are mirrored by default.
       pve_install_password_hash:
         type: str
         no_log: true
         description: >-
-          Hash of root's password, as C(mkpasswd) prints it. Where others can read the medium, root gets it over the first connection, and
-          not by the installer's answer.
+          Hash of the root password, as printed by C(mkpasswd). If other people can read the installation medium, the hash is left out of
+          the answer file and set over the first connection instead.
       pve_install_password:
         type: str
         no_log: true
-        description: Root's password, from a vault. Default is the one by which Ansible logs in, C(ansible_password).
+        description: The root password. Keep it in a vault. Defaults to C(ansible_password), the password that Ansible logs in with.
       pve_install_ssh_keys:
         type: list
         elements: str
         no_log: false
         default: []
-        description: Public keys that may log in as root. Yours must be among them. Default is the key that you have on the controller.
+        description: Public keys that may log in as root. They must include your own key. Defaults to your key on the controller.
       pve_install_mail:
         type: str
-        description: Who gets the mail of root. Default is C(pve_monitoring_mail).
+        description: Address that receives root's mail. Defaults to C(pve_monitoring_mail).
       pve_install_keyboard:
         type: str
         no_log: false
-        description: Keyboard layout, as the installer names it. Default is V(en-us).
+        description: Keyboard layout, using the installer's name for it. Defaults to V(en-us).
       pve_install_country:
         type: str
-        description: Country, in two letters. Default is V(us).
+        description: Two-letter country code. Defaults to V(us).
       pve_install_timezone:
         type: str
-        description: Time zone, as in V(Europe/Vienna). Default is V(UTC).
+        description: Time zone, for example V(Europe/Vienna). Defaults to V(UTC).
       pve_install_trigger:
         type: str
         description: >-
-          Command that starts the machine of a node so that it boots the installer, as by C(ipmitool). Runs on the host of the service once
-          for each node, and may name variables of the node. Without it, the play asks you to start the machines.
+          Command that starts a node's machine and boots it into the installer, for example with C(ipmitool). It runs once for each node on
+          the host that runs the service, and can use the node's variables. If it is not set, the play asks you to start the machines.
       pve_install_medium:
         type: str
         description: >-
-          For machines that boot from the network: URL of the ISO that C(prepare-iso --pxe) made, with C(vmlinuz) and C(initrd.img) beside
-          it. Whoever can read that ISO has the service's token, so a machine must then also show its O(pve_install_serial), or ask from the
-          network card of its O(pve_install_mac).
+          URL of the ISO created by C(prepare-iso --pxe), for machines that boot from the network. C(vmlinuz) and C(initrd.img) must be in
+          the same directory. Anyone who can read this ISO has the service's token, so a machine must also present its O(pve_install_serial)
+          or send its request from the NIC given in O(pve_install_mac).
       pve_install_token:
         type: bool
         default: true
         description: >-
-          Whether the installer must show the token that its medium was prepared with. Installers before 9.2 have none. Without it, the same
-          is asked of a machine as with O(pve_install_medium).
+          Whether the installer must present the token that its installation medium was prepared with. Installers older than 9.2 do not
+          support a token. Without a token, a machine must identify itself as described for O(pve_install_medium).
       pve_install_start_timeout:
         type: int
         default: 1800
-        description: Seconds until a machine must have asked for its answer.
+        description: Timeout in seconds for a machine to request its answer file.
       pve_install_timeout:
         type: int
         default: 3600
-        description: Seconds from there until it must have reported that it is installed.
+        description: Timeout in seconds for a machine to report that it is installed, counted from its request for the answer file.
       pve_install_boot_timeout:
         type: int
         default: 900
-        description: Seconds from there until the node's API must answer.
+        description: Timeout in seconds for the node's API to respond, counted from the end of the installation.
       pve_known_hosts:
         type: path
         default: ~/.ssh/known_hosts
-        description: File of the controller that gets the host keys of the new nodes. Your ssh should read the same.
+        description: File on the controller to which the host keys of the new nodes are added. Your SSH client should read the same file.
       pve_networks:
         type: list
         elements: dict
         default: []
-        description: Interfaces that the installed nodes get, see the role C(sddc.pve.network).
+        description: Network interfaces to configure on the installed nodes. See the C(sddc.pve.network) role.
       pve_post_install_script:
         type: path
-        description: A script of yours that runs once on every node, see the role C(sddc.pve.node_prepare).
+        description: Your own script to run once on every node. See the C(sddc.pve.node_prepare) role.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a host whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a host is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Installs Proxmox VE on bare machines
+  description: Installs Proxmox VE on bare-metal machines
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

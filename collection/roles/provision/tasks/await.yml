@@ -1,5 +1,5 @@
 ---
-# The command may hold a password.
+# The output is hidden, because the command may contain a password.
 - name: Start the machines
   ansible.builtin.command:
     cmd: "{{ pve_install_trigger }}"
@@ -17,14 +17,14 @@
     that: __pve_started.rc | default(0) == 0
     fail_msg: >-
       the command in pve_install_trigger exited with {{ __pve_started.rc | default('no exit status') }}:
-      {{ __pve_started.stderr | default(__pve_started.msg | default(''), true) }}. {{ __pve_name }} is installed anyway if you start
-      its machine within {{ (pve_install_start_timeout | int / 60) | round(0, 'ceil') | int }} min
+      {{ __pve_started.stderr | default(__pve_started.msg | default(''), true) }}. {{ __pve_name }} will still be installed if you start its
+      machine within {{ (pve_install_start_timeout | int / 60) | round(0, 'ceil') | int }} min
     quiet: true
   when: __pve_started is not skipped
 
 - name: Show which machines to start
   ansible.builtin.debug:
-    msg: "start these machines now, so that they boot the installer: {{ __pve_provision.armed | join(', ') }}"
+    msg: "start these machines now and boot them into the installer: {{ __pve_provision.armed | join(', ') }}"
   run_once: true
   when:
     - pve_install_trigger is not defined
@@ -54,10 +54,10 @@
   when: __pve_provisioned.status == 'ready'
   delegate_to: localhost
   connection: local
-  # All write to one file.
+  # All hosts write to the same file.
   throttle: 1
   vars:
-    # What the inventory says of the nodes goes before a keyword.
+    # These are variables rather than keywords, because the nodes' inventory variables would override a keyword.
     ansible_become: false
     ansible_python_interpreter: "{{ ansible_playbook_python }}"
 
@@ -77,14 +77,14 @@
     ansible_ssh_args: "{{ __pve_strict_ssh }}"
   when: __pve_is_reinstalled | bool
 
-- name: Check that Proxmox VE is on them
+- name: Check that the new nodes run Proxmox VE
   ansible.builtin.assert:
     that: __pve_info.info.version is not none
-    fail_msg: "{{ __pve_name }} answers, but has no Proxmox VE"
+    fail_msg: "{{ __pve_name }} is reachable, but Proxmox VE is not installed on it"
     quiet: true
   when: __pve_is_reinstalled | bool
 
-# Where others could read the installer's medium, the answer had a hash in its place that nobody has the password of.
+# If other people could read the installation medium, the answer file contained a placeholder hash with no known password.
 - name: Check whether root has a password
   ansible.builtin.command:
     argv: [grep, -q, '^root:[$]6[$]sddc[.]pve[$]', /etc/shadow]
@@ -105,14 +105,14 @@
     - __pve_is_reinstalled | bool
     - __pve_has_no_password.rc == 0
 
-- name: Set up the networks of the new nodes
+- name: Configure the network on the new nodes
   ansible.builtin.include_role:
     name: sddc.pve.network
   when:
     - __pve_is_reinstalled | bool
     - pve_networks | length > 0
 
-- name: Run your script where this content has not run
+- name: Run the post-install script unless this version has already run
   ansible.builtin.include_role:
     name: sddc.pve.node_prepare
     tasks_from: post_install

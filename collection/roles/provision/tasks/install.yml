@@ -1,12 +1,12 @@
 ---
-# A machine without a system does not answer. One that does is looked at: it may be in use.
-- name: Gather the facts of the nodes
+# A machine without an operating system is unreachable. A reachable machine is inspected, because it may be in use.
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
-    __pve_stand_in: "{{ __pve_provisioner }}"
+    __pve_fallback_host: "{{ __pve_provisioner }}"
 
 - name: Check whether the nodes to install have Ceph
   sddc.pve.pve_ceph_info:
@@ -15,22 +15,23 @@
     - __pve_is_reinstalled | bool
     - __pve_info.info.version | default(none) is not none
 
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
     __pve_may_be_off: true
-    __pve_why: >-
-      only the other members know whether an offline node is a member. Run this without --limit: pve_reinstall selects the nodes
+    __pve_reason: >-
+      Only the other members can confirm whether an offline node is a member. Run the playbook without --limit, and select the nodes with
+      pve_reinstall
   when: __pve_reinstall | length > 0
 
 - name: Check that Ansible can log in after the installation
   ansible.builtin.assert:
     that: __pve_login in ['root', '', none]
     fail_msg: >-
-      Ansible logs in to {{ inventory_hostname }} as {{ __pve_login }}, and a node that was just installed has only root: nothing has
-      changed. Run this with -e ansible_user=root, or write ansible_user=root to the nodes' group
+      nothing was changed: Ansible logs in to {{ inventory_hostname }} as {{ __pve_login }}, but a freshly installed node has only the root
+      account. Run the playbook with -e ansible_user=root, or set ansible_user=root for the nodes' group
     quiet: true
   when: __pve_is_reinstalled | bool
   any_errors_fatal: true
@@ -43,7 +44,7 @@
   no_log: true
   any_errors_fatal: true
 
-- name: Start the answer service for the named nodes
+- name: Start the answer service for the specified nodes
   sddc.pve.pve_provision:
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_machines }}"
@@ -67,20 +68,20 @@
   ansible.builtin.debug:
     msg: "{{ __pve_lines | join('\n') if __pve_is_yaml else __pve_lines }}"
   run_once: true
-  # With --check and no service yet, there is no certificate to prepare it for.
+  # In check mode the service may not exist yet, and then there is no certificate to prepare the medium with.
   when: __pve_provision.prepare is defined
   vars:
     __pve_lines: "{{ __pve_medium_lines + __pve_network_boot_lines }}"
 
 - name: Show the cancelled installations
   ansible.builtin.debug:
-    msg: "not installed, since pve_reinstall does not name them any more: {{ __pve_provision.disarmed | join(', ') }}"
+    msg: "these nodes will not be installed, because they are no longer listed in pve_reinstall: {{ __pve_provision.disarmed | join(', ') }}"
   run_once: true
   when: __pve_provision.disarmed | length > 0
 
-- name: Report that no node is named
+- name: Report that no nodes are specified
   ansible.builtin.debug:
-    msg: no bare machine is installed, and no disk is wiped, without names. Give them as in -e pve_reinstall=node1,node2
+    msg: no nodes are specified, so no machine is installed and no disk is wiped. Specify the nodes, for example with -e pve_reinstall=node1,node2
   run_once: true
   when: __pve_reinstall | length == 0
 

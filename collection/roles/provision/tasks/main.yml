@@ -1,10 +1,10 @@
 ---
-- name: Check that the service has a host
+- name: Check that there is a host for the answer service
   ansible.builtin.assert:
     that: __pve_provisioner in hostvars
     fail_msg: >-
-      the answer service has no host: put one that the machines reach, any Debian, into the group
-      {{ pve_provision_group }} of the inventory
+      there is no host for the answer service: add any Debian host that the machines can reach to the inventory group
+      {{ pve_provision_group }}
     quiet: true
   run_once: true
   any_errors_fatal: true
@@ -13,7 +13,7 @@
   ansible.builtin.include_tasks: install.yml
   when: pve_provision_state == 'present'
 
-- name: Remove the service
+- name: Remove the answer service
   sddc.pve.pve_provision:
     cluster_name: "{{ cluster_name }}"
     state: absent

@@ -1,10 +1,10 @@
 ---
-# Comes back to itself until all nodes are ready or have failed: each part has its deadline.
+# This file includes itself until every node is ready or has failed. The recursion ends because each installation phase has a timeout.
 - name: Wait for the installation to progress
   sddc.pve.pve_provision_info:
     nodes: "{{ __pve_awaited }}"
     seen: "{{ __pve_progress.lines | default([]) }}"
-    # So few lines, however many nodes there are.
+    # Collecting changes for this long keeps the output short, regardless of the number of nodes.
     interval: 10
   delegate_to: "{{ __pve_provisioner }}"
   run_once: true

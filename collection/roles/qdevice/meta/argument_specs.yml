@@ -3,46 +3,46 @@ argument_specs:
   main:
     short_description: Set up or remove the quorum device of a Proxmox VE cluster
     description:
-      - Gives a cluster with an even number of nodes an additional vote by a host outside of it, the QNetd host, so that one of two
-        nodes, or half of four, keeps quorum. Any Debian will do as QNetd host; it needs neither Proxmox VE nor ssh to the nodes.
-      - Members and QNetd host are reached over your own connections to them. Each member makes a key of its own, of which only
-        the request for a certificate leaves it.
-      - Everything is checked before the first change. A device that gives no vote in the end is removed again.
-      - Runs on the whole group. The roles C(cluster) and C(leave) take the device out while nodes join or leave.
+      - Gives a cluster with an even number of nodes an additional vote from an external host, the QNetd host, so that one of two nodes, or
+        two of four, keep quorum. The QNetd host can be any Debian host. It needs neither Proxmox VE nor SSH access to the nodes.
+      - The role reaches the members and the QNetd host over your own connections. Each member generates its own key, and only the
+        certificate request leaves the member.
+      - All checks run before the first change. If the new device fails to provide a vote, it is removed again.
+      - Runs on the whole group. The C(cluster) and C(leave) roles temporarily remove the device while nodes join or leave.
     options:
       pve_qdevice_state:
         type: str
         choices: [present, absent]
         default: present
-        description: Whether the cluster should have the device. With V(absent) it is removed from the members.
+        description: Whether the cluster should have a quorum device. V(absent) removes the device from the members.
       pve_qdevice_host:
         type: str
-        description: Inventory name of the QNetd host. Default is the first host of O(pve_qdevice_group).
+        description: Inventory name of the QNetd host. Defaults to the first host in O(pve_qdevice_group).
       pve_qdevice_group:
         type: str
         default: qnetd
-        description: The inventory group of the QNetd host.
+        description: The inventory group that contains the QNetd host.
       pve_qdevice_address:
         type: str
         description: >-
-          IP address at which every member reaches the QNetd host. Default is C(pve_address) or C(ansible_host) of that host, or its
-          inventory name.
+          IP address at which every member reaches the QNetd host. Defaults to that host's C(pve_address), C(ansible_host) or inventory
+          name.
       pve_qdevice_install:
         type: bool
         default: true
-        description: Whether corosync-qdevice is installed on the members, and corosync-qnetd on the QNetd host, with apt.
+        description: Whether to install corosync-qdevice on the members and corosync-qnetd on the QNetd host, using apt.
       pve_qdevice_timeout:
         type: int
         default: 180
-        description: Seconds for each part on a host.
+        description: Timeout in seconds for each step on a host.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.
       pve_validate_timeout:
         type: int
         default: 60
-        description: Seconds that the cluster may take to become healthy.
+        description: Timeout in seconds for the cluster to become healthy.

@@ -5,13 +5,13 @@
     state: absent
   check_mode: true
   diff: "{{ ansible_check_mode }}"
-  register: __pve_qdevice_look
-  changed_when: ansible_check_mode and __pve_qdevice_look.changed | default(false)
+  register: __pve_qdevice_check
+  changed_when: ansible_check_mode and __pve_qdevice_check.changed | default(false)
   when: __pve_info.info is defined
-  # All or none: nothing has changed yet.
+  # Nothing has been changed yet, so a failure on one node stops all nodes.
   any_errors_fatal: true
 
-- name: Stop the daemons, and take the device out of corosync.conf
+- name: Stop the daemons and remove the device from corosync.conf
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: absent
@@ -29,12 +29,12 @@
     - not ansible_check_mode
     - __pve_info.info is defined
 
-- name: Check that the device is gone
+- name: Check that the device has been removed
   ansible.builtin.assert:
     that: not __pve_qdevice_left.info.cluster.qdevice
     fail_msg: >-
-      corosync-qdevice still runs on a member that was not reached, so the device is left in corosync.conf: run again when
-      {{ __pve_qdevice_listed | difference(__pve_qdevice_host_of) | join(', ') }} can be reached
+      the quorum device was left in corosync.conf, because corosync-qdevice is still running on a member that was not reached: run the
+      playbook again when you can reach {{ __pve_qdevice_listed | difference(__pve_qdevice_host_of) | join(', ') }}
     quiet: true
   when: (__pve_qdevice_left.info | default({})).cluster | default(none) is mapping
 
@@ -44,9 +44,9 @@
     state: forgotten
     audit: "{{ pve_audit }}"
   delegate_to: "{{ __pve_qnetd }}"
-  # run_once would end the play where it can't be reached.
+  # With run_once, the play would end if the QNetd host is unreachable.
   when:
     - __pve_qnetd in hostvars
     - inventory_hostname == ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.cluster.name') | first
-  # That it is lost may be why the device goes.
+  # The loss of the QNetd host may be the reason for removing the device.
   ignore_unreachable: true

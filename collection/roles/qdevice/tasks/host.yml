@@ -1,10 +1,10 @@
 ---
-- name: Check that the QNetd host is named
+- name: Check that the QNetd host is specified
   ansible.builtin.assert:
     that: __pve_qnetd in hostvars
     fail_msg: >-
-      name the QNetd host: put a host that is not a member of the cluster into the group {{ pve_qdevice_group }} of the inventory, or
-      give the name of one with -e pve_qdevice_host=NAME
+      the QNetd host is not in the inventory: add a host that is not a cluster member to the group {{ pve_qdevice_group }}, or specify an
+      inventory host with -e pve_qdevice_host=NAME
     quiet: true
   run_once: true
   any_errors_fatal: true
@@ -17,6 +17,6 @@
   check_mode: true
   delegate_to: "{{ __pve_qnetd }}"
   run_once: true
-  register: __pve_qnetd_look
-  changed_when: ansible_check_mode and __pve_qnetd_look.changed | default(false)
+  register: __pve_qnetd_check
+  changed_when: ansible_check_mode and __pve_qnetd_check.changed | default(false)
   any_errors_fatal: true

@@ -1,8 +1,8 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   sddc.pve.pve_cluster_info:
   register: __pve_info
-  # A device may have to go because a node is lost.
+  # The loss of a node may be the reason for removing the device.
   ignore_unreachable: "{{ pve_qdevice_state == 'absent' }}"
 
 - name: Set up the quorum device

@@ -1,6 +1,6 @@
 ---
-# Before nodes join or leave, with __pve_info of each host. resume.yml comes afterwards.
-- name: Stop the daemons, and take the device out of corosync.conf
+# Removes the device temporarily before nodes join or leave, and resume.yml restores it afterwards. Requires __pve_info on each host.
+- name: Stop the daemons and remove the device from corosync.conf
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: paused

@@ -11,18 +11,18 @@
     will_install: "{{ pve_qdevice_install }}"
   check_mode: true
   diff: "{{ ansible_check_mode }}"
-  register: __pve_qdevice_look
-  changed_when: ansible_check_mode and __pve_qdevice_look.changed | default(false)
-  # All or none: nothing has changed yet.
+  register: __pve_qdevice_check
+  changed_when: ansible_check_mode and __pve_qdevice_check.changed | default(false)
+  # Nothing has been changed yet, so a failure on one node stops all nodes.
   any_errors_fatal: true
 
-- name: Set it up where anything is missing
+- name: Set up any missing parts of the quorum device
   ansible.builtin.include_tasks: set_up.yml
   when:
     - not ansible_check_mode
     - __pve_qdevice_due | length > 0
 
-- name: Validate the cluster and the vote of the device
+- name: Validate the cluster and the device's vote
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]

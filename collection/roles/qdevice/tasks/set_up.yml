@@ -30,7 +30,7 @@
   register: __pve_qnetd_serving
   any_errors_fatal: true
 
-- name: Ask for a certificate for each member
+- name: Create a certificate request on each member
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: requested
@@ -54,7 +54,7 @@
   when: __pve_qdevice_requests | length > 0
   any_errors_fatal: true
 
-- name: Add the device, and wait for its vote
+- name: Add the device and wait for its vote
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: present
@@ -64,10 +64,10 @@
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_qdevice_timeout }}"
   register: __pve_qdevice_set_up
-  # What did not come to a vote is taken back from all members, and told below.
+  # If the device provides no vote, the following tasks remove it from all members and report the failure.
   ignore_errors: true
 
-- name: Remove a device that gives no vote
+- name: Remove the device if it provides no vote
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"
     state: absent
@@ -75,7 +75,7 @@
     timeout: "{{ pve_qdevice_timeout }}"
   when:
     - __pve_qdevice_failures | length > 0
-    # One that was there before is left to a person.
+    # A device that existed before this run is left for the administrator to repair.
     - not __pve_info.info.cluster.qdevice
 
 - name: Check that every member gets the device's vote

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Says what is wrong with a Proxmox VE cluster, and applies the remedies that are safe
+  description: Diagnoses a Proxmox VE cluster and applies the remedies that are safe
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,5 +1,5 @@
 ---
-- name: Finish or undo operations, distribute corosync.conf, start services
+- name: Resume or roll back operations, distribute corosync.conf and start services
   sddc.pve.pve_cluster_recover:
     <<: &diagnose
       cluster_name: "{{ cluster_name }}"
@@ -9,34 +9,34 @@
     apply: true
   register: __pve_remedy
   when: __pve_info.info.node | default(none) in __pve_diagnosis.apply_on
-  # What a remedy did not mend is told in the end.
+  # Problems that a remedy did not fix are reported at the end.
   ignore_errors: true
 
-- name: Show what was done
+- name: Show the applied remedies
   ansible.builtin.debug:
     var: __pve_remedy.applied
   when: __pve_remedy.applied | default([]) | length > 0
 
-- name: Gather the facts of the nodes again
+- name: Gather node facts again
   sddc.pve.pve_cluster_info:
   register: __pve_info
   ignore_unreachable: true
 
 - name: Diagnose the cluster again
   sddc.pve.pve_cluster_recover: *diagnose
-  delegate_to: "{{ __pve_answering | first }}"
+  delegate_to: "{{ __pve_reachable | first }}"
   run_once: true
   register: __pve_diagnosis
 
 - name: Clean up unfinished joins
   block:
-    - name: Remove half members from the cluster
+    - name: Remove partially joined nodes from the cluster
       sddc.pve.pve_cluster_member:
         cluster_name: "{{ cluster_name }}"
         audit: "{{ pve_audit }}"
         state: absent
         only_pending: true
-        # Their own connections have shown that corosync is stopped and nothing configured.
+        # The facts gathered from these nodes show that corosync is stopped and not configured.
         nodes: "{{ __pve_nodes | selectattr('name', 'in', __pve_diagnosis.withdraw) | map('combine', {'proven_stopped': true}) }}"
         timeout: "{{ pve_recover_timeout }}"
       register: __pve_withdrawal
@@ -44,13 +44,13 @@
       delegate_to: "{{ __pve_host_of[__pve_diagnosis.member] | default(inventory_hostname) }}"
       run_once: true
   rescue:
-    - name: Continue, since what is left is reported at the end
+    - name: Show the error and continue to the final diagnosis
       ansible.builtin.debug:
         msg: "{{ ansible_failed_result.msg | default('no reason given') }}"
 
 - name: Repair certificates and keys
   block:
-    - name: Repair certificates and keys of members
+    - name: Repair the members' certificates and keys
       sddc.pve.pve_cluster_trust:
         cluster_name: "{{ cluster_name }}"
         audit: "{{ pve_audit }}"
@@ -60,22 +60,22 @@
         - __pve_name in __pve_diagnosis.mend
         - __pve_info.info is defined
   rescue:
-    - name: Continue, since what is left is reported at the end
+    - name: Show the error and continue to the final diagnosis
       ansible.builtin.debug:
         msg: "{{ ansible_failed_result.msg | default('no reason given') }}"
 
-- name: Gather the facts after the repairs
+- name: Gather node facts after the repairs
   sddc.pve.pve_cluster_info:
   register: __pve_info
   ignore_unreachable: true
 
 - name: Diagnose the cluster after the repairs
   sddc.pve.pve_cluster_recover: *diagnose
-  delegate_to: "{{ __pve_answering | first }}"
+  delegate_to: "{{ __pve_reachable | first }}"
   run_once: true
   register: __pve_diagnosis
 
-- name: Report what must be repaired by hand
+- name: Report problems that require manual repair
   ansible.builtin.assert:
     that: __pve_diagnosis.diagnoses | length == 0
     success_msg: "{{ __pve_recover_report }}"

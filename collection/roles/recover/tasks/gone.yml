@@ -1,5 +1,5 @@
 ---
-- name: Check that exactly these members are gone
+- name: Check that exactly the specified members are lost
   sddc.pve.pve_cluster_quorum: &quorum
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_nodes_with_info }}"
@@ -15,16 +15,16 @@
 
 - name: Show the plan
   ansible.builtin.debug:
-    msg: "{{ hostvars[__pve_best_member].__pve_quorum.msg }}{{ '' if pve_recover == 'apply' else ': -e pve_recover=apply does it' }}"
+    msg: "{{ hostvars[__pve_best_member].__pve_quorum.msg }}{{ '' if pve_recover == 'apply' else ': to apply this, use -e pve_recover=apply' }}"
   run_once: true
 
-- name: Give the survivors quorum
+- name: Restore quorum on the remaining members
   when:
     - pve_recover == 'apply' and not ansible_check_mode
     - __pve_name in __pve_quorum.survivors | default([])
   any_errors_fatal: true
   block:
-    - name: Start corosync without them
+    - name: Start corosync without the lost members
       sddc.pve.pve_cluster_quorum: *quorum
 
     - name: Validate the remaining cluster

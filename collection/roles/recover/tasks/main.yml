@@ -1,14 +1,14 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
-    __pve_asked: "{{ __pve_gone }}"
-    __pve_asked_may_be_gone: true
+    __pve_requested_names: "{{ __pve_gone }}"
+    __pve_requested_may_be_gone: true
 
-- name: Go on without the members that are gone
+- name: Recover without the permanently lost members
   ansible.builtin.include_tasks: gone.yml
   when: __pve_gone | length > 0
 

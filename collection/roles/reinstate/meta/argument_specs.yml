@@ -1,25 +1,25 @@
 ---
 argument_specs:
   main:
-    short_description: Bring a reinstalled member of a Proxmox VE cluster back
+    short_description: Return a reinstalled member to its Proxmox VE cluster
     description:
-      - Joins reinstalled members of a Proxmox VE cluster under their former node ids, and revokes their former keys.
-      - Its entry C(workload) then brings back their daemons of Ceph, and starts their guests. The playbook runs both.
+      - Rejoins reinstalled members to a Proxmox VE cluster under their previous node IDs and revokes their old keys.
+      - The C(workload) entry point then restores their Ceph daemons and starts their guests. The playbook runs both entry points.
     options:
       pve_reinstate:
         type: list
         elements: str
         default: []
-        description: The members that were installed again under their names and addresses, separated by commas or in a list.
+        description: The members that were reinstalled with the same names and addresses, as a list or separated by commas.
       pve_ceph_repository:
         type: str
         choices: [auto, enterprise, no-subscription, test, manual]
         default: auto
-        description: Where Ceph's packages come from, as in the role P(sddc.pve.ceph#role).
+        description: Repository for the Ceph packages, as in the P(sddc.pve.ceph#role) role.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

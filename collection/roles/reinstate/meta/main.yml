@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Joins reinstalled members of a Proxmox VE cluster under their former node ids, and revokes their former keys
+  description: Rejoins reinstalled members to a Proxmox VE cluster under their previous node IDs and revokes their old keys
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

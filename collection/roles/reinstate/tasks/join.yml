@@ -3,7 +3,7 @@
   ansible.builtin.include_role:
     name: sddc.pve.node_prepare
 
-- name: Ask to join
+- name: Create a join request
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
     state: requested
@@ -12,7 +12,7 @@
   register: __pve_request
   any_errors_fatal: true
 
-- name: Seal the cluster's key for each node
+- name: Encrypt the cluster's key for each node
   sddc.pve.pve_cluster_member:
     cluster_name: "{{ cluster_name }}"
     nodes: >-
@@ -23,7 +23,7 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Join under the former node id
+- name: Join the cluster under the previous node ID
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
     links: "{{ __pve_reinstate_plan.joins[__pve_name].links }}"

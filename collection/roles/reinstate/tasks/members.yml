@@ -1,17 +1,17 @@
 ---
-# The nodes of __pve_reinstated become members again, and start no guest.
-- name: Gather the facts of the nodes
+# Makes the nodes in __pve_reinstated members again, without starting any guests.
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_asked: "{{ __pve_reinstated }}"
+    __pve_requested_names: "{{ __pve_reinstated }}"
 
-- name: Settle what an earlier run has begun
-  ansible.builtin.include_tasks: settle.yml
-  when: not ansible_check_mode and __pve_reinstate_unended | length > 0
+- name: Recover from an interrupted run
+  ansible.builtin.include_tasks: recover.yml
+  when: not ansible_check_mode and __pve_reinstate_unfinished | length > 0
 
-- name: Plan who joins
+- name: Plan which nodes join
   sddc.pve.pve_reinstate:
     cluster_name: "{{ cluster_name }}"
     step: plan
@@ -35,7 +35,7 @@
     tasks_from: host
   when: __pve_reinstate_plan.has_device
 
-- name: Hold the guests
+- name: Prevent the guests from starting
   sddc.pve.pve_reinstate:
     cluster_name: "{{ cluster_name }}"
     step: hold
@@ -43,7 +43,7 @@
   register: __pve_held
   any_errors_fatal: true
 
-- name: Keep HA from moving guests to the nodes too early
+- name: Prevent HA from moving guests to the nodes too early
   sddc.pve.pve_reinstate:
     cluster_name: "{{ cluster_name }}"
     step: failback
@@ -57,7 +57,7 @@
   ansible.builtin.include_tasks: join.yml
   when: __pve_reinstate_plan.joins | length > 0 and not ansible_check_mode
 
-- name: Revoke root's keys of the former installations
+- name: Revoke the root keys of the previous installations
   sddc.pve.pve_reinstate:
     cluster_name: "{{ cluster_name }}"
     step: revoke
@@ -68,7 +68,7 @@
     audit: "{{ pve_audit }}"
   any_errors_fatal: true
 
-- name: Give the nodes their part of the quorum device
+- name: Set up the quorum device on the nodes
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
   when: __pve_reinstate_plan.has_device and not ansible_check_mode

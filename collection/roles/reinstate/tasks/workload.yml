@@ -1,6 +1,6 @@
 ---
-# After main.yml, once the nodes are members.
-- name: Bring back the daemons of Ceph
+# Runs after main.yml, once the nodes are members again.
+- name: Restore the Ceph daemons
   sddc.pve.pve_ceph:
     cluster_name: "{{ cluster_name }}"
     reinstalled: true
@@ -10,14 +10,14 @@
   when: __pve_name in __pve_reinstate_plan.ceph
   any_errors_fatal: true
 
-- name: Start the guests that have their disks
+- name: Start the guests whose disks are available
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
   when: __pve_held.root_keys is defined and not __pve_reinstate_plan.is_restored
   register: __pve_started
 
-- name: Show what has started
+- name: Show which guests were started
   ansible.builtin.debug:
-    msg: "{{ __pve_started.msg | default('No guest starts in a restored cluster before you run sddc.pve.start') }}"
+    msg: "{{ __pve_started.msg | default('guests in a restored cluster stay stopped until you run sddc.pve.start') }}"
   when: __pve_held.root_keys is defined

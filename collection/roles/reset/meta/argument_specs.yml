@@ -1,46 +1,47 @@
 ---
 argument_specs:
   main:
-    short_description: Take a Proxmox VE cluster apart
+    short_description: Dissolve a Proxmox VE cluster
     description:
-      - Separates every node of the group from the cluster and leaves nodes that can create or join one at once, under the
-        same names and addresses. Guests, storages and users stay.
-      - Every node is checked before the first one changes. A node with guests that are not named, or with high
-        availability active, stops the whole reset.
-      - Runs on the whole group. With C(--limit) only those nodes leave, one after the other, as in the role C(sddc.pve.leave),
-        and the members that stay remove them from the cluster.
-      - What was interrupted in the middle is continued by the next run.
+      - Separates every node in the group from the cluster. The nodes keep their names and addresses and can create or join a cluster
+        immediately. Guests, storages and users are kept.
+      - Every node is checked before the first one is changed. The whole reset is refused if any node has guests that you have not listed,
+        or has HA active.
+      - Runs on the whole group. With C(--limit), only the selected nodes leave, one at a time as in the C(sddc.pve.leave) role, and the
+        remaining members remove them from the cluster.
+      - If a run is interrupted, the next run resumes it.
     options:
       pve_reset_confirm:
         type: str
         required: true
-        description: Name of the cluster that is taken apart. Anything else is refused.
+        description: Name of the cluster to dissolve, as a confirmation. Any other value is refused.
       pve_reset_guests:
         type: list
         elements: int
         default: []
-        description: IDs of the guests that may be on the nodes. They stay where they are and keep running.
+        description: IDs of the guests that are allowed to be on the nodes. The guests stay on their nodes and keep running.
       pve_reset_ignore:
         type: list
         elements: str
         choices: [ceph-services]
         default: []
         description: >-
-          Refusals to ignore. V(ceph-services) refuses where a node has daemons of Ceph, which need the cluster's files.
+          IDs of the refusals to ignore. V(ceph-services) refuses the reset if a node has Ceph daemons, because they depend on the cluster's
+          files.
       pve_reset_timeout:
         type: int
         default: 180
-        description: Seconds for the reset of a node.
+        description: Timeout in seconds for resetting one node.
       pve_ha_disarm:
         type: bool
         default: false
         description: >-
-          Whether high availability may be disarmed while the cluster is taken apart (M(sddc.pve.pve_ha_disarm)). No guest is started
-          elsewhere meanwhile. Without it, that is refused where high availability is active.
+          Whether HA may be disarmed with M(sddc.pve.pve_ha_disarm) while the cluster is dissolved. While HA is disarmed, it does not
+          restart guests on other nodes. If this is false, the reset is refused while HA is active.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) high availability is not disarmed on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is disarmed anyway, with a warning.
+          With V(required), HA is not disarmed on a node whose audit log cannot be written, for example because the disk is full. With
+          V(best_effort), HA is disarmed anyway and a warning is shown.

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Takes a Proxmox VE cluster apart and leaves nodes that can form one again
+  description: Dissolves a Proxmox VE cluster into standalone nodes that can form a cluster again
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,5 +1,5 @@
 ---
-- name: Check that the cluster is named
+- name: Check that the confirmation matches the cluster name
   ansible.builtin.assert:
     that: pve_reset_confirm == cluster_name
     fail_msg: pve_reset_confirm is {{ pve_reset_confirm }}, but these nodes belong to {{ cluster_name }}
@@ -7,16 +7,16 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Gather the facts of the nodes that stay
+- name: Gather facts from the remaining nodes
   sddc.pve.pve_cluster_info:
   delegate_to: "{{ item }}"
   loop: "{{ __pve_reset_staying }}"
   register: __pve_reset_found
   ignore_unreachable: true
-  # run_once would end the play where one can't be reached.
+  # With run_once, the play would end if one of these nodes is unreachable.
   when: inventory_hostname == ansible_play_hosts | first
 
-- name: Pass the facts to the role leave
+- name: Pass the facts to the leave role
   ansible.builtin.set_fact:
     __pve_info: "{{ item }}"
   delegate_to: "{{ item.item }}"
@@ -26,7 +26,7 @@
     label: "{{ item.item }}"
   when: inventory_hostname == ansible_play_hosts | first
 
-# Else the cluster would count on them, and let them in again when they start.
+# Otherwise the cluster would still expect the votes of these nodes, and would accept the nodes again when they start.
 - name: Remove the nodes from the cluster
   ansible.builtin.include_role:
     name: sddc.pve.leave

@@ -1,27 +1,28 @@
 ---
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
     __pve_needed: "{{ ansible_play_hosts_all }}"
-    __pve_why: >-
-      it would be left with a cluster that has lost its members. To take the others out, run this with --limit on them, while most
-      members stay
+    __pve_reason: >-
+      They would be left in a cluster that has lost its other members. To remove only the reachable nodes, select them with --limit,
+      provided that a majority of the members remains
 
-# In batches the first nodes would be gone before the last ones are looked at.
-- name: Check that all nodes are reset at once
+# With `serial`, the first nodes would leave the cluster before the last ones have been checked.
+- name: Check that all nodes are reset together
   ansible.builtin.assert:
     that: ansible_play_batch | length == ansible_play_hosts | length
-    fail_msg: "Take \"serial\" out of the play: a cluster is taken apart on all of its nodes at once, or not at all"
+    fail_msg: >-
+      a cluster must be dissolved on all of its nodes together: remove "serial" from the play
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Take the whole cluster apart
+- name: Dissolve the whole cluster
   ansible.builtin.include_tasks: whole.yml
   when: __pve_reset_staying | length == 0
 
-- name: Let the nodes of --limit leave
+- name: Remove the nodes selected by --limit
   ansible.builtin.include_tasks: limited.yml
   when: __pve_reset_staying | length > 0

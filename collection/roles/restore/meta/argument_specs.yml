@@ -1,33 +1,33 @@
 ---
 argument_specs:
   main:
-    short_description: Restore a Proxmox VE cluster, or single things of it, from an archive
+    short_description: Restore a Proxmox VE cluster, or individual items, from an archive
     description:
-      - Makes freshly installed nodes the cluster of an archive, or brings single things back into a cluster that runs.
-      - After a whole restore, the role P(sddc.pve.cluster#role) validates the cluster, and P(sddc.pve.start#role) starts the guests.
+      - Rebuilds an archived cluster on freshly installed nodes, or restores individual items into a running cluster.
+      - After a full restore, the P(sddc.pve.cluster#role) role validates the cluster and the P(sddc.pve.start#role) role starts the guests.
     options:
       pve_archive:
         type: str
-        description: The archive's file on the controller.
+        description: Path of the archive on the controller.
       pve_archive_password:
         type: str
         no_log: true
-        description: The archive's password, of 12 characters or more. Keep it in a vault, and in a place that outlives the cluster.
+        description: Password of the archive, at least 12 characters long. Keep it in a vault, in a place that survives the loss of the cluster.
       pve_restore_only:
         type: raw
         default: []
         description: >-
-          Single things to bring back, separated by commas or in a list: the id of a guest, V(storage:NAME), or a file of
-          C(/etc/pve), as in V(firewall/cluster.fw).
+          Individual items to restore, as a list or separated by commas. Each item is a guest ID, V(storage:NAME), or a file in C(/etc/pve),
+          such as V(firewall/cluster.fw).
       pve_gone:
         type: list
         elements: str
         default: []
-        description: Members of the archive that do not come back, separated by commas or in a list.
+        description: Members in the archive that are permanently lost and will not be restored, as a list or separated by commas.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

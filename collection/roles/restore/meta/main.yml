@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Makes freshly installed nodes the cluster of an archive, or brings single things back into a cluster that runs
+  description: Rebuilds an archived cluster on freshly installed nodes, or restores individual items into a running cluster
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,13 +1,13 @@
 ---
-- name: Check that an archive and its password are named
+- name: Check that an archive and its password are specified
   ansible.builtin.assert:
     that: pve_archive is defined and pve_archive_password is defined
-    fail_msg: name the archive's file in pve_archive, and set pve_archive_password, in a vault
+    fail_msg: set pve_archive to the path of the archive, and set pve_archive_password in a vault
     quiet: true
   run_once: true
   any_errors_fatal: true
 
-- name: Look for the archive on the controller
+- name: Inspect the archive on the controller
   ansible.builtin.stat:
     path: "{{ __pve_archive_file }}"
     follow: true
@@ -15,16 +15,16 @@
   delegate_to: localhost
   vars: &controller
     ansible_become: false
-  register: __pve_archive_place
+  register: __pve_archive_stat
   run_once: true
   any_errors_fatal: true
 
-- name: Check the archive's file
+- name: Check the type and size of the archive file
   ansible.builtin.assert:
-    that: __pve_archive_place.stat.isreg | default(false) and __pve_archive_place.stat.size <= 20 * 1024 * 1024
+    that: __pve_archive_stat.stat.isreg | default(false) and __pve_archive_stat.stat.size <= 20 * 1024 * 1024
     fail_msg: >-
-      nothing has changed: {{ __pve_archive_file }}
-      {{ 'is larger than 20 MiB, which no archive is' if __pve_archive_place.stat.isreg | default(false) else 'is not a file' }}
+      nothing was changed: {{ __pve_archive_file }}
+      {{ 'is larger than 20 MiB, so it cannot be a cluster archive' if __pve_archive_stat.stat.isreg | default(false) else 'is not a file' }}
     quiet: true
   run_once: true
   any_errors_fatal: true
@@ -38,14 +38,14 @@
   run_once: true
   any_errors_fatal: true
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: "{{ __pve_restore_only | length > 0 }}"
-    __pve_asked: "{{ __pve_gone }}"
-    __pve_asked_may_be_gone: true
+    __pve_requested_names: "{{ __pve_gone }}"
+    __pve_requested_may_be_gone: true
 
 - name: Restore from the archive
   sddc.pve.pve_restore:
@@ -57,17 +57,17 @@
     gone: "{{ __pve_gone | map('extract', __pve_found) }}"
     forks: "{{ ansible_forks }}"
     audit: "{{ pve_audit }}"
-  delegate_to: "{{ __pve_best_member if __pve_restore_only else __pve_answering | first }}"
+  delegate_to: "{{ __pve_best_member if __pve_restore_only else __pve_reachable | first }}"
   register: __pve_restored
   run_once: true
   any_errors_fatal: true
 
-- name: Show what is restored
+- name: Show the result of the restore
   ansible.builtin.debug:
     msg: "{{ __pve_restored.msg }}"
   run_once: true
 
-- name: Bring the other members back
+- name: Rejoin the other members
   ansible.builtin.include_role:
     name: sddc.pve.reinstate
     tasks_from: members

@@ -1,27 +1,29 @@
 ---
 argument_specs:
   main:
-    short_description: Shut a whole Proxmox VE cluster down
+    short_description: Shut down an entire Proxmox VE cluster
     description:
-      - Shuts a whole Proxmox VE cluster down, with its guests, high availability and Ceph.
-      - It goes on when the controller is one of the guests.
+      - Shuts down an entire Proxmox VE cluster, including its guests, HA and Ceph.
+      - The shutdown continues even if the controller is one of the guests.
     options:
       pve_shutdown_timeout:
         type: int
         default: 600
-        description: Seconds until the nodes are off, at least 60. A guest that has not shut down a minute before that is stopped by force.
+        description: >-
+          Number of seconds within which the nodes are powered off, at least 60. A guest that is still running one minute before this
+          deadline is forcibly stopped.
       pve_shutdown_force:
         type: bool
         default: false
-        description: Go on although a member is offline, Ceph is not healthy, or a backup or migration runs.
+        description: Whether to continue even if a member is offline, Ceph is unhealthy, or a backup or migration is running.
       pve_shutdown_prepare:
         type: bool
         default: false
-        description: Shut nothing down, and only give each node the program that a UPS's daemon calls.
+        description: Whether to only install the program that a UPS daemon calls on each node, without shutting anything down.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Shuts a whole Proxmox VE cluster down, with its guests, high availability and Ceph
+  description: Shuts down an entire Proxmox VE cluster, including its guests, HA and Ceph
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,12 +1,12 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
 
-- name: Get every member ready
+- name: Prepare every member for the shutdown
   sddc.pve.pve_shutdown:
     cluster_name: "{{ cluster_name }}"
     state: ready
@@ -15,13 +15,13 @@
   register: __pve_ready
   any_errors_fatal: true
 
-- name: Show what each member says
+- name: Show each member's status
   ansible.builtin.debug:
     msg: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_ready.msg')).values() | list }}"
   run_once: true
   when: ansible_check_mode or pve_shutdown_prepare | bool
 
-- name: Shut the cluster down
+- name: Shut down the cluster
   sddc.pve.pve_shutdown:
     cluster_name: "{{ cluster_name }}"
     state: "off"

@@ -3,25 +3,25 @@ argument_specs:
   main:
     short_description: Start the guests of a Proxmox VE cluster after a shutdown or a restore
     description:
-      - Waits for the nodes of a Proxmox VE cluster, and starts the guests that a shutdown or a restore holds back.
-      - It switches no machine on.
+      - Waits for the nodes of a Proxmox VE cluster and starts the guests that were held back by a shutdown or a restore.
+      - It does not power on the nodes.
     options:
       pve_start_timeout:
         type: int
         default: 600
-        description: Seconds to wait for the nodes to answer, again for quorum, and again for Ceph and the storages.
+        description: Timeout in seconds that applies separately to waiting for the nodes to respond, for quorum, and for Ceph and the storages.
       pve_start_skip:
         type: raw
         default: []
-        description: Ids of guests that stay off, separated by commas or in a list. Their HA resources get the state C(stopped).
+        description: IDs of the guests to leave stopped, as a list or separated by commas. Their HA resources are set to the state C(stopped).
       pve_validate_timeout:
         type: int
         default: 60
-        description: Seconds that the cluster may take to become healthy.
+        description: Timeout in seconds for the cluster to become healthy.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

@@ -1,21 +1,22 @@
 ---
-- name: Wait until the nodes answer
+- name: Wait until the nodes are reachable
   ansible.builtin.wait_for_connection:
     timeout: "{{ pve_start_timeout }}"
   register: __pve_booted
-  # The others go on, and the validation names who is missing.
+  # The reachable nodes continue, and the validation reports any missing nodes.
   failed_when: false
   when: not ansible_check_mode
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
     __pve_may_be_off: true
 
-# Members wait for each other to keep the startup order, so all must have begun, whatever the number of forks.
-- name: Begin to start the guests
+# Members wait for each other to preserve the startup order. The operation must therefore be running on all of them before the play waits
+# for any, regardless of the number of forks.
+- name: Start the guests in the background
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"
     skip: "{{ [pve_start_skip] | flatten | map('string') }}"
@@ -25,13 +26,13 @@
   when: __pve_info.info is defined and not ansible_check_mode
   register: __pve_starting
 
-- name: Show what is starting
+- name: Show which guests are starting
   ansible.builtin.debug:
     msg: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_starting.msg')).values() | list }}"
   run_once: true
   when: not ansible_check_mode
 
-- name: Wait until the guests run
+- name: Wait until the guests are running
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"
     skip: "{{ [pve_start_skip] | flatten | map('string') }}"
@@ -40,7 +41,7 @@
   when: __pve_info.info is defined
   register: __pve_started
 
-- name: Show what has started
+- name: Show which guests were started
   ansible.builtin.debug:
     msg: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_started.msg')).values() | list }}"
   run_once: true

@@ -1,17 +1,17 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
 
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
-    __pve_why: no node is updated while another is missing
+    __pve_reason: Nodes are updated only while all of them are available
 
-- name: Finish what an earlier run began
+- name: Finish any operation left by an earlier run
   sddc.pve.pve_update:
     cluster_name: "{{ cluster_name }}"
     state: idle
@@ -22,12 +22,12 @@
     - not ansible_check_mode
   any_errors_fatal: true
 
-- name: Validate the cluster before anything changes
+- name: Validate the cluster before making changes
   ansible.builtin.include_tasks: validate.yml
   vars:
-    __pve_settles: false
+    __pve_waits_until_stable: false
 
-- name: Look for updates
+- name: Check for updates
   sddc.pve.pve_update_info:
     cluster_name: "{{ cluster_name }}"
     timeout: "{{ pve_update_timeout }}"
@@ -35,7 +35,7 @@
   changed_when: ansible_check_mode and __pve_updates.is_due | default(false)
   any_errors_fatal: true
 
-# Defaults and variables of the play are not among hostvars.
+# Role defaults and play variables are not available through hostvars, so they are stored as a fact.
 - name: Read the update settings of each node
   ansible.builtin.set_fact:
     __pve_update_settings:
@@ -57,18 +57,19 @@
     msg: "{{ __pve_update_plan.report | join('\n') if __pve_is_yaml else __pve_update_plan.report }}"
   run_once: true
 
-# All nodes are asked before the first one goes: a guest that can't move would stop the update in the middle.
-- name: Check whether the guests can leave their nodes
+# All nodes are checked before the first is taken out of service, because a guest that cannot be migrated would stop the update partway
+# through.
+- name: Check whether the guests can be migrated off their nodes
   ansible.builtin.include_role:
     name: sddc.pve.maintenance
-    tasks_from: look
+    tasks_from: check
   vars:
     __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].packages }}"
   when: __pve_due_nodes | length > 0
 
-- name: Update one node after the other
+- name: Update one node at a time
   ansible.builtin.include_tasks: node.yml
-  # What was found at first counts, whatever has changed when the next node has its turn.
+  # The list from the initial plan is used throughout, even if the state has changed by the time a node is updated.
   loop: "{{ __pve_due_nodes }}"
   loop_control:
     loop_var: __pve_updating

@@ -40,4 +40,4 @@
 - name: Validate the cluster before the next node
   ansible.builtin.include_tasks: validate.yml
   vars:
-    __pve_settles: true
+    __pve_waits_until_stable: true

@@ -1,11 +1,11 @@
 ---
-# Packages take minutes, in which another node may have failed, or a guest may have been started here.
-- name: Validate the cluster once more
+# Updating the packages takes minutes, during which another node may have failed or a guest may have been started on this node.
+- name: Validate the cluster before the reboot
   ansible.builtin.include_tasks: validate.yml
   vars:
-    __pve_settles: true
+    __pve_waits_until_stable: true
 
-- name: Shut down the guests that can't move, and move any that came meanwhile
+- name: Shut down guests that cannot be migrated, and migrate any new guests
   ansible.builtin.include_role:
     name: sddc.pve.maintenance
     tasks_from: leave
@@ -14,32 +14,32 @@
     __pve_maintenance_ignored: "{{ __pve_reboot_ignored }}"
     __pve_stays_on: false
 
-- name: Reboot, and wait until the node has started again
+- name: Reboot the node and wait until it is back up
   ansible.builtin.reboot:
-    # shutdown may be a program that asks back, as of molly-guard.
+    # The shutdown command may prompt for confirmation, for example if molly-guard is installed.
     reboot_command: systemctl reboot
     reboot_timeout: "{{ pve_update_boot_timeout }}"
-    # When this start of the system began.
+    # This prints the time at which the system was last started.
     boot_time_command: systemctl show --property=UserspaceTimestamp
   vars:
-    # The reboot may cut its own connection, and a retry would reboot the machine again.
+    # The reboot may drop the connection that requested it, and a retry would reboot the host a second time.
     ansible_ssh_retries: 0
   register: __pve_rebooted
   when: __pve_name == __pve_updating
-  # Told below.
+  # The next task reports any failure.
   ignore_errors: true
   ignore_unreachable: true
 
-- name: Stop if the node did not come back
+- name: Stop if the node did not come back up
   ansible.builtin.assert:
-    # It also says "rebooted" of a node that went down and stays there.
+    # The reboot module also reports "rebooted" for a node that went down and never came back up.
     that:
       - hostvars[__pve_host_of[__pve_updating]].__pve_rebooted is success
       - hostvars[__pve_host_of[__pve_updating]].__pve_rebooted is reachable
     fail_msg: >-
-      {{ __pve_updating }} {{ 'did not come back from its reboot within %s seconds' | format(pve_update_boot_timeout)
-      if __pve_reboot.rebooted | default(true) else 'does not reboot (%s)' | format(__pve_reboot.msg | default('no reason given')) }}. Its
-      guests run on the other nodes. Check its console; when it is up, run this again to continue
+      {{ __pve_updating }} {{ 'did not come back up within %s seconds of its reboot' | format(pve_update_boot_timeout) if
+      __pve_reboot.rebooted | default(true) else 'failed to reboot (%s)' | format(__pve_reboot.msg | default('no reason given')) }}. Its
+      guests are running on the other nodes. Check its console, and run the playbook again to continue once the node is up
     quiet: true
   vars:
     __pve_reboot: "{{ hostvars[__pve_host_of[__pve_updating]].__pve_rebooted }}"

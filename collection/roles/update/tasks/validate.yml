@@ -1,16 +1,16 @@
 ---
-- name: Validate the cluster as each node sees it
+- name: Validate the cluster from each node
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
-    # An API that is being reloaded shows its certificate within 20 seconds.
-    timeout: "{{ pve_validate_timeout if __pve_settles else [pve_validate_timeout | int, 20] | min }}"
-    stable_for: "{{ [pve_validate_stable_for | int, pve_validate_timeout | int - 1] | min if __pve_settles else 0 }}"
+    # An API server that is being reloaded presents its certificate within 20 seconds.
+    timeout: "{{ pve_validate_timeout if __pve_waits_until_stable else [pve_validate_timeout | int, 20] | min }}"
+    stable_for: "{{ [pve_validate_stable_for | int, pve_validate_timeout | int - 1] | min if __pve_waits_until_stable else 0 }}"
   register: __pve_seen
   any_errors_fatal: true
 
-- name: Compare what the nodes see
+- name: Compare the nodes' views of the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]
@@ -23,6 +23,6 @@
   sddc.pve.pve_update:
     cluster_name: "{{ cluster_name }}"
     state: idle
-    timeout: "{{ pve_update_settle_timeout if __pve_settles else 30 }}"
+    timeout: "{{ pve_update_settle_timeout if __pve_waits_until_stable else 30 }}"
   run_once: true
   any_errors_fatal: true

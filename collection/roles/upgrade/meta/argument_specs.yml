@@ -1,69 +1,70 @@
 ---
 argument_specs:
   main:
-    short_description: Upgrade a Proxmox VE cluster to the next major release, one node after the other
+    short_description: Upgrade a Proxmox VE cluster to the next major release, one node at a time
     description:
-      - Checks all nodes, and changes nothing until each finding is settled or accepted. Then Ceph gets the release that the new
-        Proxmox VE needs. Then each node goes out of service, is upgraded and rebooted, and comes back with its guests.
-      - Stops at the first problem. Run again, it continues where it stopped.
-      - Runs on the whole group, and only while every node can be reached.
+      - Checks all nodes and changes nothing until every finding is resolved or accepted. Ceph is upgraded first, to the release that the
+        new Proxmox VE requires. Each node is then taken out of service, upgraded, rebooted, and returned to service with its guests.
+      - Stops at the first problem. The next run continues where the previous run stopped.
+      - Runs on the whole group and requires every node to be reachable.
     options:
       pve_upgrade_to:
         type: int
         default: 9
-        description: The major release.
+        description: The major release of Proxmox VE to upgrade to.
       pve_upgrade_ceph:
         type: raw
         default: ""
         description: >-
-          A release of Ceph, as in V(tentacle) or V(20). Only Ceph is upgraded then: Proxmox VE keeps its release, no guest moves, and no
-          node reboots.
+          Ceph release to upgrade to, for example V(tentacle) or V(20). If this is set, only Ceph is upgraded. Proxmox VE stays on its
+          release, guests are not migrated, and nodes are not rebooted.
       pve_upgrade_nodes:
         type: list
         elements: str
         default: []
-        description: The nodes that are upgraded in this run; all if it is empty. All are checked, and Ceph is upgraded on all.
+        description: >-
+          Nodes to upgrade in this run. If the list is empty, all nodes are upgraded. The checks and the Ceph upgrade always cover all
+          nodes.
       pve_upgrade_accept:
         type: list
         elements: str
         default: []
-        description: Findings that you accept, by id. A host may have its own.
+        description: IDs of the findings that you accept. This variable can be set per host.
       pve_upgrade_timeout:
         type: int
         default: 7200
-        description: Seconds for the packages of a node.
+        description: Timeout in seconds for upgrading the packages on one node.
       pve_update_boot_timeout:
         type: int
         default: 900
-        description: Seconds that a node may take to come back from its reboot.
+        description: Timeout in seconds for a node to come back up after its reboot.
       pve_update_settle_timeout:
         type: int
         default: 900
-        description: Seconds that high availability and Ceph may take to settle after a node came back, or a daemon restarted.
+        description: Timeout in seconds for HA and Ceph to become idle after a node has returned or a daemon has restarted.
       pve_validate_timeout:
         type: int
         default: 60
-        description: Seconds that the cluster may take to become healthy after a node came back.
+        description: Timeout in seconds for the cluster to become healthy after a node has returned.
       pve_validate_stable_for:
         type: int
         default: 6
-        description: Seconds for which it must then stay healthy.
+        description: Number of seconds for which the cluster must stay healthy once it has become healthy.
       pve_maintenance_shutdown:
         type: list
         elements: int
         default: []
-        description: >-
-          IDs of guests that may be shut down where they can't move. They are started again when the node comes back.
+        description: IDs of the guests that may be shut down if they cannot be migrated. They are started again when the node returns to service.
       pve_maintenance_local_disks:
         type: bool
         default: false
-        description: Whether disks on local storages may be copied to another node. That takes time, and space on that node.
+        description: Whether disks on local storages may be copied to another node. Copying takes time and uses space on the target node.
       pve_maintenance_return:
         type: bool
         default: true
         description: >-
-          Whether guests that migrated are moved back when their node is back. High availability brings its own back in any
-          case.
+          Whether migrated guests are moved back when their node returns to service. HA moves the guests that it manages back regardless of
+          this setting.
       pve_maintenance_ignore:
         type: list
         elements: str
@@ -71,15 +72,15 @@ argument_specs:
           [quorum-forecast, maintenance-forecast, ceph-forecast, memory-forecast, release-forecast, space-forecast, processor-forecast,
            unknown-settings, tasks-running, guest-off]
         default: []
-        description: Refusals of the role maintenance to ignore.
+        description: IDs of the refusals to ignore, as in the C(maintenance) role.
       pve_maintenance_timeout:
         type: int
         default: 3600
-        description: Seconds to wait for a node's backups and other tasks, and for a migration that makes no progress.
+        description: Timeout in seconds for a node's backups and other tasks to finish, and for a migration that makes no progress.
       pve_audit:
         type: str
         choices: [required, best_effort]
         default: required
         description: >-
-          With V(required) nothing is done on a node whose audit trail can't be written, as on a full disk. With
-          V(best_effort) it is done anyway, with a warning.
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.

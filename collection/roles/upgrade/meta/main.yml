@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The sddc.pve contributors
-  description: Upgrades a Proxmox VE cluster to the next major release, one node after the other
+  description: Upgrades a Proxmox VE cluster to the next major release, one node at a time
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -1,13 +1,13 @@
 ---
-- name: Announce the point of no return of Ceph
+- name: Announce the point of no return for Ceph
   ansible.builtin.debug:
-    msg: Ceph is upgraded to release {{ __pve_turn.to }}. Once its first monitor has restarted there is no way back
+    msg: Ceph is being upgraded to release {{ __pve_turn.to }}. Once the first monitor has restarted, the upgrade cannot be rolled back
   run_once: true
   when:
     - __pve_turn.part == 'packages'
     - __pve_turn == __pve_upgrade_plan.ceph | selectattr('to', 'equalto', __pve_turn.to) | first
 
-- name: Do one node's part for Ceph, {{ __pve_turn.part ~ ' on ' ~ __pve_turn.node }}
+- name: Upgrade Ceph, step {{ __pve_turn.part ~ ' on ' ~ __pve_turn.node }}
   sddc.pve.pve_upgrade_ceph:
     cluster_name: "{{ cluster_name }}"
     to: "{{ __pve_turn.to }}"
@@ -21,7 +21,7 @@
   when: __pve_name == __pve_turn.node
   any_errors_fatal: true
 
-- name: Show what is left for you after Ceph's upgrade
+- name: Show the remaining manual steps after the Ceph upgrade
   ansible.builtin.debug:
     msg: "{{ __pve_ceph_turn.left | join('\n') if __pve_is_yaml else __pve_ceph_turn.left }}"
   when:

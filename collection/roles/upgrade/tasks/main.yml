@@ -1,20 +1,20 @@
 ---
-- name: Gather the facts of the nodes
+- name: Gather node facts
   ansible.builtin.include_role: &gather
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_asked: "{{ __pve_upgrade_asked }}"
+    __pve_requested_names: "{{ __pve_upgrade_requested }}"
 
-- name: Check that every node takes part
+- name: Check that all nodes are in the play
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: everyone
+    tasks_from: require_all
   vars:
-    __pve_why: no node is upgraded while another is missing. To upgrade only some, name them in pve_upgrade_nodes
+    __pve_reason: Nodes are upgraded only while all of them are available. To upgrade only some nodes, list them in pve_upgrade_nodes
 
-# Before the cluster is validated: a node in the middle of its packages is not healthy.
-- name: Finish what an earlier run began
+# This must precede the validation, because a node whose packages are only partly upgraded is not healthy.
+- name: Finish any operation left by an earlier run
   sddc.pve.pve_upgrade:
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
@@ -25,8 +25,8 @@
   register: __pve_resumed
   any_errors_fatal: true
 
-- name: Bring back a node that an earlier run has upgraded
-  ansible.builtin.include_tasks: back.yml
+- name: Return any node upgraded by an earlier run to service
+  ansible.builtin.include_tasks: finish.yml
   loop: "{{ __pve_upgrade_stages | dict2items | selectattr('value', 'in', ['installed', 'rebooted']) | map(attribute='key') | list }}"
   loop_control:
     loop_var: __pve_updating
@@ -34,31 +34,31 @@
     __pve_is_rebooted: "{{ __pve_upgrade_stages[__pve_updating] == 'rebooted' }}"
   when: not ansible_check_mode and __pve_upgrade_only_ceph == ''
 
-- name: Validate the cluster before anything changes
+- name: Validate the cluster before making changes
   ansible.builtin.include_role:
     name: sddc.pve.update
     tasks_from: validate
   vars:
-    # Daemons of Ceph that an earlier run restarted may still recover.
-    __pve_settles: "{{ not ansible_check_mode }}"
+    # Ceph daemons that an earlier run restarted may still be recovering.
+    __pve_waits_until_stable: "{{ not ansible_check_mode }}"
 
-- name: Gather the facts of the nodes as they are now
+- name: Gather node facts again
   ansible.builtin.include_role: *gather
   vars:
-    __pve_asked: "{{ __pve_upgrade_asked }}"
+    __pve_requested_names: "{{ __pve_upgrade_requested }}"
 
-- name: Ask the nodes what they have for guests
+- name: Gather each node's capacity for guests
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: room
+    tasks_from: capacity
 
-- name: Check each node for the new release
+- name: Check that each node is ready for the new release
   sddc.pve.pve_upgrade_info:
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
     ceph: "{{ __pve_upgrade_only_ceph or omit }}"
     accept: "{{ pve_upgrade_accept }}"
-    nodes: "{{ __pve_nodes_with_room }}"
+    nodes: "{{ __pve_nodes_with_capacity }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"
@@ -67,8 +67,8 @@
   changed_when: ansible_check_mode and __pve_readiness.is_due | default(false)
   any_errors_fatal: true
 
-# The connection of a play or of the command line is not among hostvars.
-- name: Note where this playbook runs
+# A connection type that is set in the play or on the command line is not available through hostvars.
+- name: Record whether the playbook is running on a node
   ansible.builtin.set_fact:
     __pve_controller: "{{ __pve_name if ansible_connection | default('ssh') == 'local' else none }}"
 
@@ -95,7 +95,7 @@
     loop_var: __pve_turn
   when: not ansible_check_mode
 
-- name: Upgrade one node after the other
+- name: Upgrade one node at a time
   ansible.builtin.include_tasks: node.yml
   loop: "{{ __pve_upgrade_plan.order }}"
   loop_control:
@@ -113,12 +113,12 @@
   when: __pve_upgrade_plan.is_last and not ansible_check_mode
   any_errors_fatal: true
 
-- name: Show what is left for you
+- name: Show the remaining manual steps
   ansible.builtin.debug:
-    msg: "{{ __pve_left_over | to_nice_yaml(width=1000) if __pve_is_yaml else __pve_left_over }}"
+    msg: "{{ __pve_manual_steps | to_nice_yaml(width=1000) if __pve_is_yaml else __pve_manual_steps }}"
   vars:
-    __pve_left_over: >-
+    __pve_manual_steps: >-
       {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_left')
-      | combine({'the cluster': __pve_completed.left | default(['Keep the time with two releases short.'])}) }}
+      | combine({'the cluster': __pve_completed.left | default(['Upgrade the remaining nodes soon to minimise the time on mixed releases.'])}) }}
   run_once: true
   when: not ansible_check_mode and __pve_upgrade_only_ceph == ''

@@ -14,19 +14,19 @@
     __pve_serviced: "{{ __pve_updating }}"
     __pve_maintenance_ignored: "{{ __pve_upgrade_ignored }}"
 
-# Guests may take an hour to leave, in which another node may have failed.
+# Migrating the guests can take an hour, during which another node may have failed.
 - name: Validate the cluster before the point of no return
   ansible.builtin.include_role:
     name: sddc.pve.update
     tasks_from: validate
   vars:
-    __pve_settles: true
+    __pve_waits_until_stable: true
 
 - name: Announce the point of no return
   ansible.builtin.debug:
     msg: >-
-      {{ __pve_updating }} is out of service, and fetches Proxmox VE {{ pve_upgrade_to }} now. Once dpkg has begun there is no way back
-      but a new installation. If this run is cut off, do not reboot the node: run this again
+      {{ __pve_updating }} is out of service and is downloading Proxmox VE {{ pve_upgrade_to }}. Once dpkg has started, the only way to roll
+      back is to reinstall the node. If this run is interrupted, do not reboot the node. Run the playbook again instead
   run_once: true
 
 - name: Install the new release
@@ -39,7 +39,7 @@
   when: __pve_name == __pve_updating
   any_errors_fatal: true
 
-- name: Bring the node back
-  ansible.builtin.include_tasks: back.yml
+- name: Reboot the node and return it to service
+  ansible.builtin.include_tasks: finish.yml
   vars:
     __pve_is_rebooted: false

@@ -1,15 +1,15 @@
 ---
-# For who takes one node after the other: __pve_due_nodes.
-- name: Ask the nodes what they have for guests
+# Checks every node in __pve_due_nodes in advance, for roles that take the nodes out of service one at a time.
+- name: Gather each node's capacity for guests
   ansible.builtin.include_role:
     name: sddc.pve.inventory
-    tasks_from: room
+    tasks_from: capacity
 
-- name: Check whether the guests can leave
+- name: Check whether the guests can be migrated
   sddc.pve.pve_maintenance:
     cluster_name: "{{ cluster_name }}"
     node: "{{ __pve_name }}"
-    nodes: "{{ __pve_nodes_with_room }}"
+    nodes: "{{ __pve_nodes_with_capacity }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"

@@ -1,12 +1,12 @@
 ---
-# Checks the variables of the roles in __pve_roles, and makes the plan for them. Changes nothing.
-- name: Load the variables that describe the inventory
+# Validates the variables of the roles in __pve_roles and computes the plan for these roles. Changes nothing.
+- name: Load the inventory role's variables
   ansible.builtin.import_role:
     name: sddc.pve.inventory
     public: true
     rolespec_validate: false
 
-- name: Gather the facts of the nodes
+- name: Gather node facts
   sddc.pve.pve_site:
     step: look
     roles: "{{ __pve_roles }}"
@@ -15,7 +15,7 @@
     is_prepared: "{{ 'cluster' in __pve_roles and not __pve_is_preparing }}"
   register: __pve_info
 
-- name: Make the plan
+- name: Compute the plan
   sddc.pve.pve_site:
     step: plan
     hosts: "{{ __pve_hosts }}"

@@ -1,5 +1,5 @@
 ---
-- name: Set up what the nodes lack
+- name: Set up missing prerequisites
   sddc.pve.pve_site:
     step: prepare
     plan: "{{ __pve_plan.own[inventory_hostname] }}"

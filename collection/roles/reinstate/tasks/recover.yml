@@ -1,13 +1,13 @@
 ---
-- name: Finish or undo a join that was interrupted
+- name: Resume or roll back an interrupted join
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
     state: recovered
     audit: "{{ pve_audit }}"
-  when: inventory_hostname in __pve_reinstate_unended
+  when: inventory_hostname in __pve_reinstate_unfinished
   any_errors_fatal: true
 
-- name: Gather the facts of the nodes again
+- name: Gather node facts again
   sddc.pve.pve_cluster_info:
   register: __pve_info
   any_errors_fatal: true

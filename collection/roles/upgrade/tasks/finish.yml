@@ -7,12 +7,12 @@
     __pve_reboot_ignored: "{{ __pve_upgrade_ignored }}"
   when: not __pve_is_rebooted
 
-- name: Validate the cluster before guests come back
+- name: Validate the cluster before the guests are migrated back
   ansible.builtin.include_role: &validate
     name: sddc.pve.update
     tasks_from: validate
   vars: &settles
-    __pve_settles: true
+    __pve_waits_until_stable: true
 
 - name: Return the node to service
   ansible.builtin.include_role:
@@ -25,22 +25,22 @@
   ansible.builtin.include_role: *validate
   vars: *settles
 
-- name: Close the upgrade of the node
+- name: Finish the upgrade of the node
   sddc.pve.pve_upgrade:
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
     state: finished
     timeout: "{{ pve_update_settle_timeout }}"
-  register: __pve_closed
+  register: __pve_upgrade_finished
   when: __pve_name == __pve_updating
   any_errors_fatal: true
 
-- name: Keep the list of the node
+- name: Record the remaining manual steps for the node
   ansible.builtin.set_fact:
-    __pve_upgrade_left: "{{ __pve_closed.left }}"
+    __pve_upgrade_left: "{{ __pve_upgrade_finished.left }}"
   when: __pve_name == __pve_updating
 
-- name: Show what is left for you on the node
+- name: Show the remaining manual steps for the node
   ansible.builtin.debug:
     msg: "{{ __pve_upgrade_left | join('\n') if __pve_is_yaml else __pve_upgrade_left }}"
   when:
