@@ -5,8 +5,8 @@ version: 1.1.0
 readme: README.md
 authors:
   - The sddc.pve contributors
-description: Turns bare machines into a healthy Proxmox VE cluster with Ceph, high availability and monitoring, and keeps it so.
-# Galaxy demands an address. This one is reserved for examples: whoever publishes the collection sets it.
+description: Builds and maintains Proxmox VE clusters, from bare metal to Ceph, high availability and monitoring.
+# Galaxy requires a repository URL. Replace this placeholder before publishing the collection.
 repository: https://example.org/sddc/pve
 license:
   - GPL-3.0-or-later

@@ -1,13 +1,13 @@
 ---
-# Gives Ansible, OpenTofu or Packer a login with no more rights than pve_access_logins names. Writes each secret and the cluster's
-# authority to files of the controller, and shows what to paste. Run it again at any time.
+# Creates API tokens for Ansible, OpenTofu or Packer with only the privileges that pve_access_logins specifies. Writes each secret and the
+# cluster's CA certificate to files on the controller, and shows the settings to paste into each tool. Safe to run repeatedly.
 #   ansible-playbook -i hosts.ini sddc.pve.access [--check --diff]
 #   ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_rotate=ansible
 #   ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_revoke=ansible
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Make logins for tools
+- name: Create API tokens for tools
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

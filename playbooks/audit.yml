@@ -1,10 +1,10 @@
 ---
-# Shows who did what to the cluster, from the audit trails of all nodes in one table, and fails where a trail was altered.
+# Shows the audit logs of all nodes in one table, and fails if a log has been altered.
 #   ansible-playbook -i hosts.ini sddc.pve.audit [-e pve_audit_count=200]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Show the audit trails of the nodes
+- name: Show the audit logs of the nodes
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
@@ -13,7 +13,7 @@
     __pve_line: "%-20s  %-8s  %-13s  %-9s  %-11s  %-10s  %-20s  %s"
     __pve_seen: "{{ ansible_play_hosts | map('extract', hostvars, '__pve_audit') | selectattr('entries', 'defined') | list }}"
     __pve_table: >-
-      {%- set lines = [__pve_line | format('time', 'node', 'operation', 'method', 'result', 'credential', 'who', 'about')] -%}
+      {%- set lines = [__pve_line | format('time', 'node', 'operation', 'method', 'result', 'credential', 'user', 'subjects')] -%}
       {%- for entry in __pve_seen | map(attribute='entries') | flatten | selectattr('time', 'defined') | sort(attribute='time') -%}
       {%-   set of = entry.who | default({}) -%}
       {%-   set who = [of.sudo_user | default(of.user | default('-'), true), of.controller | default('local', true)] | join('@') -%}
@@ -23,17 +23,17 @@
       {%- endfor -%}
       {{ lines }}
   tasks:
-    - name: Read and verify the audit trail of each node
+    - name: Read and verify the audit log of each node
       sddc.pve.pve_audit_info:
         count: "{{ pve_audit_count | default(50) }}"
       register: __pve_audit
 
-    - name: Show who did what
+    - name: Show the audit log entries
       ansible.builtin.debug:
         msg: "{{ __pve_table }}"
       run_once: true
 
-    - name: Report whether the audit trail is intact
+    - name: Report whether the audit log is intact
       ansible.builtin.assert:
         that: __pve_audit.ok
         success_msg: "{{ __pve_audit.msg }}"

@@ -1,5 +1,5 @@
 ---
-# Writes one encrypted archive of the cluster's configuration into the current directory. It needs pve_archive_password.
+# Writes an encrypted archive of the cluster configuration to the current directory. Requires pve_archive_password.
 #   ansible-playbook -i hosts.ini sddc.pve.backup [-e pve_archive_dir=/srv/archives]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml

@@ -1,6 +1,6 @@
 ---
-# Sets up Ceph on the cluster's nodes, from bare disks to a healthy pool with a storage. Run it again at any time: it adds what is
-# missing. --check shows the plan, and each node's disks that could be used, for pve_ceph_osds in the inventory.
+# Sets up Ceph on the cluster nodes, from empty disks to a healthy pool and its storage. A repeated run only adds what is missing. --check
+# shows the plan and the usable disks of each node, which you can list in pve_ceph_osds in the inventory.
 #   ansible-playbook -i hosts.ini sddc.pve.ceph [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml

@@ -1,8 +1,9 @@
 ---
-# Makes the user that may admit nodes over ssh and do nothing else, or removes it:
+# Creates or removes a restricted user whose only privilege is to admit nodes over SSH.
 #   ansible-playbook -i hosts.ini sddc.pve.cluster_admin [--check --diff]
 #   ansible-playbook -i hosts.ini sddc.pve.cluster_admin -e pve_admin_state=absent
-# Then: ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ssh -e pve_join_ssh_user=clusteradmin
+# To join nodes as that user:
+#   ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ssh -e pve_join_ssh_user=clusteradmin
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 

@@ -1,11 +1,11 @@
 ---
-# Sets what belongs to the whole cluster: pve_migration_network, pve_notification_mail, pve_backup_storage and pve_api_address. Looks at
-# every node first, and changes nothing where a setting would not work. Run it again at any time.
+# Applies the cluster-wide settings pve_migration_network, pve_notification_mail, pve_backup_storage and pve_api_address. Checks every node
+# first, and changes nothing if a setting would not work. Safe to run repeatedly.
 #   ansible-playbook -i hosts.ini sddc.pve.datacenter [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Change the settings of the whole cluster
+- name: Configure cluster-wide settings
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

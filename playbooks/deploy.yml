@@ -1,9 +1,9 @@
 ---
-# The whole site in one run, as far as the inventory asks for it: installs the machines that pve_reinstall names and those that run
-# Debian, forms the cluster, and sets up Ceph, high availability, monitoring, logins for tools and the cluster's settings. Run it again at
-# any time: it goes on where it stopped, and leaves alone what is done.
+# Deploys everything that the inventory specifies in one run. Installs Proxmox VE on the hosts listed in pve_reinstall and on those that run
+# Debian, forms the cluster, and sets up Ceph, HA, monitoring, API tokens and the cluster-wide settings. A repeated run continues where the
+# last one stopped, and leaves completed parts unchanged.
 #   ansible-playbook -i hosts.ini sddc.pve.deploy [-e pve_reinstall=node1,node2,node3]
-- name: Install Proxmox VE on the machines
+- name: Install Proxmox VE on the hosts
   ansible.builtin.import_playbook: provision.yml
   vars:
     __pve_is_deploying: true
@@ -24,11 +24,11 @@
   ansible.builtin.import_playbook: monitoring.yml
   when: "(groups.monitoring | default([]) or __pve_metrics_wanted) and __pve_has_cluster"
 
-- name: Change the settings of the whole cluster
+- name: Configure cluster-wide settings
   ansible.builtin.import_playbook: datacenter.yml
   when: __pve_datacenter_wanted and __pve_has_cluster
 
-- name: Make logins for tools
+- name: Create API tokens for tools
   ansible.builtin.import_playbook: access.yml
   when: __pve_access_wanted and __pve_has_cluster
 
@@ -46,15 +46,15 @@
   vars:
     __pve_parts:
       - "cluster: {{ cluster_name if __pve_has_cluster else 'none yet' }}"
-      - "Ceph: {{ 'as pve_ceph_osds says' if __pve_ceph_wanted else 'not asked for (pve_ceph_osds)' }}"
-      - "high availability: {{ 'as pve_ha_resources says' if __pve_ha_wanted else 'not asked for (pve_ha_resources)' }}"
+      - "Ceph: {{ 'as specified in pve_ceph_osds' if __pve_ceph_wanted else 'not requested (pve_ceph_osds)' }}"
+      - "high availability: {{ 'as specified in pve_ha_resources' if __pve_ha_wanted else 'not requested (pve_ha_resources)' }}"
       - >-
-        monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'by your own Prometheus' if
-        __pve_metrics_wanted else 'not asked for (a host in the group monitoring)' }}
-      - "logins for tools: {{ 'as pve_access_logins says' if __pve_access_wanted else 'not asked for (pve_access_logins)' }}"
+        monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'your own Prometheus' if
+        __pve_metrics_wanted else 'not requested (no host in the monitoring group)' }}
+      - "API tokens: {{ 'as specified in pve_access_logins' if __pve_access_wanted else 'not requested (pve_access_logins)' }}"
       - >-
-        settings of the cluster: {{ 'as far as they are named' if __pve_datacenter_wanted else
-        'not asked for (pve_migration_network, pve_notification_mail, pve_backup_storage, pve_api_address)' }}
+        cluster-wide settings: {{ 'as specified in the inventory' if __pve_datacenter_wanted else
+        'not requested (pve_migration_network, pve_notification_mail, pve_backup_storage, pve_api_address)' }}
   tasks:
     - name: Show the summary
       ansible.builtin.debug:

@@ -1,6 +1,6 @@
 ---
-# Has guests started on another node when theirs fails: pve_ha_resources and pve_ha_rules in the inventory say which, and where. Looks at
-# every node first, and changes nothing where high availability would not work. Run it again at any time.
+# Sets up HA, which restarts guests on another node when their node fails. pve_ha_resources in the inventory lists the guests, and
+# pve_ha_rules defines where they run. Checks every node first, and changes nothing if HA would not work. Safe to run repeatedly.
 #   ansible-playbook -i hosts.ini sddc.pve.ha [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml

@@ -1,6 +1,6 @@
 ---
-# Writes hosts.ini in the present directory: an example to begin with, or the inventory of a running cluster. One that is there stays
-# as it is.
+# Writes hosts.ini to the current directory: either an example to start from or the inventory of a running cluster. An existing file is
+# never overwritten.
 #   ansible-playbook sddc.pve.inventory [-e pve_from=ADDRESS]
 - name: Write an inventory
   hosts: localhost
@@ -8,14 +8,14 @@
   gather_facts: false
   vars:
     __pve_file: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'hosts.ini'] | ansible.builtin.path_join }}"
-    # As ssh takes it: ADDRESS or USER@ADDRESS.
+    # pve_from has the same format as an SSH destination: ADDRESS or USER@ADDRESS.
     __pve_login: "{{ (['root'] + pve_from.split('@'))[-2:] }}"
   tasks:
-    - name: Check the names of the variables
+    - name: Check for misspelt variables
       sddc.pve.pve_site:
         step: begin
 
-    - name: Name the member
+    - name: Add the member to the in-memory inventory
       ansible.builtin.add_host:
         name: member
         ansible_host: "{{ __pve_login[1] }}"
@@ -24,7 +24,7 @@
       changed_when: false
       when: pve_from is defined
 
-    - name: Ask the member for its cluster
+    - name: Read the cluster's inventory from the member
       sddc.pve.pve_cluster_inventory_info:
         user: "{{ __pve_login[0] }}"
       delegate_to: member
@@ -45,6 +45,6 @@
     - name: Show the next step
       ansible.builtin.debug:
         msg: >-
-          {{ __pve_file }} {{ 'is written' if __pve_written is changed else 'was there already, and is unchanged' }}:
-          {{ 'write your nodes into it' if pve_from is not defined else 'read it' if __pve_written is changed
-          else 'move it away and run this again' }}, then run ansible-playbook -i hosts.ini sddc.pve.site --check --diff
+          {{ __pve_file }} {{ 'was written' if __pve_written is changed else 'already exists and was not changed' }}:
+          {{ 'add your nodes to it' if pve_from is not defined else 'review it' if __pve_written is changed
+          else 'rename it and rerun this playbook' }}, then run ansible-playbook -i hosts.ini sddc.pve.site --check --diff

@@ -1,5 +1,5 @@
 ---
-# Starts Proxmox VE nodes in containers on this machine and writes their inventory, or takes them down. It reaches no other host.
+# Starts Proxmox VE nodes in containers on this host and writes their inventory, or removes them. Connects to no other host.
 #   ansible-playbook sddc.pve.lab [-e pve_lab_state=absent]
 - name: Start or remove the lab
   hosts: localhost
@@ -10,11 +10,11 @@
   vars:
     __pve_here: "{{ lookup('ansible.builtin.env', 'PWD', default='.' | realpath) }}"
   tasks:
-    - name: Check the names of the variables
+    - name: Check for misspelt variables
       sddc.pve.pve_site:
         step: begin
 
-    - name: Start or remove the nodes, which takes some minutes without their image
+    - name: Start or remove the nodes (takes a few minutes if the image must be built)
       sddc.pve.pve_lab:
         state: "{{ pve_lab_state | default(omit) }}"
         nodes: "{{ pve_lab_nodes | default(omit) }}"

@@ -1,5 +1,5 @@
 ---
-# Writes modules into a directory, such as a role's library/, where they work without the collection.
+# Writes standalone modules, which work without the collection, to a directory such as a role's library/.
 #   ansible-playbook sddc.pve.library -e pve_modules=pve_cluster_info -e pve_library=roles/mine/library
 - name: Write modules that work without the collection
   hosts: localhost
@@ -14,40 +14,40 @@
     __pve_given: "{{ pve_modules | default([]) }}"
     __pve_modules: "{{ (__pve_given.split(',') if __pve_given is string else __pve_given) | map('trim') | map('replace', 'sddc.pve.', '') }}"
     __pve_known: "{{ query('ansible.builtin.fileglob', __pve_plugins ~ '/modules/*.py') | map('basename') | map('splitext') | map('first') }}"
-    # The programs answer to former names, too.
+    # The binaries also accept the former names of modules.
     __pve_former: "{{ (lookup('ansible.builtin.file', __pve_plugins ~ '/../meta/runtime.yml') | from_yaml).plugin_routing.modules | list }}"
     __pve_unknown: "{{ __pve_modules | reject('in', __pve_known + __pve_former) | list }}"
   tasks:
-    - name: Check the names of the variables
+    - name: Check for misspelt variables
       sddc.pve.pve_site:
         step: begin
 
-    - name: Check the names of the modules
+    - name: Check the module names
       ansible.builtin.assert:
         that: __pve_modules | length > 0 and __pve_unknown | length == 0
         fail_msg: >-
-          Nothing has changed: {{ 'there is no module ' ~ __pve_unknown | join(', ') if __pve_unknown else 'name the modules' }}.
-          pve_modules takes {{ __pve_known | sort | join(', ') }}
+          Nothing was changed: {{ 'unknown module ' ~ __pve_unknown | join(', ') if __pve_unknown else 'no module was specified' }}.
+          Set pve_modules to one or more of {{ __pve_known | sort | join(', ') }}
         quiet: true
 
-    - name: Make the directory
+    - name: Create the target directory
       ansible.builtin.file:
         path: "{{ __pve_directory }}"
         state: directory
         mode: u+rwx
 
-    - name: Make a directory for the parts
+    - name: Create a temporary directory
       ansible.builtin.tempfile:
         state: directory
       register: __pve_parts
       changed_when: false
 
-    - name: Put the parts together
+    - name: Assemble the modules
       when: not ansible_check_mode
       block:
-        # A processor of another kind runs no instruction of the program, so a shell has to say what it needs. The program acts by the
-        # name that it is called by, which only bash can pass on; without bash it takes the name from Ansible.
-        - name: Write the lines that start the program
+        # The binary cannot run at all on another CPU architecture, so a shell script has to report that error. The binary selects the
+        # module by the name it is called with, which only bash can set. Without bash, it uses the module name that Ansible passes.
+        - name: Write the launcher script
           ansible.builtin.copy:
             dest: "{{ __pve_parts.path }}/head"
             mode: "0600"
@@ -61,7 +61,7 @@
               exec /proc/self/fd/9 "$@"
           changed_when: false
 
-        - name: Link the programs
+        - name: Link the binaries
           ansible.builtin.file:
             src: "{{ __pve_plugins }}/plugin_utils/_bin/x86_64/{{ item }}"
             dest: "{{ __pve_parts.path }}/{{ item }}"
@@ -78,7 +78,7 @@
             mode: "0755"
           loop: "{{ __pve_modules }}"
       always:
-        - name: Remove the parts
+        - name: Remove the temporary directory
           ansible.builtin.file:
             path: "{{ __pve_parts.path }}"
             state: absent

@@ -1,10 +1,10 @@
 ---
-# Makes corosync's links what the inventory says, while the cluster runs: adds, removes and moves them, and changes priorities.
+# Changes the corosync links of a running cluster to match the inventory: adds, removes and moves links, and sets their priorities.
 #   ansible-playbook -i hosts.ini sddc.pve.links [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Change corosync's links of a Proxmox VE cluster
+- name: Change the corosync links of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

@@ -1,6 +1,7 @@
 ---
-# Has every node tell how it is, and sets up Prometheus and Alertmanager on the hosts of the group monitoring, any Debian outside of the
-# cluster, which tell a person before it hurts. Ends when all is asked and an alert has arrived.
+# Exports metrics from every node, and sets up Prometheus and Alertmanager to give early warning of problems. They run on the hosts in the
+# monitoring group, which can be any Debian hosts outside the cluster. Finishes once every node is being scraped and a test alert has been
+# delivered.
 #   ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_mail=admin@example.org [--check]
 #   ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_state=absent
 - name: Find the nodes in the inventory
@@ -11,17 +12,17 @@
   strategy: ansible.builtin.linear
   gather_facts: false
   vars_files: vars/group.yml
-  # Where the nodes' own group says it, these hosts don't know it.
+  # The monitoring hosts do not see pve_group if it is set in the group variables of the nodes.
   vars:
     pve_group: "{{ __pve_group }}"
   any_errors_fatal: true
   tasks:
-    - name: Check that they can be set up, and can send alerts
+    - name: Check that the hosts can be set up and can send alerts
       ansible.builtin.include_role:
         name: sddc.pve.monitoring
         tasks_from: check
 
-- name: Export the metrics of the nodes
+- name: Export the node metrics
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
@@ -29,7 +30,7 @@
   roles:
     - role: sddc.pve.monitoring
 
-- name: Set up alerts
+- name: Set up alerting
   hosts: "{{ groups.monitoring | default([]) }}"
   strategy: ansible.builtin.linear
   gather_facts: false
@@ -37,7 +38,7 @@
   vars:
     pve_group: "{{ __pve_group }}"
   tasks:
-    - name: Set up Prometheus and Alertmanager, or remove them
+    - name: Set up or remove Prometheus and Alertmanager
       ansible.builtin.include_role:
         name: sddc.pve.monitoring
         tasks_from: server

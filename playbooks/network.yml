@@ -1,11 +1,11 @@
 ---
-# Gives the nodes the bonds, VLANs, bridges, addresses and routes of pve_networks, one node after the other. A node undoes a change that
-# cuts the way to it.
+# Configures the bonds, VLANs, bridges, addresses and routes in pve_networks, one node at a time. A node rolls back any change that makes it
+# unreachable.
 #   ansible-playbook -i hosts.ini sddc.pve.network [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Set up the networks of the nodes
+- name: Configure the node networks
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

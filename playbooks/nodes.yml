@@ -1,17 +1,17 @@
 ---
-# Every playbook begins with this one. Without it, a group or inventory that is misspelt would end well with nothing done.
-# It also warns of misspelt variables, and refuses a value that -e has truncated at a space.
+# The other playbooks import this one first. Without it, a run with a misspelt group or inventory would succeed without doing anything. It
+# also warns about misspelt variables, and rejects a value that -e has truncated at a space.
 - name: Find the nodes in the inventory
-  # localhost is there for an inventory that has no host at all.
+  # localhost makes the play run even if the inventory has no hosts.
   hosts: all,localhost
   strategy: ansible.builtin.linear
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Check the inventory and the names of its variables
+    - name: Check the inventory and its variable names
       sddc.pve.pve_site:
         step: begin
         node_groups: "{{ __pve_groups or [__pve_group] }}"
-      # The first host may be anybody's, with a connection that can't even be loaded here.
+      # The first host may be unrelated to the cluster, and may use a connection plugin that cannot be loaded here.
       delegate_to: localhost
       run_once: true

@@ -1,7 +1,9 @@
 ---
-# Installs Proxmox VE. On bare machines, a service on a host of the group provisioner answers their installers: that wipes the disks of the
-# nodes in pve_reinstall, and of no others; without it, the play only starts the service and says how the installer's medium is prepared.
-# Machines that run Debian get the packages, and keep their data. Nodes that are in no cluster then get their networks.
+# Installs Proxmox VE. For bare-metal hosts, a service on a host in the provisioner group supplies the installer's answers. This erases the
+# disks of the nodes listed in pve_reinstall, and only those. Without pve_reinstall, the play only starts the service and explains how to
+# prepare the installation medium.
+# Hosts that run Debian get the Proxmox VE packages and keep their data. Finally, networks are configured on nodes that are not in a
+# cluster.
 #   ansible-playbook -i hosts.ini sddc.pve.provision [-e pve_reinstall=node1,node2] [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
@@ -12,15 +14,15 @@
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Install bare machines
+    - name: Install Proxmox VE on bare-metal hosts
       ansible.builtin.import_role:
         name: sddc.pve.provision
       when: __pve_installer_wanted
 
-    - name: Install machines that run Debian
+    - name: Install Proxmox VE on Debian hosts
       ansible.builtin.include_role:
         name: sddc.pve.debian
       vars:
-        # A bare machine does not answer, and site.yml says what a missing node means.
+        # A bare-metal host does not respond yet, and site.yml reports missing nodes itself.
         __pve_may_be_off: "{{ __pve_installer_wanted or __pve_is_deploying | default(false) }}"
       when: pve_provision_state | default('present') == 'present'

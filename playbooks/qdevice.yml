@@ -1,5 +1,6 @@
 ---
-# Gives a cluster with an even number of nodes an additional vote by a host outside of it (group qnetd), or takes it away again.
+# Adds or removes a quorum device: a host outside the cluster (group qnetd) that provides an extra vote to a cluster with an even number of
+# nodes.
 #   ansible-playbook -i hosts.ini sddc.pve.qdevice [--check --diff]
 #   ansible-playbook -i hosts.ini sddc.pve.qdevice -e pve_qdevice_state=absent
 - name: Find the nodes in the inventory

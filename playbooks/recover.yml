@@ -1,11 +1,11 @@
 ---
-# Tells what is wrong with a cluster and what to do about it; changes nothing unless told so:
+# Diagnoses a cluster and reports the remedies. Changes nothing unless pve_recover=apply is set.
 #   ansible-playbook -i hosts.ini sddc.pve.recover
 #   ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply [--check]
-#   ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply -e pve_gone=node2,node3    where quorum is lost for good
-# Applied is what is safe: operations that were cut off are finished or undone, nodes with an older corosync.conf get the
-# cluster's, a corosync that did not read it does so again, services are started, half members whose corosync is stopped are
-# removed from the cluster, members without a certificate get one. Everything else is printed for a person.
+#   ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply -e pve_gone=node2,node3    # if quorum is permanently lost
+# Only safe repairs are applied: resuming or rolling back interrupted operations, replacing an outdated corosync.conf with the cluster's
+# version, reloading a corosync that has not read that version, starting services, removing partially joined nodes whose corosync is
+# stopped, and issuing missing member certificates. All other remedies are printed for the administrator.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 

@@ -1,6 +1,6 @@
 ---
-# Brings back a member that was installed again under its name and addresses: with its guests, its daemons of Ceph and its part of a
-# quorum device.
+# Returns a member to the cluster after it was reinstalled with the same name and addresses. Restores its guests, its Ceph daemons and its
+# quorum device setup.
 #   ansible-playbook -i hosts.ini sddc.pve.reinstate -e pve_reinstate=node3 [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
@@ -13,17 +13,17 @@
   roles:
     - role: sddc.pve.reinstate
 
-- name: Prove that the cluster is healthy
+- name: Verify the cluster
   ansible.builtin.import_playbook: site.yml
   when: not ansible_check_mode
 
-- name: Put the members back to work
+- name: Return the members to service
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Bring back Ceph and the guests
+    - name: Restore the Ceph daemons and the guests
       ansible.builtin.include_role:
         name: sddc.pve.reinstate
         tasks_from: workload

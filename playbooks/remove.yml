@@ -1,5 +1,6 @@
 ---
-# Removes nodes from their cluster, and what they leave behind. A node that answers is separated first; any other must be off.
+# Removes nodes from their cluster and cleans up their leftovers. A reachable node is first separated from the cluster. An unreachable node
+# must be powered off.
 #   ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
@@ -10,7 +11,7 @@
   gather_facts: false
   vars_files: vars/group.yml
   vars:
-    # Names in a list, or separated by commas.
+    # Accepts a list or a comma-separated string.
     pve_leave_nodes: "{{ pve_remove | default([]) | split(',') if pve_remove | default([]) is string else pve_remove | default([]) }}"
   roles:
     - role: sddc.pve.leave

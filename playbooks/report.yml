@@ -1,14 +1,14 @@
 ---
-# Writes a report of the cluster, one HTML file without anything from elsewhere, to be opened, mailed or kept:
+# Writes a cluster report as a single, self-contained HTML file that you can open, mail or archive.
 #   ansible-playbook -i hosts.ini sddc.pve.report [-e pve_report_file=/srv/reports/today.html]
-# Latencies are what corosync measures between members all the time. With -e pve_report_probe=true each link is measured for the
-# report too, of nodes that are no members yet as well (round trip, loss, MTU).
-# It is written whatever the nodes answer, and whether they answer or not, and does not fail for that: check.yml does. Changes
-# nothing on the nodes but what each member writes below /etc/pve/priv/sddc-pve-seen for the others to read.
+# By default, latencies come from corosync's continuous measurements between members. With -e pve_report_probe=true, each link is also
+# probed (round-trip time, loss, MTU), including the links of nodes that are not members yet.
+# The report is always written. Unlike check.yml, this playbook does not fail if nodes are unhealthy or unreachable. The only change it
+# makes on the nodes is that each member writes below /etc/pve/priv/sddc-pve-seen, for the other members to read.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Write a report of the cluster
+- name: Write a cluster report
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
@@ -16,30 +16,30 @@
     - role: sddc.pve.inventory
   vars_files:
     - vars/group.yml
-    - vars/look.yml
+    - vars/validation.yml
     - vars/report.yml
   tasks:
     - name: Check the cluster from every node
-      ansible.builtin.import_tasks: tasks/look.yml
+      ansible.builtin.import_tasks: tasks/validate.yml
 
-    - name: Find what is wrong with the cluster
+    - name: Evaluate the check results
       sddc.pve.pve_cluster_findings_info:
         cluster_name: "{{ cluster_name }}"
         hosts: "{{ __pve_hosts }}"
-        seen: "{{ __pve_looks }}"
+        seen: "{{ __pve_validations }}"
         ignore: "{{ __pve_accepted }}"
         report_only: true
         timeout: "{{ pve_check_timeout | default(5) }}"
-      delegate_to: "{{ __pve_witness | default(inventory_hostname, true) }}"
+      delegate_to: "{{ __pve_evaluating_host | default(inventory_hostname, true) }}"
       run_once: true
       register: __pve_inventory
-      when: __pve_witness | length > 0
+      when: __pve_evaluating_host | length > 0
 
-    - name: Measure the links of the nodes
+    - name: Measure the links between the nodes
       ansible.builtin.include_tasks: tasks/probe.yml
       when: pve_report_probe | default(false) | bool
 
-    - name: Check each node by itself
+    - name: Run the preflight checks on each node
       sddc.pve.pve_preflight:
         cluster_name: "{{ cluster_name }}"
         nodes: "{{ __pve_report_peers }}"
@@ -54,7 +54,7 @@
       ignore_unreachable: true
       failed_when: false
 
-    - name: Read and verify the audit trail of each node
+    - name: Read and verify the audit log of each node
       sddc.pve.pve_audit_info:
         count: "{{ pve_report_audit_count | default(20) }}"
       register: __pve_audit
@@ -62,7 +62,7 @@
       ignore_unreachable: true
       failed_when: false
 
-    # It names addresses and who did what: for the eyes of who ran the play.
+    # The report contains addresses and audit log entries, so only the user who ran the play may read it.
     - name: Write the report on the controller
       ansible.builtin.template:
         src: report.html.j2
@@ -71,10 +71,10 @@
       delegate_to: localhost
       run_once: true
       vars:
-        # What the inventory says of the nodes goes before a keyword.
+        # The become keyword would not be enough, because the nodes' inventory variables take precedence over it.
         ansible_become: false
 
-    - name: Show where the report is
+    - name: Show the path of the report
       ansible.builtin.debug:
         msg: "{{ __pve_report_file }}"
       run_once: true

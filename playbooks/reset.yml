@@ -1,11 +1,11 @@
 ---
-# Takes the whole cluster apart and leaves nodes that can form one again. Guests stay, but must be named.
+# Dissolves the whole cluster, leaving standalone nodes that can form a new one. Guests are kept, but must be listed explicitly.
 #   ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=<cluster name> [--limit node4] [--check --diff]
-# With --limit only those nodes leave, and the members that stay remove them from the cluster.
+# With --limit, only the selected nodes leave, and the remaining members remove them from the cluster.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Take a Proxmox VE cluster apart
+- name: Dissolve a Proxmox VE cluster
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

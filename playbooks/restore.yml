@@ -1,5 +1,5 @@
 ---
-# Makes freshly installed nodes the cluster of an archive, or brings single things of it back. It needs pve_archive_password.
+# Rebuilds a cluster from an archive on freshly installed nodes, or restores individual items. Requires pve_archive_password.
 #   ansible-playbook -i hosts.ini sddc.pve.restore -e pve_archive=FILE [-e pve_restore_only=101] [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
@@ -12,11 +12,11 @@
   roles:
     - role: sddc.pve.restore
 
-- name: Prove that the cluster is healthy
+- name: Verify the cluster
   ansible.builtin.import_playbook: site.yml
   when: __pve_restored.members is defined and not ansible_check_mode
 
-- name: Say what comes next
+- name: Finish the restore
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
@@ -24,6 +24,6 @@
   tasks:
     - name: Show the next step
       ansible.builtin.debug:
-        msg: No guest or scheduled job runs. When the disks are back, sddc.pve.start starts them
+        msg: No guests or scheduled jobs are running. Once the guest disks are restored, run sddc.pve.start to start them
       run_once: true
       when: __pve_restored.members is defined and not ansible_check_mode

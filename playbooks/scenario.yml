@@ -1,5 +1,5 @@
 ---
-# Writes a Molecule scenario that tests the role in the present directory on the lab. One that is there stays as it is.
+# Writes a Molecule scenario that tests the role in the current directory in the lab. An existing scenario is never overwritten.
 #   ansible-playbook sddc.pve.scenario [-e pve_scenario=NAME]
 - name: Write a Molecule scenario
   hosts: localhost
@@ -9,23 +9,23 @@
   become: false
   vars:
     __pve_name: "{{ pve_scenario | default('default') }}"
-    __pve_folder: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'molecule', __pve_name] | ansible.builtin.path_join }}"
+    __pve_scenario_directory: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'molecule', __pve_name] | ansible.builtin.path_join }}"
   tasks:
-    - name: Check the names of the variables
+    - name: Check for misspelt variables
       sddc.pve.pve_site:
         step: begin
 
-    - name: Write the files
+    - name: Write the scenario files
       ansible.builtin.copy:
         src: "{{ playbook_dir }}/../extensions/molecule/role/"
-        dest: "{{ __pve_folder }}/"
+        dest: "{{ __pve_scenario_directory }}/"
         mode: "0644"
         force: false
-      when: (__pve_folder ~ '/molecule.yml') is not exists
+      when: (__pve_scenario_directory ~ '/molecule.yml') is not exists
       register: __pve_written
 
     - name: Show the next step
       ansible.builtin.debug:
         msg: >-
-          {{ __pve_folder }} {{ 'is written: run molecule test -s ' ~ __pve_name if __pve_written is changed
-          else 'has a scenario already, which is unchanged: name a new one with -e pve_scenario=NAME' }}
+          {{ __pve_scenario_directory }} {{ 'was written: run molecule test -s ' ~ __pve_name if __pve_written is changed
+          else 'already contains a scenario and was not changed: choose another name with -e pve_scenario=NAME' }}

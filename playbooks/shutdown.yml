@@ -1,10 +1,10 @@
 ---
-# Shuts all guests down and powers all nodes off. At their next boot the nodes start the same guests.
+# Shuts down all guests and powers off all nodes. The same guests are started again when the nodes next boot.
 #   ansible-playbook -i hosts.ini sddc.pve.shutdown [-e pve_shutdown_timeout=300] [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Shut a Proxmox VE cluster down
+- name: Shut down a Proxmox VE cluster
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false

@@ -1,6 +1,6 @@
 ---
-# Looks whether the nodes of the inventory can form a cluster, prepares them, forms it, and proves that it is healthy. Nothing on
-# any node changes before all of them were checked and the plan has passed.
+# Checks that the nodes in the inventory can form a cluster, prepares them, forms the cluster and verifies that it is healthy. No node is
+# changed until all nodes have been checked and the plan is valid.
 #   ansible-playbook -i hosts.ini sddc.pve.site [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
@@ -14,7 +14,7 @@
     - name: Prepare the nodes and form the cluster
       ansible.builtin.import_role:
         name: sddc.pve.cluster
-        # Its first step checks the variables.
+        # The role's first step validates the variables.
         rolespec_validate: false
       vars:
         __pve_is_preparing: true

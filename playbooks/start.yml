@@ -1,5 +1,5 @@
 ---
-# Waits for the nodes, and starts the guests that a shutdown or a restore holds back.
+# Waits for the nodes, then starts the guests that were kept stopped after a shutdown or a restore.
 #   ansible-playbook -i hosts.ini sddc.pve.start [-e pve_start_skip=101] [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml

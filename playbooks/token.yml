@@ -1,12 +1,12 @@
 ---
-# Join tokens, on the first node of the group or on pve_token_member:
+# Manages join tokens. Runs on pve_token_member, or by default on the first node in the group.
 #   ansible-playbook -i hosts.ini sddc.pve.token                                    # list
 #   ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=issue [-e pve_token_node=node4] [-e pve_token_ttl=3600]
 #   ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=revoke -e pve_token_id=k3x9mqp2ab
 #   ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=rotate -e pve_token_id=k3x9mqp2ab
 #   ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=prune
-# issue and rotate show the token once, on this terminal. The cluster keeps no copy of it; what keeps the output of
-# plays (log_path, a controller with a web page) does.
+# issue and rotate print the token once. The cluster keeps no copy, but anything that records playbook output does, such as log_path or a
+# controller with a web interface.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
@@ -25,13 +25,13 @@
         that:
           - __pve_action in ['list', 'issue', 'revoke', 'rotate', 'prune']
           - __pve_action not in ['revoke', 'rotate'] or pve_token_id is defined
-        fail_msg: pve_token is one of list, issue, revoke, rotate and prune; revoke and rotate need pve_token_id
+        fail_msg: pve_token must be list, issue, revoke, rotate or prune (revoke and rotate also require pve_token_id)
         quiet: true
 
     - name: Issue a token
       when: __pve_action in ['issue', 'rotate']
       block:
-        - name: Ask the member for a token
+        - name: Request a token from the member
           sddc.pve.pve_join_credential:
             cluster_name: "{{ cluster_name }}"
             type: token
@@ -39,10 +39,10 @@
             ttl: "{{ pve_token_ttl | default(omit) }}"
             replaces: "{{ [pve_token_id] if __pve_action == 'rotate' else [] }}"
           register: __pve_token
-          # The result holds the token.
+          # The result contains the token.
           no_log: true
       rescue:
-        - name: Report why there is no token
+        - name: Report why no token was issued
           ansible.builtin.fail:
             msg: "{{ ansible_failed_result.msg }}"
 
@@ -58,11 +58,11 @@
       sddc.pve.pve_join_credential_info:
       register: __pve_tokens
 
-    - name: Show the tokens of the cluster
+    - name: Show the cluster's tokens
       ansible.builtin.debug:
         msg: "{{ __pve_tokens.tokens }}"
 
-    - name: Show the new token, this once
+    - name: Show the new token (displayed only once)
       ansible.builtin.debug:
         msg:
           - "{{ __pve_token.msg }}"

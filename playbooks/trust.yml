@@ -1,28 +1,28 @@
 ---
-# Repairs what the members of the cluster trust each other by, as after a node was reinstalled and has joined again: wrong host
-# keys in lists of known hosts, root's shared keys, certificates that are missing, have expired or are not of the cluster.
+# Repairs the trust between cluster members, for example after a node was reinstalled and joined again. Fixes wrong host keys in known_hosts
+# files, root's shared keys, and certificates that are missing, expired or not issued by the cluster's CA.
 #   ansible-playbook -i hosts.ini sddc.pve.trust [--check --diff] [-e pve_trust_renew_days=90]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
-- name: Repair host keys and certificates of a Proxmox VE cluster
+- name: Repair the host keys and certificates of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"
   strategy: ansible.builtin.linear
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Gather the facts of the nodes
+    - name: Gather node facts
       sddc.pve.pve_cluster_info:
       register: __pve_info
 
-    - name: Complete the inventory with the facts of the nodes
+    - name: Complete the inventory with the node facts
       ansible.builtin.include_role:
         name: sddc.pve.inventory
         tasks_from: read
 
-    - name: Repair host keys, root's keys and certificates of the members
+    - name: Repair the members' host keys, root keys and certificates
       ansible.builtin.include_role:
         name: sddc.pve.cluster
         tasks_from: trust
-      # A node that is not in a cluster is trusted by nobody: site.yml lets it join.
+      # No member trusts a node outside the cluster. Use site.yml to join it.
       when: __pve_info.info.cluster is not none

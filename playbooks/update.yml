@@ -1,6 +1,6 @@
 ---
-# Updates the packages of all nodes, one node after the other: out of service, updated, rebooted where that is needed, back, and the
-# whole cluster validated before the next one goes. Stops at the first doubt; played again, it goes on.
+# Updates the packages on all nodes, one node at a time. Each node is taken out of service, updated, rebooted if necessary and returned to
+# service, and the whole cluster is validated before the next node starts. Stops at the first problem. A repeated run continues from there.
 #   ansible-playbook -i hosts.ini sddc.pve.update --check      # shows what would be updated and rebooted
 #   ansible-playbook -i hosts.ini sddc.pve.update
 - name: Find the nodes in the inventory

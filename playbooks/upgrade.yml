@@ -1,9 +1,9 @@
 ---
-# Upgrades the cluster from Proxmox VE 8 to 9: checks all nodes, upgrades Ceph, then one node after the other. Changes nothing until
-# every finding is settled or accepted. Stops at the first doubt; run again, it goes on.
-#   ansible-playbook -i hosts.ini sddc.pve.upgrade --check      # shows all that prevents it, or the plan
+# Upgrades the cluster from Proxmox VE 8 to 9. Checks all nodes, upgrades Ceph, then upgrades one node at a time. Changes nothing until
+# every finding is resolved or accepted. Stops at the first problem. A repeated run continues from there.
+#   ansible-playbook -i hosts.ini sddc.pve.upgrade --check      # shows all blockers, or the plan
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade
-#   ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle    # only Ceph, to that release
+#   ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle    # upgrades only Ceph, to this release
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 

@@ -1,5 +1,5 @@
 ---
-# What an execution environment needs for this collection: nothing of Python, an ssh client of the system.
+# Requirements for an execution environment: the system's SSH client, and no Python packages.
 version: 1
 dependencies:
   system: meta/ee-bindep.txt

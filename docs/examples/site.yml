@@ -1,11 +1,12 @@
 ---
-# One site by two collections: sddc.pve forms the cluster and makes a login, with which community.proxmox adds a storage, to which
-# sddc.pve backs up all guests. The controller needs community.proxmox 2, and Python's proxmoxer 2.3 and requests.
-# In a site of your own, put the variables pve_… into the inventory, so that access.yml and datacenter.yml know them too.
+# Manages one site with two collections. sddc.pve forms the cluster and creates an API token, community.proxmox uses the token to add a
+# storage, and sddc.pve schedules backups of all guests to that storage.
+# The controller needs community.proxmox 2 and the Python packages proxmoxer 2.3 and requests.
+# For your own site, put the pve_… variables in the inventory, so that access.yml and datacenter.yml see them too.
 - name: Form the cluster
   ansible.builtin.import_playbook: sddc.pve.site
 
-- name: Make a login for community.proxmox
+- name: Create an API token for community.proxmox
   ansible.builtin.import_playbook: sddc.pve.access
   vars:
     pve_access_logins:
@@ -27,7 +28,7 @@
       validate_certs: true
       ca_path: "{{ files }}/authority.pem"
   tasks:
-    # A disk of each node. For NFS, write: type: nfs, nfs_options: {server: 10.10.1.5, export: /srv/backup}
+    # A local directory on each node. For NFS, use: type: nfs, nfs_options: {server: 10.10.1.5, export: /srv/backup}
     - name: Add a storage for backups
       community.proxmox.proxmox_storage:
         name: backup

@@ -1,8 +1,8 @@
 ---
-- name: Remove what is left of earlier nodes
+- name: Remove leftover nodes from earlier runs
   ansible.builtin.import_playbook: destroy.yml
 
-- name: Make three nodes as freshly installed
+- name: Create three freshly installed nodes
   ansible.builtin.import_playbook: sddc.pve.lab
   vars:
     pve_lab_cluster: false

@@ -1,6 +1,6 @@
 ---
-# site.yml on three fresh nodes of the lab: check mode, converge, idempotence; verified with corosync's own tools,
-# and once with a fault, which the verification must find. `molecule test` makes the lab's nodes anew.
+# Tests site.yml on three fresh lab nodes: check mode, converge and idempotence. The result is verified with corosync's own tools, and again
+# with injected faults that the verification must detect. `molecule test` recreates the lab nodes.
 prerun: false
 dependency:
   enabled: false

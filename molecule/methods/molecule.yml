@@ -1,7 +1,7 @@
 ---
-# site.yml with one join method, on three fresh nodes: check mode that touches nothing, converge, idempotence, a whole
-# cluster, and nothing left of any credential. PVE_JOIN_METHOD names the method (`token` unless it is set;
-# `cargo xtask test molecule-api` plays `api`); what makes and unmakes nodes is the default scenario's.
+# Tests site.yml with one join method on three fresh nodes: check mode changes nothing, converge, idempotence, the cluster is complete, and
+# no credentials are left behind. PVE_JOIN_METHOD selects the method (default: `token`), and `cargo xtask test molecule-api` runs it with
+# `api`. The playbooks that create and destroy the nodes come from the default scenario.
 prerun: false
 dependency:
   enabled: false

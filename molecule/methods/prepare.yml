@@ -1,18 +1,18 @@
 ---
-- name: Make sure that the nodes are in no cluster
+- name: Check that the nodes are not in a cluster
   ansible.builtin.import_playbook: ../default/prepare.yml
 
-- name: Note how the nodes are
+- name: Record the initial state of the nodes
   hosts: proxmox_nodes
   gather_facts: false
   tasks:
-    - name: Make room for the notes
+    - name: Create a directory for the initial state
       ansible.builtin.file:
         path: /root/before
         state: directory
         mode: "0700"
 
-    - name: Keep the entries of the passwords
+    - name: Save the password entries
       ansible.builtin.copy:
         src: /etc/shadow
         dest: /root/before/shadow
@@ -24,7 +24,7 @@
       register: state
       changed_when: false
 
-    - name: Keep the list
+    - name: Save the list
       ansible.builtin.copy:
         content: "{{ state.stdout_lines | join('\n') }}\n"
         dest: /root/before/state

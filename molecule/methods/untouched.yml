@@ -1,5 +1,5 @@
 ---
-- name: Verify that check mode touched nothing
+- name: Verify that check mode changed nothing
   hosts: proxmox_nodes
   gather_facts: false
   tasks:
@@ -8,17 +8,17 @@
       register: state
       changed_when: false
 
-    - name: Read the list of before
+    - name: Read the saved list
       ansible.builtin.slurp:
         src: /root/before/state
       register: before
 
-    - name: The node is as it was
+    - name: Check that the node is unchanged
       ansible.builtin.assert:
         that:
           - then | length > 100
           - then == state.stdout_lines
-        fail_msg: "{{ ['gone:'] + then | difference(state.stdout_lines) + ['new:'] + state.stdout_lines | difference(then) }}"
+        fail_msg: "{{ ['removed:'] + then | difference(state.stdout_lines) + ['added:'] + state.stdout_lines | difference(then) }}"
         quiet: true
       vars:
         then: "{{ (before.content | b64decode).splitlines() }}"

@@ -2,34 +2,35 @@
 - name: Verify the cluster
   ansible.builtin.import_playbook: ../default/verify.yml
 
-# With the system's own tools; none of our modules takes part.
-- name: Verify that nothing is left of a credential
+# Uses only system tools, and none of this collection's modules.
+- name: Verify that no credentials are left behind
   hosts: proxmox_nodes
   gather_facts: false
   any_errors_fatal: true
   vars:
-    # What the audit trail of a node that joined says; a temporary password is typed at a terminal.
-    told: "{{ 'expect' if pve_join_method == 'auto' else pve_join_method }}"
+    # The method recorded in the audit log of a joined node. `auto` is recorded as `expect`, because its temporary password is typed at a
+    # terminal.
+    logged_method: "{{ 'expect' if pve_join_method == 'auto' else pve_join_method }}"
   tasks:
-    - name: Compare root's entry with the one of before
+    - name: Compare the password entries with the saved copy
       ansible.builtin.command: diff /root/before/shadow /etc/shadow
       register: shadow
       changed_when: false
       failed_when: false
       no_log: true
 
-    - name: Look for files, keys, units and processes of credentials
+    - name: Search for leftover credential files, keys, units and processes
       ansible.builtin.script: left.sh
       register: left
       changed_when: false
 
-    - name: Look how the node joined
-      ansible.builtin.command: grep -c '"operation":"join","method":"{{ told }}".*"result":"succeeded"' /var/log/pve-cluster-audit.jsonl
+    - name: Read the join method from the audit log
+      ansible.builtin.command: grep -c '"operation":"join","method":"{{ logged_method }}".*"result":"succeeded"' /var/log/pve-cluster-audit.jsonl
       register: joined
       changed_when: false
       failed_when: false
 
-    - name: Nothing is left, and the node joined by the method that was asked for
+    - name: Check that there are no leftovers and that the node joined with the requested method
       ansible.builtin.assert:
         that:
           - shadow.rc == 0

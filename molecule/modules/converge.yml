@@ -15,7 +15,7 @@
       when: inventory_hostname == first
       register: created
 
-    - name: Join the others
+    - name: Join the other nodes
       sddc.pve.pve_cluster_join:
         cluster_name: prod
         method: api
@@ -24,7 +24,7 @@
         password: "{{ root_password }}"
       when: inventory_hostname != first
 
-    - name: Prove that the cluster is healthy
+    - name: Verify the cluster
       sddc.pve.pve_cluster_validate:
         cluster_name: prod
         nodes: "{{ groups.proxmox_nodes }}"

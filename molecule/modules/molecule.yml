@@ -1,6 +1,6 @@
 ---
-# The README's play of the four modules on three fresh nodes of the lab: check mode, converge, idempotence; verified with
-# corosync's own tools. What makes and unmakes nodes is the default scenario's.
+# Tests the README's four-module play on three fresh lab nodes: check mode, converge and idempotence. The result is verified with corosync's
+# own tools. The playbooks that create and destroy the nodes come from the default scenario.
 prerun: false
 dependency:
   enabled: false

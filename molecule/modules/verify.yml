@@ -1,15 +1,15 @@
 ---
-# Asks corosync and looks at files; none of our modules takes part.
+# Verifies the cluster independently of this collection's modules, using corosync's own tools and the files on the nodes.
 - name: Verify the cluster
   hosts: proxmox_nodes
   gather_facts: false
   tasks:
-    - name: Ask for the votes
+    - name: Query the votes
       ansible.builtin.command: corosync-quorumtool -s
       register: votes
       changed_when: false
 
-    - name: Every node is a member and the cluster is quorate
+    - name: Check that every node is a member and the cluster is quorate
       ansible.builtin.assert:
         that:
           - votes.stdout is search('(?m)^Quorate:\s+Yes')
@@ -18,12 +18,12 @@
         fail_msg: "{{ votes.stdout_lines }}"
         quiet: true
 
-    - name: The node has a certificate of the cluster
+    - name: Check that the node's certificate was issued by the cluster's CA
       ansible.builtin.command: openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/local/pve-ssl.pem
       changed_when: false
 
-    - name: No group of a join's turn is left
+    - name: Check that no join lock group is left in user.cfg
       ansible.builtin.command: grep -s sddc-pve-join /etc/pve/user.cfg
-      register: turns
+      register: lock_groups
       changed_when: false
-      failed_when: turns.stdout != ''
+      failed_when: lock_groups.stdout != ''

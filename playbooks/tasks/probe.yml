@@ -1,14 +1,14 @@
 ---
-# Measures every link between the nodes that answer, for report.yml: __pve_probed. Nobody fails, whatever is found. The
-# responders are gone again when this ends; where corosync runs, they are beside it and touch none of its ports.
+# Measures every link between the reachable nodes and registers the result as __pve_probed, for report.yml. No host fails, whatever the
+# result. The responders run alongside corosync without using its ports, and are stopped at the end.
 - name: Generate a key for the link probe
   ansible.builtin.set_fact:
-    # Kept in memory only, and not in any log.
+    # The key is kept in memory only and is never logged.
     __pve_probe_key: "{{ lookup('ansible.builtin.password', '/dev/null', length=43, chars=['ascii_letters', 'digits']) }}"
   run_once: true
   no_log: true
 
-- name: Answer the other nodes on every link
+- name: Start a probe responder on every link
   sddc.pve.pve_link_probe:
     state: listening
     node: "{{ __pve_name }}"
@@ -31,7 +31,7 @@
   failed_when: false
   ignore_unreachable: true
 
-- name: Stop answering
+- name: Stop the probe responders
   sddc.pve.pve_link_probe:
     state: absent
   when: __pve_info.info is defined

@@ -1,6 +1,7 @@
 ---
-# The inventory group of the nodes, for `hosts` of a play: what -e or the inventory says of each host is asked of the hosts, since
-# a role's default goes for the inventory's word there. An inventory may have several clusters: the hosts of --limit say which is meant.
+# The inventory group of the nodes, for use in a play's `hosts`. pve_group (from -e or the inventory) is read from hostvars, because in
+# `hosts` a role default would take the place of the inventory's value. If the inventory has several clusters, the hosts selected by --limit
+# determine which one is used.
 __pve_groups: >-
   {%- set limit = [] -%}
   {%- for part in (ansible_limit | default('all', true)).split(',') -%}
@@ -15,17 +16,18 @@ __pve_groups: >-
   {{ found }}
 __pve_group: "{{ __pve_groups | first | default('proxmox_nodes') }}"
 
-# For provision.yml: whether the installer's service is meant. deploy.yml starts it only for machines that are named.
+# For provision.yml: whether to manage the installation service. deploy.yml starts it only if pve_reinstall lists hosts.
 __pve_installer_wanted: >-
   {{ pve_reinstall | default('', true) | length > 0 or not __pve_is_deploying | default(false) and
   (groups[pve_provision_group | default('provisioner')] | default([]) | length > 0 or pve_provision_state | default('') == 'absent' or
   groups[__pve_group] | sddc.pve.collect(hostvars, 'pve_install_mac') | length > 0 or
   groups[__pve_group] | sddc.pve.collect(hostvars, 'pve_install_serial') | length > 0) }}
-# A check run installs nothing.
+# Whether a host still lacks Proxmox VE because check mode installs nothing.
 __pve_is_still_debian: >-
   {{ ansible_check_mode and false in (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_debian.is_installed')).values() }}
 
-# For deploy.yml: whether any host asks for each of its parts, and whether a cluster is there for them, which a check run does not form.
+# For deploy.yml: whether any host requests each optional part, and whether a cluster exists for those parts. Check mode does not form a
+# cluster.
 __pve_ceph_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ceph_osds') | length > 0 }}"
 __pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ha_resources') | length > 0 }}"
 __pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"

@@ -1,5 +1,5 @@
 ---
-# What report.yml writes down, and all that its template reads.
+# The data for report.yml. The report template reads no other variable.
 __pve_report:
   cluster: "{{ cluster_name }}"
   at: "{{ now(utc=true, fmt='%Y-%m-%d %H:%M:%S') }}"
@@ -7,9 +7,9 @@ __pve_report:
   findings: "{{ __pve_inventory.findings | default([]) }}"
   is_probed: "{{ __pve_report_nodes | map(attribute='paths') | flatten | selectattr('detail', 'defined') | length > 0 }}"
 
-# A row for each node of the inventory, those that did not answer among them: its checks, `preflight` (more checks), `audit` (what
-# pve_audit_info returned), and `paths`, one to each other node on each link: what pve_link_probe measured where it was asked to, else
-# what corosync says. The template asks nobody else.
+# One entry for each node in the inventory, including unreachable nodes. It holds the node's `checks`, its `preflight` checks, `audit` (the
+# result of pve_audit_info) and `paths`. There is one path to every other node on every link, as measured by pve_link_probe if a probe was
+# requested, or otherwise as reported by corosync.
 __pve_report_nodes: >-
   {%- set nodes = [] -%}
   {%- for host in __pve_hosts -%}
@@ -28,14 +28,14 @@ __pve_report_nodes: >-
             'to': path.to,
             'link': path.link,
             'is_up': path.answered > 0,
-            'state': 'answers' if path.answered > 0 else 'silent: %s' | format(path.silence),
+            'state': 'reachable' if path.answered > 0 else 'no response: %s' | format(path.silence),
             'milliseconds': took.median | default(none),
             'detail': 'p99 %.1f ms, %.0f %% lost, MTU %s' | format(took.p99, path.loss, path.path_mtu | default('?', true)) if took else '',
           }) -%}
   {%-   endfor -%}
   {%-   for link in info.links | default([]) -%}
   {%-     for peer in link.peers -%}
-  {%-       set to = name_of[peer.nodeid] | default('node id %s' | format(peer.nodeid)) -%}
+  {%-       set to = name_of[peer.nodeid] | default('node ID %s' | format(peer.nodeid)) -%}
   {%-       if [to, link.number] not in measured -%}
   {%-         set _ = paths.append({
               'to': to,
@@ -52,7 +52,7 @@ __pve_report_nodes: >-
           'address': node.address,
           'is_reached': info | length > 0,
           'is_good': node.name in __pve_inventory.passed | default([]),
-          'reason': '' if info else of.__pve_info.msg | default('it was not asked: see --limit'),
+          'reason': '' if info else of.__pve_info.msg | default('the node was not queried: check --limit'),
           'info': info,
           'checks': __pve_inventory.checks[node.name] | default([]),
           'preflight': of.__pve_preflight.checks | default([]),
@@ -62,12 +62,12 @@ __pve_report_nodes: >-
   {%- endfor -%}
   {{ nodes }}
 
-# The nodes with what pve_preflight compares of them: all facts of all nodes for every node would be much.
+# The nodes with only the facts that pve_preflight compares. Sending all facts of all nodes to every node would be too much data.
 __pve_report_peers: >-
   {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
   only=['node', 'machine_id', 'version', 'addresses', 'host_keys'])).values() | list }}
 
-# Below the directory that ansible-playbook was started in, unless it is an absolute path.
+# A relative path is resolved against the directory in which ansible-playbook was started.
 __pve_report_file: >-
   {{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), pve_report_file | default(cluster_name ~ '-report.html')]
   | ansible.builtin.path_join }}

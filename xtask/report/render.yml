@@ -1,28 +1,28 @@
 ---
-# Writes the report of each case in this folder: what the nodes answered is read from its file, as text that nobody trusts.
-- name: Write reports of clusters that were never there
+# Renders a report for each test case in this directory. The node data comes from the case's file and is treated as untrusted text.
+- name: Render reports for fictitious clusters
   hosts: localhost
   gather_facts: false
   vars:
-    # What a case leaves out of a node, and what all checks say that it does not name.
-    whole: "{{ lookup('ansible.builtin.file', 'whole.yml') | from_yaml }}"
-    told: "{{ lookup('ansible.builtin.template', item ~ '.yml.j2') | from_yaml }}"
+    # Default values for the node fields and checks that a case does not specify.
+    defaults: "{{ lookup('ansible.builtin.file', 'defaults.yml') | from_yaml }}"
+    cluster: "{{ lookup('ansible.builtin.template', item ~ '.yml.j2') | from_yaml }}"
     __pve_report: >-
       {%- set nodes = [] -%}
-      {%- for node in told.nodes -%}
-      {%-   set asked = node.is_reached | default(true) -%}
-      {%-   set made = {} -%}
-      {%-   for key in ['checks', 'preflight'] if asked -%}
+      {%- for node in cluster.nodes -%}
+      {%-   set is_reached = node.is_reached | default(true) -%}
+      {%-   set results = {} -%}
+      {%-   for key in ['checks', 'preflight'] if is_reached -%}
       {%-     set own = node[key] | default([]) -%}
-      {%-     set known = own + whole[key] -%}
+      {%-     set known = own + defaults[key] -%}
       {%-     set all = [] -%}
-      {%-     for id in (whole[key] + own) | map(attribute='id') | unique -%}
+      {%-     for id in (defaults[key] + own) | map(attribute='id') | unique -%}
       {%-       set _ = all.append(known | selectattr('id', 'equalto', id) | first) -%}
       {%-     endfor -%}
-      {%-     set _ = made.update({key: all}) -%}
+      {%-     set _ = results.update({key: all}) -%}
       {%-   endfor -%}
-      {%-   set _ = nodes.append(whole.node if asked else whole.silent) -%}
-      {%-   set _ = nodes.append(nodes.pop() | combine(node, made, recursive=true)) -%}
+      {%-   set _ = nodes.append(defaults.node if is_reached else defaults.silent) -%}
+      {%-   set _ = nodes.append(nodes.pop() | combine(node, results, recursive=true)) -%}
       {%- endfor -%}
       {%- set findings = [] -%}
       {%- for node in nodes if not node.is_reached and nodes | selectattr('is_reached') -%}
@@ -34,7 +34,7 @@
       {%-     set _ = findings.append(check | combine({'seen_by': [node.name], 'follows': []})) -%}
       {%-   endfor -%}
       {%- endfor -%}
-      {{ told | combine({'nodes': nodes, 'findings': findings}) }}
+      {{ cluster | combine({'nodes': nodes, 'findings': findings}) }}
   tasks:
     - name: Write the reports
       ansible.builtin.template:

@@ -5,7 +5,7 @@
   gather_facts: false
   tasks:
     # More options: ansible-doc sddc.pve.pve_lab
-    - name: Start the nodes, which takes some minutes without their image
+    - name: Start the nodes (takes a few minutes if the image must be built)
       sddc.pve.pve_lab:
         nodes: 3
         cluster: true

@@ -1,5 +1,5 @@
 ---
-# Tests the role in this project's directory on Proxmox VE nodes in containers: see docs/lab.md of sddc.pve.
+# Tests the role in this project directory on Proxmox VE nodes in containers. See docs/lab.md in sddc.pve.
 prerun: false
 dependency:
   enabled: false

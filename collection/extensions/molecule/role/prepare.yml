@@ -1,5 +1,5 @@
 ---
-# What your role expects to find.
+# Set up whatever your role expects to find on the nodes.
 - name: Prepare
   hosts: pve1
   gather_facts: false

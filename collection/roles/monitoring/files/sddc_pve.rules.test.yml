@@ -4,7 +4,7 @@ rule_files: [sddc_pve.rules.yml]
 evaluation_interval: 10s
 
 tests:
-  - name: a node without power raises one alert, and none when it is back
+  - name: a powered-off node raises one alert, which clears when the node returns
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -42,12 +42,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, node: pve2, peer: pve2, cluster: c}
             exp_annotations:
-              summary: pve2 is off, or cut off from the other nodes
+              summary: pve2 is offline or disconnected from the other nodes
               description: >-
-                Check its power, its console and its network. One more failure will cost quorum. "ansible-playbook -i hosts.ini
-                sddc.pve.recover" says more.
+                Check the node's power, console and network. One more failure will cause a loss of quorum.
+                Run "ansible-playbook -i hosts.ini sddc.pve.recover" for details.
 
-  - name: a node in maintenance reboots, and no alert is sent
+  - name: a node that reboots during maintenance raises no alert
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -63,7 +63,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: who has no quorum since others are off, and who since nobody sees anybody
+  - name: quorum loss is reported both when other nodes are offline and when the network is split
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="off"}', values: 1x30}
@@ -98,8 +98,8 @@ tests:
             exp_annotations:
               summary: "No quorum: nothing can be started or changed on pve1"
               description: &no_quorum >-
-                Bring the missing nodes back, or repair the network between them. "ansible-playbook -i hosts.ini sddc.pve.recover" says
-                what to do.
+                Bring the missing nodes back online, or repair the network between the nodes.
+                Run "ansible-playbook -i hosts.ini sddc.pve.recover" for instructions.
           - exp_labels: {severity: critical, node: a, cluster: split}
             exp_annotations: &split
               summary: "No quorum: nothing can be started or changed on a, b"
@@ -107,7 +107,7 @@ tests:
           - exp_labels: {severity: critical, node: b, cluster: split}
             exp_annotations: *split
 
-  - name: a link that is cut is reported once, by whose it is
+  - name: a disconnected link is reported once, for the node that causes it
     interval: 10s
     input_series:
       - {series: 'sddc_pve_peer_online{node="pve1", peer="pve2", cluster="c"}', values: 1x60}
@@ -132,18 +132,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, check: links-connected, link: "1", node: pve3, cluster: c}
             exp_annotations:
-              summary: Link 1 of corosync is down on pve3
+              summary: Corosync link 1 is down on pve3
               description: &link >-
-                Check its cable, card and switch. The other links carry the cluster meanwhile. "ansible-playbook -i hosts.ini
-                sddc.pve.report -e pve_report_probe=true" measures them all.
+                Check the link's cable, NIC and switch. Until it is repaired, the cluster uses the remaining links.
+                Run "ansible-playbook -i hosts.ini sddc.pve.report -e pve_report_probe=true" to measure all links.
           - exp_labels: {severity: warning, check: links-connected, link: "2", node: a, cluster: other}
             exp_annotations: &between
-              summary: Link 2 of corosync is down between a and b
+              summary: Corosync link 2 is down between a and b
               description: *link
           - exp_labels: {severity: warning, check: links-connected, link: "2", node: b, cluster: other}
             exp_annotations: *between
 
-  - name: what several nodes say of one check is reported once
+  - name: a check that fails on several nodes is reported once
     interval: 10s
     input_series:
       - {series: 'sddc_pve_check_failed{node="pve1", check="services-enabled", severity="error", cluster="c"}', values: 1x60}
@@ -151,7 +151,7 @@ tests:
       - {series: 'sddc_pve_finding{node="pve1", check="services-enabled", finding="corosync is disabled", hint="systemctl enable", cluster="c"}', values: 1x60}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [{labels: '{}', value: 2}]}
-      # Both begin at once, though pve2 finds it later.
+      # Both alerts fire together, although the check fails later on pve2.
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 2m50s, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{}', value: 2}]}
     alert_rule_test:
@@ -162,12 +162,12 @@ tests:
             exp_annotations: &disabled
               summary: "pve1, pve2: corosync is disabled"
               description: >-
-                To do: systemctl enable. "ansible-playbook -i hosts.ini sddc.pve.check" says more. To accept it as it is, add services-enabled to
-                pve_validate_ignore.
+                Remedy: systemctl enable. Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
+                To accept this finding, add services-enabled to pve_validate_ignore.
           - exp_labels: {severity: warning, check: services-enabled, node: pve2, cluster: c}
             exp_annotations: *disabled
 
-  - name: a certificate that ends, and nodes that say nothing, by whatever answers in their place
+  - name: expiring certificates and nodes without metrics are reported, even if the scrape succeeds
     interval: 10s
     input_series:
       - {series: 'sddc_pve_certificate_end_timestamp_seconds{node="pve1", file="pve-ssl.pem", cluster="c"}', values: 864240x60}
@@ -186,7 +186,7 @@ tests:
           - exp_labels: {severity: warning, check: certificates, node: pve1, file: pve-ssl.pem, cluster: c}
             exp_annotations:
               summary: Certificate pve-ssl.pem on pve1 expires in 10 days
-              description: &certificate Run "ansible-playbook -i hosts.ini sddc.pve.trust", which renews it.
+              description: &certificate Run "ansible-playbook -i hosts.ini sddc.pve.trust" to renew it.
           - exp_labels: {severity: warning, check: certificates, node: pve2, file: pve-ssl.pem, cluster: c}
             exp_annotations:
               summary: Certificate pve-ssl.pem on pve2 has expired
@@ -196,16 +196,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: sddc_pve, node: pve1, cluster: c}
             exp_annotations:
-              summary: "No metrics from pve1: it is not monitored"
+              summary: "No metrics from pve1: the node is not being monitored"
               description: &silent >-
-                See "systemctl status prometheus-node-exporter sddc-pve-metrics.timer" there. "ansible-playbook -i hosts.ini
-                sddc.pve.monitoring" sets it up again.
+                Check "systemctl status prometheus-node-exporter sddc-pve-metrics.timer" on the node.
+                Run "ansible-playbook -i hosts.ini sddc.pve.monitoring" to set up monitoring again.
           - exp_labels: {severity: warning, job: sddc_pve, node: pve2, cluster: c}
             exp_annotations:
-              summary: "No metrics from pve2: it is not monitored"
+              summary: "No metrics from pve2: the node is not being monitored"
               description: *silent
 
-  - name: a cluster of which no node answers is reported once
+  - name: a cluster in which no node responds is reported once
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 0x60}
@@ -216,7 +216,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="PveClusterSilent", alertstate="firing", severity="critical", cluster="c"}', value: 1}
 
-  - name: a member without its files, and one without a key, which no other node notices
+  - name: a member without /etc/pve and a member without a key are reported, although no other node notices
     interval: 10s
     input_series:
       - {series: 'sddc_pve_check_failed{node="pve1", check="in-cluster", severity="error", cluster="c"}', values: 1x60}
@@ -228,19 +228,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, node: pve1, check: in-cluster, cluster: c}
             exp_annotations:
-              summary: "/etc/pve is not mounted on pve1: no guest can be changed or started there"
+              summary: "/etc/pve is not mounted on pve1: its guests cannot be changed or started"
               description: >-
-                See "systemctl status pve-cluster" on it. "ansible-playbook -i hosts.ini sddc.pve.recover" says what to do.
+                Check "systemctl status pve-cluster" on the node. Run "ansible-playbook -i hosts.ini sddc.pve.recover" for instructions.
       - eval_time: 4m
         alertname: PveCheckFailed
         exp_alerts:
           - exp_labels: {severity: warning, check: certificates, node: pve2, cluster: c}
             exp_annotations:
-              summary: "pve2: check certificates fails"
+              summary: "pve2: the certificates check is failing"
               description: >-
-                "ansible-playbook -i hosts.ini sddc.pve.check" says more. To accept it as it is, add certificates to pve_validate_ignore.
+                Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
+                To accept this finding, add certificates to pve_validate_ignore.
 
-  - name: of two nodes with a quorum device that lose each other, only the one without quorum is reported, whoever notices first
+  - name: when two nodes with a quorum device lose contact, only the node without quorum is reported, whichever notices first
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -261,7 +262,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PveNodeMissing", node="pve2", cluster="c"}', value: 1}
 
-  - name: corosync that runs nowhere reports no votes, and there is no quorum all the same
+  - name: quorum loss is reported when corosync is stopped on all nodes and reports no votes
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -291,7 +292,7 @@ tests:
           - exp_labels: {severity: critical, node: pve2, cluster: c}
             exp_annotations: *nowhere
 
-  - name: nodes that were removed from their cluster are not missed, whether they are off or answer by themselves
+  - name: removed nodes raise no alert, whether they are offline or standalone
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -304,7 +305,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: a monitoring host whose clock is wrong hears of a node without power
+  - name: a powered-off node is reported even if the clock of the monitoring host is wrong
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -324,7 +325,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PveNodeMissing", node="pve2", cluster="c"}', value: 1}
 
-  - name: clusters of one and of two nodes restart in maintenance, and no alert is sent
+  - name: a reboot during maintenance raises no alert in one-node and two-node clusters
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="a", cluster="one"}', values: 1x20 0x30 1x70}
@@ -343,7 +344,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: a monitoring host that restarts, and reaches nobody at first, sends nothing
+  - name: a restarted monitoring host that briefly reaches no node raises no alert
     interval: 10s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x20 _x20 0x4 1x80}
@@ -359,7 +360,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: a certificate that Proxmox VE will renew by itself is not reported, and the authority that all nodes have once
+  - name: a certificate that Proxmox VE will renew is not reported, and the shared CA is reported once
     interval: 10s
     input_series:
       - {series: 'sddc_pve_certificate_end_timestamp_seconds{job="sddc_pve", node="pve3", cluster="c", file="pve-ssl.pem"}', values: 1300000x120}
@@ -379,10 +380,10 @@ tests:
             exp_annotations:
               summary: Certificate pve-root-ca.pem expires in 2 days
               description: >-
-                It is the cluster's own authority, which all nodes' certificates depend on: see "Certificate Management" in the manual of
-                Proxmox VE.
+                This is the cluster's CA, on which all node certificates depend. See "Certificate Management" in the
+                Proxmox VE manual.
 
-  - name: a full disk and a bond without a cable are reported where there is no Ceph, too
+  - name: a full disk and a degraded bond are reported even without Ceph
     interval: 10s
     input_series:
       - {series: 'node_filesystem_avail_bytes{job="sddc_pve", node="pve1", cluster="c", mountpoint="/"}', values: 3x120}

@@ -4,7 +4,7 @@ rule_files: [sddc_pve.rules.yml, sddc_pve_ceph.rules.yml]
 evaluation_interval: 30s
 
 tests:
-  - name: a healthy Ceph is silent, with managers on standby, disks of two sizes and cards that drop what is not for them
+  - name: a healthy Ceph raises no alert despite standby managers, mixed disk sizes and guest interfaces that drop packets
     interval: 30s
     input_series:
       - {series: 'up{job="ceph", instance="a"}', values: 1x150}
@@ -26,7 +26,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[75m])', eval_time: 75m, exp_samples: []}
 
-  - name: what follows from a node without power is left out, while it is away and when it comes back
+  - name: the consequences of a powered-off node are suppressed, both while it is away and when it returns
     interval: 30s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x110}
@@ -49,7 +49,7 @@ tests:
         eval_time: 50m
         exp_samples: [{labels: '{alertname="PveNodeMissing"}', value: 1}]
 
-  - name: a broken disk is reported once, and goes on while a node is away
+  - name: a broken disk is reported once, and the alert keeps firing while a node is away
     interval: 30s
     input_series:
       - {series: 'up{job="ceph", instance="a"}', values: 1x200}
@@ -75,11 +75,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, check: ceph-osds, ceph_daemon: osd.1, node: pve2}
             exp_annotations:
-              summary: "osd.1 on pve2 is down: its disk may be broken"
+              summary: "osd.1 on pve2 is down: its disk may have failed"
               description: >-
-                See "ceph osd tree", and "journalctl -u ceph-osd@NUMBER" on its node. Ceph makes new copies of the data by itself.
+                Check "ceph osd tree", and "journalctl -u ceph-osd@NUMBER" on the OSD's node. Ceph re-replicates the data automatically.
 
-  - name: disks that are down on two nodes, and one of three monitors
+  - name: OSDs down on two nodes and one of three monitors down are both critical
     interval: 30s
     input_series:
       - {series: 'ceph_health_status', values: 1x60}
@@ -99,7 +99,7 @@ tests:
           - {labels: '{alertname="CephMonDownQuorumAtRisk"}', value: 1}
       - {expr: 'ALERTS{alertname="CephMonDown"}', eval_time: 10m, exp_samples: []}
 
-  - name: each warning has one alert, a manager that takes over changes nothing, and what was muted in Ceph is silent
+  - name: each warning raises one alert, a manager failover changes nothing, and warnings muted in Ceph raise none
     interval: 30s
     input_series:
       - {series: 'ceph_health_status{instance="a"}', values: 1x100 stale}
@@ -123,7 +123,7 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 62m, exp_samples: *both}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 110m, exp_samples: []}
 
-  - name: old keys are one warning, though Ceph has six checks of them and calls two an error
+  - name: old keys raise one warning, although Ceph has six health checks for them and rates two as errors
     interval: 30s
     input_series:
       - {series: 'up{job="ceph", instance="a"}', values: 1x120}
@@ -141,7 +141,7 @@ tests:
           - {labels: 'ALERTS{alertname="CephOldKeys", alertstate="firing", severity="warning", check="ceph-keys"}', value: 1}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 59m, exp_samples: []}
 
-  - name: while a node stays off, a disk and a monitor that fail elsewhere are reported, and disks that fill up
+  - name: while a node is offline, a failed OSD, a failed monitor and nearly full disks elsewhere are still reported
     interval: 30s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c"}', values: 1x120}
@@ -182,7 +182,7 @@ tests:
           - {labels: '{alertname="CephOSDNearFull"}', value: 1}
           - {labels: '{alertname="CephMonDownQuorumAtRisk"}', value: 1}
 
-  - name: data that nobody has any more is reported beside the disk that is down
+  - name: unfound objects are reported in addition to the OSD that is down
     interval: 30s
     input_series:
       - {series: 'ceph_health_status', values: 2x40}
@@ -195,7 +195,7 @@ tests:
           - {labels: '{alertname="CephOSDDown"}', value: 1}
           - {labels: '{alertname="CephObjectMissing"}', value: 1}
 
-  - name: the only manager is on the node that is off
+  - name: no manager alert is raised when the only manager is on an offline node
     interval: 30s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c", instance="10.0.0.1:9100"}', values: 1x60}
@@ -209,7 +209,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PveNodeMissing"}', value: 1}
 
-  - name: a manager that fails while another node is off is reported
+  - name: a manager that fails while another node is offline is reported
     interval: 30s
     input_series:
       - {series: 'up{job="sddc_pve", node="pve1", cluster="c", instance="10.0.0.1:9100"}', values: 1x60}

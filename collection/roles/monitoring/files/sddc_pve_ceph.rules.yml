@@ -1,13 +1,13 @@
 ---
-# Alerts of Ceph on Proxmox VE, under the names that Ceph's own rules have (package ceph-prometheus-alerts): load one or the other. For a
-# Prometheus that asks the managers as job `ceph`, and the nodes as sddc_pve.rules.yml wants it.
-# Ceph's own tell of managers on standby, of disks that differ in size and of nodes that reboot. Here each cause is reported once, and
-# CephHealthWarning and CephHealthError report the health checks that have no rule of their own.
-# The label `check` is for pve_validate_ignore: who accepts a finding of check.yml has accepted its alert.
+# Alert rules for Ceph on Proxmox VE. They use the same alert names as Ceph's own rules (package ceph-prometheus-alerts), so load only one
+# of the two sets. Prometheus must scrape the managers as job `ceph`, and the nodes as described in sddc_pve.rules.yml.
+# Ceph's own rules also fire for standby managers, disks of different sizes and rebooting nodes. These rules report each root cause once,
+# and CephHealthWarning and CephHealthError cover the health checks that have no rule of their own.
+# The label `check` is for pve_validate_ignore: accepting a finding of check.yml also accepts its alert.
 groups:
   - name: sddc_pve_ceph
     rules:
-      # Ceph's managers take turns, which leaves a gap. Nothing counts while all that is left was muted in Ceph.
+      # last_over_time bridges the gap during a manager failover. No health check counts while all remaining ones are muted in Ceph.
       - record: sddc_pve:ceph_health
         expr: >-
           max by (name, severity) (last_over_time(ceph_health_detail[2m])) == 1
@@ -16,14 +16,14 @@ groups:
       - record: sddc_pve:ceph_osd_down
         expr: max by (ceph_daemon) (last_over_time(ceph_osd_up[2m])) == 0
 
-      # The node of each disk. It is remembered while Ceph has the disk, so that an alert keeps its labels.
+      # The node of each OSD. It is retained for as long as Ceph has the OSD, so that an alert keeps its labels.
       - record: sddc_pve:ceph_osd_node
         expr: >-
           topk by (ceph_daemon) (1, group by (ceph_daemon, node) (label_replace(ceph_osd_metadata{hostname!=""}, "node", "$1", "hostname", "(.*)")))
           or on (ceph_daemon) (sddc_pve:ceph_osd_node and on (ceph_daemon) last_over_time(ceph_osd_up[1h]))
           or on (ceph_daemon) group by (ceph_daemon) (last_over_time(ceph_osd_up[2m]))
 
-      # Disks that are not down because their node is away. Proxmox VE's nodes are Ceph's hosts, and name its monitors.
+      # OSDs that are down for a reason other than their node being away. Ceph hosts and monitors are named after the Proxmox VE nodes.
       - record: sddc_pve:ceph_osd_lost
         expr: >-
           sddc_pve:ceph_osd_down unless on (ceph_daemon) (max by (ceph_daemon, node)
@@ -34,7 +34,8 @@ groups:
           label_replace(max by (ceph_daemon) (last_over_time(ceph_mon_quorum_status[2m])) == 0, "node", "$1", "ceph_daemon", "mon.(.*)")
           unless on (node) sddc_pve:node_away
 
-      # Without what follows from a node that is away, a disk that is down or one that is full. What was reported before goes on.
+      # Health checks, excluding the consequences of a node that is away or an OSD that is down or full. Alerts that are already firing
+      # continue to fire.
       - record: sddc_pve:ceph_fault
         expr: >-
           sddc_pve:ceph_health and on (name) (ALERTS{alertname=~"Ceph.+", alertstate="firing"}
@@ -46,11 +47,12 @@ groups:
           and on () sddc_pve:ceph_osd_down)
           unless on (name) (sddc_pve:ceph_health{name=~"(POOL|PG)_.*FULL"} and on () sddc_pve:ceph_health{name=~"OSD_.*FULL"})
 
-      # A node is away or a disk is down: Ceph moves data, and is slow.
+      # A node is away or an OSD is down, so Ceph is expected to move data and be slow.
       - record: sddc_pve:ceph_disturbed
         expr: group(sddc_pve:node_away or sddc_pve:ceph_osd_down)
 
-      # Ceph's health checks, the muted ones too. An alert that reads a counter is silent where one of them says the same.
+      # All active Ceph health checks, including muted ones. An alert based on a counter is suppressed if a health check reports the same
+      # problem.
       - record: sddc_pve:ceph_named
         expr: max by (name) (last_over_time(ceph_health_detail[2m])) == 1
 
@@ -59,11 +61,11 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus has no job for Ceph: it is not monitored"
-          description: Scrape port 9283 of the nodes with a manager as job "ceph".
+          summary: "Prometheus has no scrape job for Ceph, so Ceph is not being monitored"
+          description: Add a job named "ceph" that scrapes port 9283 on the nodes that run a manager.
 
       - alert: CephMgrPrometheusModuleInactive
-        # One manager is at work. The others need not answer, nor those of nodes that are away.
+        # Only one manager is active. Standby managers and managers on nodes that are away do not have to respond.
         expr: >-
           max by (job) (label_replace(up{job="ceph"}, "host", "$1", "instance", "(.+):[0-9]+")
           unless on (host) (label_replace(up{job="sddc_pve"}, "host", "$1", "instance", "(.+):[0-9]+")
@@ -71,12 +73,12 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "No metrics from Ceph: it is not monitored"
-          description: &look >-
+          summary: "No metrics from Ceph: Ceph is not being monitored"
+          description: &inspect >-
             Run "ceph -s" and "ceph health detail" on a node.
 
       - alert: CephMgrPrometheusModuleInactive
-        # A manager on standby that does not answer, and that the one at work does not list.
+        # A standby manager that does not respond and is not listed by the active manager.
         expr: >-
           group by (cluster, node) (label_replace(up{job="sddc_pve"}, "host", "$1", "instance", "(.+):[0-9]+")
           and on (host) label_replace(up{job="ceph"} == 0, "host", "$1", "instance", "(.+):[0-9]+"))
@@ -86,8 +88,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Ceph's manager on {{ $labels.node }} is down: it can't take over"
-          description: See "journalctl -u ceph-mgr@{{ $labels.node }}" there. If it was removed, run sddc.pve.monitoring again.
+          summary: "The standby Ceph manager on {{ $labels.node }} is down and cannot take over"
+          description: Check "journalctl -u ceph-mgr@{{ $labels.node }}" on that node. If the manager was removed, run sddc.pve.monitoring again.
 
       - alert: CephOSDDown
         expr: >-
@@ -96,9 +98,9 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-osds}
         annotations:
-          summary: "{{ $labels.ceph_daemon }}{{ with $labels.node }} on {{ . }}{{ end }} is down: its disk may be broken"
+          summary: "{{ $labels.ceph_daemon }}{{ with $labels.node }} on {{ . }}{{ end }} is down: its disk may have failed"
           description: >-
-            See "ceph osd tree", and "journalctl -u ceph-osd@NUMBER" on its node. Ceph makes new copies of the data by itself.
+            Check "ceph osd tree", and "journalctl -u ceph-osd@NUMBER" on the OSD's node. Ceph re-replicates the data automatically.
 
       - alert: CephOSDDownHigh
         expr: >-
@@ -108,15 +110,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Ceph OSDs are down on {{ $value }} nodes: data is at risk"
-          description: *look
+          description: *inspect
 
       - alert: CephOSDFlapping
-        # It is never down for long enough to raise CephOSDDown.
+        # A flapping OSD is never down long enough to raise CephOSDDown.
         expr: sddc_pve:ceph_osd_node and on (ceph_daemon) resets(ceph_osd_up[5m]) >= 3 unless on (node) sddc_pve:node_away
         labels: {severity: warning, check: ceph-osds}
         annotations:
-          summary: "{{ $labels.ceph_daemon }}{{ with $labels.node }} on {{ . }}{{ end }} goes down and comes back again and again"
-          description: See "journalctl -u ceph-osd@NUMBER" on its node, and check the cables and the MTU of Ceph's networks.
+          summary: "{{ $labels.ceph_daemon }}{{ with $labels.node }} on {{ . }}{{ end }} keeps going down and coming back up"
+          description: Check "journalctl -u ceph-osd@NUMBER" on the OSD's node, and the cables and MTU of the Ceph networks.
 
       - alert: CephMonDownQuorumAtRisk
         expr: >-
@@ -125,9 +127,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "A Ceph monitor is down: when one more fails, Ceph stops"
+          summary: "A Ceph monitor is down: Ceph will stop if one more fails"
           description: &monitor >-
-            "ceph health detail" on a node names it. See "journalctl -u ceph-mon@NODE" on its node.
+            Run "ceph health detail" on a node to identify the monitor, then check "journalctl -u ceph-mon@NODE" on the monitor's node.
 
       - alert: CephMonDown
         expr: >-
@@ -144,8 +146,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of a Ceph monitor is almost full: Ceph stops when it is full"
-          description: *look
+          summary: "The disk of a Ceph monitor is almost full: Ceph will stop when it fills up"
+          description: *inspect
 
       - alert: CephMonDiskspaceLow
         expr: sddc_pve:ceph_fault{name="MON_DISK_LOW"}
@@ -153,23 +155,23 @@ groups:
         labels: {severity: warning, check: ceph-space}
         annotations:
           summary: The disk of a Ceph monitor is filling up
-          description: *look
+          description: *inspect
 
       - alert: CephMonClockSkew
         expr: sddc_pve:ceph_fault{name="MON_CLOCK_SKEW"}
         for: 5m
         labels: {severity: warning, check: ceph-monitors}
         annotations:
-          summary: The clocks of Ceph's monitors differ
-          description: See "chronyc tracking" on each node with a monitor.
+          summary: The clocks of the Ceph monitors are out of sync
+          description: Check "chronyc tracking" on each node that runs a monitor.
 
       - alert: CephOSDFull
         expr: sddc_pve:ceph_fault{name="OSD_FULL"}
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A Ceph disk is full: guests can't write any more"
-          description: *look
+          summary: "A Ceph disk is full: guests can no longer write"
+          description: *inspect
 
       - alert: CephOSDBackfillFull
         expr: sddc_pve:ceph_fault{name="OSD_BACKFILLFULL"}
@@ -177,7 +179,7 @@ groups:
         labels: {severity: warning, check: ceph-space}
         annotations:
           summary: A Ceph disk is too full for backfill
-          description: *look
+          description: *inspect
 
       - alert: CephOSDNearFull
         expr: sddc_pve:ceph_fault{name="OSD_NEARFULL"}
@@ -185,23 +187,23 @@ groups:
         labels: {severity: warning, check: ceph-space}
         annotations:
           summary: A Ceph disk is nearly full
-          description: *look
+          description: *inspect
 
       - alert: CephOSDTooManyRepairs
         expr: sddc_pve:ceph_fault{name="OSD_TOO_MANY_REPAIRS"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A Ceph disk had many read errors, and may fail soon
-          description: *look
+          summary: A Ceph disk has had many read errors and may fail soon
+          description: *inspect
 
       - alert: CephOSDReadErrors
         expr: sddc_pve:ceph_fault{name="BLUESTORE_SPURIOUS_READ_ERRORS"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A Ceph disk has read errors that went away when it was read again
-          description: *look
+          summary: A Ceph disk had failed reads that succeeded on retry
+          description: *inspect
 
       - alert: CephDeviceFailurePredicted
         expr: sddc_pve:ceph_fault{name="DEVICE_HEALTH"}
@@ -209,7 +211,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A Ceph disk is about to fail
-          description: *look
+          description: *inspect
 
       - alert: CephOSDTimeoutsPublicNetwork
         expr: sddc_pve:ceph_fault{name="OSD_SLOW_PING_TIME_FRONT"}
@@ -217,7 +219,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Ceph's public network is slow
-          description: *look
+          description: *inspect
 
       - alert: CephOSDTimeoutsClusterNetwork
         expr: sddc_pve:ceph_fault{name="OSD_SLOW_PING_TIME_BACK"}
@@ -225,15 +227,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Ceph's cluster network is slow
-          description: *look
+          description: *inspect
 
       - alert: CephPoolFull
         expr: sddc_pve:ceph_fault{name="POOL_FULL"}
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A Ceph pool is full: guests can't write there any more"
-          description: *look
+          summary: "A Ceph pool is full: guests can no longer write to it"
+          description: *inspect
 
       - alert: CephPoolNearFull
         expr: sddc_pve:ceph_fault{name="POOL_NEAR_FULL"}
@@ -241,15 +243,15 @@ groups:
         labels: {severity: warning, check: ceph-space}
         annotations:
           summary: A Ceph pool is nearly full
-          description: *look
+          description: *inspect
 
       - alert: CephPGUnavilableBlockingIO
         expr: sddc_pve:ceph_fault{name="PG_AVAILABILITY"}
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Ceph can't read or write some of its data: guests hang"
-          description: *look
+          summary: "Ceph cannot read or write some of its data: guest I/O is blocked"
+          description: *inspect
 
       - record: sddc_pve:ceph_pool
         expr: topk by (pool_id) (1, group by (pool_id, name) (last_over_time(ceph_pool_metadata[2m])))
@@ -265,7 +267,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Ceph can't read or write part of the pool {{ $labels.name }}: guests hang"
+          summary: "Ceph cannot read or write part of pool {{ $labels.name }}: guest I/O is blocked"
           description: Run "ceph pg dump_stuck inactive" on a node.
 
       - alert: CephPGsUnclean
@@ -276,17 +278,18 @@ groups:
         for: 15m
         labels: {severity: warning, check: ceph-copies}
         annotations:
-          summary: "Data of the Ceph pool {{ $labels.name }} is not where it belongs"
-          description: '"ceph -s" on a node shows whether it is moving, as after a disk was added. If not, run "ceph pg dump_stuck unclean".'
+          summary: "Ceph pool {{ $labels.name }} has misplaced data"
+          description: >-
+            Run "ceph -s" on a node to see whether data is being moved, for example after adding a disk. If not, run "ceph pg dump_stuck unclean".
 
-      # Placement groups for each byte of a disk. Disks of unknown size count as equal.
+      # Placement groups per byte of OSD capacity. OSDs of unknown size are treated as equal in size.
       - record: sddc_pve:ceph_osd_load
         expr: >-
           topk by (ceph_daemon) (1, group by (ceph_daemon, device_class) (ceph_osd_metadata)) * on (ceph_daemon) group_left ()
           (max by (ceph_daemon) (ceph_osd_numpg > 0) / (max by (ceph_daemon) (ceph_osd_stat_bytes > 0) or group by (ceph_daemon) (ceph_osd_numpg)))
 
       - alert: CephPGImbalance
-        # 30 % off the mean, unless the disk's size or class is the reason, or data is moving.
+        # Fires at a deviation of more than 30% from the mean, unless the OSD's size or device class explains it or data is being moved.
         expr: >-
           sddc_pve:ceph_osd_node and on (ceph_daemon) abs(ceph_osd_numpg / scalar(avg(ceph_osd_numpg > 0)) - 1) > 0.3
           and on (ceph_daemon) abs(sddc_pve:ceph_osd_load / on (device_class) group_left () avg by (device_class) (sddc_pve:ceph_osd_load) - 1) > 0.3
@@ -294,24 +297,24 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.ceph_daemon }}{{ with $labels.node }} on {{ . }}{{ end }} has far more or less than its share of Ceph's data"
-          description: See "ceph osd df tree" and "ceph balancer status" on a node.
+          summary: "{{ $labels.ceph_daemon }}{{ with $labels.node }} on {{ . }}{{ end }} holds far more or less than its share of Ceph's data"
+          description: Check "ceph osd df tree" and "ceph balancer status" on a node.
 
       - alert: CephPGsDamaged
         expr: sddc_pve:ceph_fault{name="PG_DAMAGED"} or on () sddc_pve:ceph_fault{name="OSD_SCRUB_ERRORS"}
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Copies of data in Ceph differ or can't be read
-          description: *look
+          summary: Some Ceph replicas are inconsistent or unreadable
+          description: *inspect
 
       - alert: CephObjectMissing
         expr: sddc_pve:ceph_fault{name="OBJECT_UNFOUND"}
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Ceph has lost the newest copy of some data, and waits for it
-          description: *look
+          summary: Ceph cannot find the latest copy of some data and is waiting for it
+          description: *inspect
 
       - alert: CephFilesystemDamaged
         expr: sddc_pve:ceph_fault{name="MDS_DAMAGE"}
@@ -319,15 +322,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: CephFS is damaged
-          description: *look
+          description: *inspect
 
       - alert: CephFilesystemOffline
         expr: sddc_pve:ceph_fault{name="MDS_ALL_DOWN"}
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "CephFS is offline: none of its metadata servers runs"
-          description: *look
+          summary: "CephFS is offline: none of its metadata servers is running"
+          description: *inspect
 
       - alert: CephFilesystemDegraded
         expr: sddc_pve:ceph_fault{name="FS_DEGRADED"}
@@ -335,7 +338,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "CephFS is degraded: a metadata server is missing"
-          description: *look
+          description: *inspect
 
       - alert: CephFilesystemReadOnly
         expr: sddc_pve:ceph_fault{name="MDS_HEALTH_READ_ONLY"}
@@ -343,7 +346,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: CephFS is read-only
-          description: *look
+          description: *inspect
 
       - alert: CephSlowOps
         expr: >-
@@ -352,8 +355,8 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-osds}
         annotations:
-          summary: "Ceph is slow: requests wait for 30 seconds and more"
-          description: *look
+          summary: "Ceph is slow: requests are taking 30 seconds or longer"
+          description: *inspect
 
       - alert: CephDaemonSlowOps
         expr: >-
@@ -362,8 +365,8 @@ groups:
         for: 5m
         labels: {severity: warning, check: ceph-osds}
         annotations:
-          summary: "Requests wait for {{ $labels.ceph_daemon }} of Ceph"
-          description: Run "ceph daemon {{ $labels.ceph_daemon }} ops" on its node.
+          summary: "Ceph daemon {{ $labels.ceph_daemon }} has slow requests"
+          description: Run "ceph daemon {{ $labels.ceph_daemon }} ops" on the daemon's node.
 
       - alert: CephDaemonCrash
         expr: sddc_pve:ceph_fault{name="RECENT_CRASH"}
@@ -371,7 +374,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A Ceph daemon has crashed
-          description: '"ceph crash ls" on a node names it, "ceph crash archive-all" clears this alert.'
+          description: Run "ceph crash ls" on a node to identify the daemon, and "ceph crash archive-all" to clear this alert.
 
       - alert: CephPGNotScrubbed
         expr: sddc_pve:ceph_fault{name="PG_NOT_SCRUBBED"}
@@ -379,7 +382,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Ceph is behind with scrubbing
-          description: *look
+          description: *inspect
 
       - alert: CephPGNotDeepScrubbed
         expr: sddc_pve:ceph_fault{name="PG_NOT_DEEP_SCRUBBED"}
@@ -387,18 +390,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Ceph is behind with deep scrubbing
-          description: *look
+          description: *inspect
 
       - alert: CephOldKeys
-        # Ceph has six health checks of this one cause. That of its rotating keys ends by itself.
+        # Ceph has six health checks for this one cause. The check for rotating keys clears automatically.
         expr: group(sddc_pve:ceph_health{name=~"AUTH_INSECURE_(SERVICE|CLIENT|KEYS)_.*"})
         for: 15m
         labels: {severity: warning, check: ceph-keys}
         annotations:
           summary: Ceph has keys of a type that can be forged (CVE-2025-30156)
-          description: '"ansible-playbook -i hosts.ini sddc.pve.check" says which, and how to replace them.'
+          description: Run "ansible-playbook -i hosts.ini sddc.pve.check" to see which keys are affected and how to replace them.
 
-      # All else that Ceph warns of, under its own id; or its bare state, if it names nothing.
+      # All other Ceph health checks, each under its own ID, or just the overall status if Ceph reports no health check.
       - record: sddc_pve:ceph_other_fault
         expr: >-
           sddc_pve:ceph_fault{name!~"MON_DOWN|OSD_SCRUB_ERRORS|AUTH_INSECURE_(SERVICE|CLIENT|KEYS|ROTATING)_.*"}
@@ -411,27 +414,28 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "Ceph has an error{{ with $labels.name }}: {{ . }}{{ end }}"
-          description: *look
+          summary: "Ceph reports an error{{ with $labels.name }}: {{ . }}{{ end }}"
+          description: *inspect
 
       - alert: CephHealthWarning
         expr: sddc_pve:ceph_other_fault{severity!="HEALTH_ERR", name!~"PG_DEGRADED.*"}
         for: 15m
         labels: {severity: warning, check: ceph-health}
-        annotations: &warns
-          summary: "Ceph warns{{ with $labels.name }}: {{ . }}{{ end }}"
+        annotations: &warning
+          summary: "Ceph reports a warning{{ with $labels.name }}: {{ . }}{{ end }}"
           description: >-
-            "ceph health detail" on a node says why.{{ with $labels.name }} To accept it as it is, run "ceph health mute {{ . }}", or add it to
-            pve_validate_ignore.{{ end }}
+            Run "ceph health detail" on a node for details.{{ with $labels.name }} To accept this warning, run "ceph health mute {{ . }}" or add
+            its ID to pve_validate_ignore.{{ end }}
 
       - alert: CephHealthWarning
-        # Ceph makes missing copies by itself.
+        # The delay is longer because Ceph restores missing replicas automatically.
         expr: sddc_pve:ceph_other_fault{severity!="HEALTH_ERR", name=~"PG_DEGRADED.*"}
         for: 1h
         labels: {severity: warning, check: ceph-copies}
-        annotations: *warns
+        annotations: *warning
 
-      # The nodes' own interfaces. Those of guests drop whatever a guest does not take, and have the guest's MTU.
+      # The nodes' own interfaces. Guest interfaces are excluded, because they drop any packets that the guest does not accept and use the
+      # guest's MTU.
       - record: sddc_pve:interface
         expr: >-
           group by (cluster, node, device) ({__name__=~"node_network_(receive_packets_total|mtu_bytes)", job="sddc_pve",
@@ -456,21 +460,21 @@ groups:
         expr: max by (cluster, node, device) (node_network_mtu_bytes and node_network_up == 1) and sddc_pve:interface
 
       - alert: CephNodeNetworkPacketDrops
-        # Ten in a second, and one in 200.
+        # At least ten drops per second and at least one in 200 packets.
         expr: sddc_pve:interface_drops >= 10 and sddc_pve:interface_drops * 200 >= sddc_pve:interface_packets
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.device }} on {{ $labels.node }} drops {{ $value | humanize }} packets a second"
-          description: &interface Run "ip -s -s link show {{ $labels.device }}" there, and check its cable and its port of the switch.
+          summary: "{{ $labels.device }} on {{ $labels.node }} is dropping {{ $value | humanize }} packets per second"
+          description: &interface Run "ip -s -s link show {{ $labels.device }}" on that node, and check the cable and the switch port.
 
       - alert: CephNodeNetworkPacketErrors
-        # Ten in a second, or one in 10000.
+        # At least ten errors per second or at least one in 10000 packets.
         expr: sddc_pve:interface_errors >= 10 or (sddc_pve:interface_errors > 0 and sddc_pve:interface_errors * 10000 >= sddc_pve:interface_packets)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.device }} on {{ $labels.node }} has faulty packets"
+          summary: "{{ $labels.device }} on {{ $labels.node }} has packet errors"
           description: *interface
 
       - alert: CephNodeInconsistentMTU
@@ -478,10 +482,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.device }} has the MTU {{ $value }} on {{ $labels.node }}, and another on other nodes"
-          description: Give it one MTU on all nodes. If they differ on purpose, add CephNodeInconsistentMTU to pve_validate_ignore.
+          summary: "{{ $labels.device }} has MTU {{ $value }} on {{ $labels.node }} but a different MTU on other nodes"
+          description: Set the same MTU on all nodes. If the difference is intended, add CephNodeInconsistentMTU to pve_validate_ignore.
 
-  # Five days ahead, by the last two. They read many samples, so they run less often; and they wait, since one upload is no trend.
+  # Forecasts five days ahead from the last two days. These rules read many samples, so they are evaluated less often. They fire after a
+  # delay, because a single upload is not a trend.
   - name: sddc_pve_ceph_forecasts
     interval: 1m
     rules:
@@ -493,16 +498,16 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.mountpoint }} on {{ $labels.node }} will be full within five days, if it goes on filling like this"
-          description: Run "du -xh --max-depth=2 {{ $labels.mountpoint }}" there to see what grows.
+          summary: "{{ $labels.mountpoint }} on {{ $labels.node }} will be full within five days at the current rate"
+          description: Run "du -xh --max-depth=2 {{ $labels.mountpoint }}" on that node to see what is growing.
 
       - alert: CephPoolGrowthWarning
-        # Despite its name, the metric is 1 for a full pool.
+        # Despite its name, the metric is a ratio: 1 means that the pool is full.
         expr: >-
           sddc_pve:ceph_pool and on (pool_id) (predict_linear(ceph_pool_percent_used[2d], 5 * 86400) >= 0.95
           and last_over_time(ceph_pool_percent_used[2m])) unless on () sddc_pve:ceph_named{name=~"(OSD|POOL)_.*FULL"}
         for: 30m
         labels: {severity: warning, check: ceph-space}
         annotations:
-          summary: "The Ceph pool {{ $labels.name }} will be full within five days, if it goes on filling like this"
-          description: See "ceph df" on a node. Free up space, or add disks.
+          summary: "Ceph pool {{ $labels.name }} will be full within five days at the current rate"
+          description: Check "ceph df" on a node, then free up space or add disks.

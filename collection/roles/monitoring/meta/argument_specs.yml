@@ -3,73 +3,74 @@ argument_specs:
   main: &main
     short_description: Monitor a Proxmox VE cluster with Debian's Prometheus
     description:
-      - Installs Debian's node exporter on every node, and a timer that writes the node's cluster metrics for it, with
-        M(sddc.pve.pve_metrics).
-      - On the hosts of the group C(monitoring) it sets up Prometheus and Alertmanager, with alerts that name the playbook which helps,
-        and waits until every node is scraped and a test message has arrived. No alert is sent for the consequences of another alert, nor for what
-        happens to a node in maintenance.
-      - If you already run Prometheus, give its address in O(pve_monitoring_from). Alert rules and a dashboard for Grafana are in the
-        role's C(files).
+      - Installs Debian's node exporter on every node, and uses M(sddc.pve.pve_metrics) to set up a timer that writes the node's cluster
+        metrics for the exporter.
+      - Sets up Prometheus and Alertmanager on the hosts in the C(monitoring) group, then waits until every node is being scraped and a test
+        alert has been delivered. Alerts point to the playbook that helps with the problem. No alerts are sent for the consequences of
+        another alert or for a node in maintenance.
+      - If you already run Prometheus, set O(pve_monitoring_from) to its address. The alert rules and a Grafana dashboard are in the
+        role's C(files) directory.
     options:
       pve_monitoring_state:
         type: str
         choices: [present, absent]
         default: present
-        description: With V(absent) all of it is removed, from nodes and monitoring hosts.
+        description: Whether monitoring is set up. V(absent) removes it from both the nodes and the monitoring hosts.
       pve_monitoring_from:
         type: list
         elements: str
         description: >-
-          Addresses or networks that may scrape the nodes, besides the hosts of the group C(monitoring). Nobody else may.
+          Addresses or networks that may scrape the nodes, in addition to the hosts in the C(monitoring) group. All others are denied.
       pve_monitoring_mail:
         type: str
         default: ""
         description: >-
-          Who gets alerts by mail: one address or several, as in V(admin@example.org, Jane Doe <jane@example.org>).
+          One or more email addresses that receive alerts, for example V(admin@example.org, Jane Doe <jane@example.org>).
       pve_monitoring_smarthost:
         type: str
         default: localhost:25
         description:
-          - Mail server, with its port if your provider names one, as in V(smtp.example.org:465) or V(smtps://smtp.example.org).
-          - Port 465 is encrypted from the start, port 587 by STARTTLS, and any other port with O(pve_monitoring_login). Write
-            V(smtp://relay.example.org:587) for one that can't.
-          - Without a port it is 587 with a login, else 25.
+          - The mail server, with a port if your provider specifies one, for example V(smtp.example.org:465) or V(smtps://smtp.example.org).
+          - Port 465 uses implicit TLS, and port 587 uses STARTTLS. Any other port uses STARTTLS if O(pve_monitoring_login) is set. For a
+            server that does not support encryption, use the form V(smtp://relay.example.org:587).
+          - The port defaults to 587 if O(pve_monitoring_login) is set, and to 25 otherwise.
       pve_monitoring_sender:
         type: str
         default: ""
         description: >-
-          Sender. Default is O(pve_monitoring_login) if that is an address, else the first of O(pve_monitoring_mail).
+          The sender address. Defaults to O(pve_monitoring_login) if that is an email address, and otherwise to the first address in
+          O(pve_monitoring_mail).
       pve_monitoring_login:
         type: str
         default: ""
-        description: User at the mail server. With one, the connection must be encrypted.
+        description: The user name for the mail server. If it is set, the connection must be encrypted.
       pve_monitoring_password:
         type: str
         default: ""
         no_log: true
-        description: Its password. Keep it in a vault.
+        description: The password for O(pve_monitoring_login). Keep it in a vault.
       pve_monitoring_webhook:
         type: str
         default: ""
         no_log: true
         description:
-          - URL of a chat. Slack (incoming webhook), Discord, Microsoft Teams (workflow), Telegram
-            (V(https://api.telegram.org/botTOKEN/sendMessage?chat_id=NUMBER)), Mattermost, Rocket.Chat and ntfy (2.10 or newer) get
-            messages to read. Any other URL gets the alerts as Alertmanager sends them.
-          - Teams needs a monitoring host with Debian 13 or newer.
+          - The webhook URL of a chat service. Slack (incoming webhook), Discord, Microsoft Teams (workflow), Telegram
+            (V(https://api.telegram.org/botTOKEN/sendMessage?chat_id=NUMBER)), Mattermost, Rocket.Chat and ntfy (2.10 or newer) receive
+            human-readable messages. Any other URL receives the alerts in Alertmanager's own webhook format.
+          - Teams requires a monitoring host with Debian 13 or newer.
       pve_validate_ignore:
         type: list
         elements: str
         default: []
         description: >-
-          Warnings that are accepted, and no longer sent: ids of checks, as V(ha-memory), of Ceph's warnings, as V(POOL_NO_REDUNDANCY), or
-          names of alerts, as V(PveBondDegraded). Critical ones are sent anyway.
+          Accepted warnings, for which no alert is sent. Each entry is a check ID such as V(ha-memory), a Ceph health check such as
+          V(POOL_NO_REDUNDANCY), or an alert name such as V(PveBondDegraded). Critical alerts are always sent.
       pve_monitoring_interval:
         type: int
         default: 30
         description: >-
-          Seconds between two updates of a node's metrics, 10 to 120. Prometheus scrapes four times as often. A node that fails
-          is reported within two intervals.
+          Seconds between updates of a node's metrics, from 10 to 120. Prometheus scrapes four times as often. A failed node is
+          reported within two intervals.
       pve_monitoring_retention:
         type: str
         default: 30d
@@ -78,6 +79,6 @@ argument_specs:
         type: str
         default: 127.0.0.1
         description: >-
-          Address at which Prometheus and Alertmanager serve their web interfaces, which have no authentication.
+          The address on which Prometheus and Alertmanager serve their web interfaces. The interfaces have no authentication.
   server: *main
   check: *main

@@ -3,11 +3,11 @@
   sddc.pve.pve_metrics:
     state: absent
 
-- name: Look for the exporter's access restriction
-  ansible.builtin.include_tasks: limit.yml
+- name: Check for an existing access restriction
+  ansible.builtin.include_tasks: read_restriction.yml
 
-- name: Remove the exporter, or only its access restriction if it was installed before
-  when: __pve_has_limit
+- name: Remove the access restriction, and the exporter if this role installed it
+  when: __pve_has_restriction
   block:
     - name: Remove Debian's node exporter
       ansible.builtin.apt:
@@ -18,16 +18,16 @@
 
     - name: Remove the access restriction
       ansible.builtin.file:
-        path: "{{ __pve_exporter_limit }}"
+        path: "{{ __pve_restriction_file }}"
         state: absent
 
-    - name: Remove its directory if it is empty
+    - name: Remove the drop-in directory if it is empty
       ansible.builtin.command:
-        argv: [find, "{{ __pve_exporter_limit | dirname }}", -maxdepth, "0", -empty, -print, -delete]
+        argv: [find, "{{ __pve_restriction_file | dirname }}", -maxdepth, "0", -empty, -print, -delete]
       register: __pve_emptied
       changed_when: __pve_emptied.stdout | length > 0
 
-    - name: Let the exporter answer its former clients again
+    - name: Restart the pre-existing exporter without the restriction
       ansible.builtin.systemd_service:
         name: prometheus-node-exporter
         daemon_reload: true

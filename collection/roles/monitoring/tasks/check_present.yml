@@ -1,5 +1,6 @@
 ---
-# Newer ones know more chats. One that was installed stays. A container that was just made has no lists of packages yet.
+# The version determines which chat services are supported. An installed version is not upgraded, so it takes precedence over the candidate.
+# A newly created container has no package lists yet.
 - name: Read the Alertmanager version and the host name
   ansible.builtin.command:
     argv:
@@ -23,15 +24,15 @@
     quiet: true
   any_errors_fatal: true
 
-# They stand in a command line, where an empty address means all of them.
-- name: Check what Prometheus and Alertmanager are started with
+# Both values end up on a command line, where an empty address would mean all addresses.
+- name: Check the listen address and the retention time
   ansible.builtin.assert:
     that:
       - pve_monitoring_listen is match('([A-Za-z0-9.-]+|[0-9A-Fa-f.]*:[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*|\\[[0-9A-Fa-f:.]+\\])\\Z')
       - pve_monitoring_retention is match('(0|([0-9]+(ms|[smhdwy]))+)\\Z')
     fail_msg: >-
       pve_monitoring_listen is {{ pve_monitoring_listen | to_json }} and pve_monitoring_retention is {{ pve_monitoring_retention | to_json }}:
-      give one IP address of the monitoring host, and a time as in 30d
+      set them to a single IP address of the monitoring host and a duration such as 30d
     quiet: true
   any_errors_fatal: true
 
@@ -40,7 +41,7 @@
     argv:
       - sh
       - -c
-      # Debian's own file, as it came with the package, is nobody's.
+      # An unmodified file from the Debian package may be replaced.
       - |
         ours=$1 of_cluster=$2; shift 2
         for file; do
@@ -58,20 +59,19 @@
   changed_when: false
   check_mode: false
 
-- name: Check that no foreign configuration is replaced
+- name: Check that no unmanaged configuration would be overwritten
   ansible.builtin.assert:
     that: __pve_foreign.stdout_lines | length == 0
     fail_msg: >-
-      {{ __pve_foreign.stdout_lines | join(' and ') }} of {{ inventory_hostname }} was written by hand or for another cluster, and
-      nothing has changed. To keep that Prometheus, remove the host from
-      the group monitoring and set pve_monitoring_from to its address
+      {{ __pve_foreign.stdout_lines | join(' and ') }} on {{ inventory_hostname }} was written by hand or for another cluster.
+      Nothing was changed. To keep that Prometheus, remove the host from the monitoring group and set pve_monitoring_from to its address
     quiet: true
   any_errors_fatal: true
 
-- name: Check that the ports of Prometheus and Alertmanager are free
+- name: Check that the Prometheus and Alertmanager ports are free
   ansible.builtin.include_tasks: ports.yml
   vars:
     __pve_at: "{{ __pve_listen }}"
     __pve_ports: {prometheus: 9090, prometheus-alertmanager: 9093}
     __pve_ports_remedy: >-
-      Use another host. To keep an existing Prometheus, remove this host from the group monitoring and set pve_monitoring_from to its address
+      Use another host. To keep an existing Prometheus, remove this host from the monitoring group and set pve_monitoring_from to its address

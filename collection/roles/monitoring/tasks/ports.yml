@@ -1,6 +1,6 @@
 ---
-# For __pve_ports: units and the TCP ports that each needs, at __pve_at. A unit that can't have its port fails, and whoever has it answers
-# in its place.
+# Checks that the TCP ports in __pve_ports (a map from unit to port) are free on the address __pve_at. A unit that cannot bind its port
+# fails, and the process that holds the port would respond in its place.
 - name: Find the processes that listen on the ports
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', __pve_look, 'look', __pve_at] + __pve_ports | dictsort | map('join', '=') | list }}"
@@ -20,10 +20,10 @@
               esac
               pid=${who#*pid=}; pid=${pid%%,*}
               unit=$(sed -n 's/^0:://p' "/proc/$pid/cgroup" 2>/dev/null)
-              # Whoever is started when somebody asks, as Cockpit at 9090.
+              # PID 1 holds the ports of socket-activated services, such as Cockpit on 9090.
               [ "$pid" != 1 ] || unit=$(systemctl list-sockets --no-legend | sed -n "s/^[^ ]*:$port  *\\([^ ]*\\).*/\\1/p")
               name=$(cat "/proc/$pid/comm" 2>/dev/null)
-              echo "TCP port $port is taken by ${name:-somebody}${unit:+ (${unit##*/})}"
+              echo "TCP port $port is taken by ${name:-an unknown process}${unit:+ (${unit##*/})}"
           done
       done
   register: __pve_taken
@@ -34,6 +34,6 @@
   ansible.builtin.assert:
     that: __pve_taken.stdout_lines | length == 0
     fail_msg: >-
-      On {{ inventory_hostname }}, {{ __pve_taken.stdout_lines | unique | join(', and ') }}, and nothing has changed. {{ __pve_ports_remedy }}
+      On {{ inventory_hostname }}, {{ __pve_taken.stdout_lines | unique | join(', and ') }}. Nothing was changed. {{ __pve_ports_remedy }}
     quiet: true
   any_errors_fatal: true

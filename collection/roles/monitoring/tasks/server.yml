@@ -2,7 +2,7 @@
 - name: Check the monitoring host
   ansible.builtin.include_tasks: check.yml
 
-- name: Remove what this collection has set up
+- name: Remove Prometheus and Alertmanager
   ansible.builtin.include_tasks: server_absent.yml
   when: pve_monitoring_state == 'absent'
 

@@ -1,5 +1,5 @@
 ---
-- name: Check who wrote the configuration
+- name: Check whether this role wrote the configuration
   ansible.builtin.command:
     argv: [grep, -qsxF, -e, "{{ __pve_mark }}", -e, "{{ __pve_mark_of_cluster }}", /etc/prometheus/prometheus.yml]
   register: __pve_is_ours
@@ -7,15 +7,15 @@
   check_mode: false
   failed_when: __pve_is_ours.rc > 2
 
-- name: Remove Prometheus and Alertmanager, with what they have recorded
+- name: Purge Prometheus and Alertmanager, including their data
   ansible.builtin.apt:
     name: [prometheus, prometheus-alertmanager, ceph-prometheus-alerts]
     state: absent
     purge: true
   when: __pve_is_ours.rc == 0
 
-# Other exporters and their files may be on this host, beside these.
-- name: Remove their files
+# The files are listed individually because other exporters may keep files in the same directories.
+- name: Remove the configuration and data files
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent
@@ -30,7 +30,7 @@
     - /etc/default/prometheus-alertmanager
   when: __pve_is_ours.rc == 0
 
-- name: Remove their directories if they are empty
+- name: Remove the Prometheus directories if they are empty
   ansible.builtin.command:
     argv: [find, /etc, /var/lib, -maxdepth, "1", -type, d, -name, prometheus, -empty, -print, -delete]
   register: __pve_emptied

@@ -16,7 +16,7 @@
   when: not ansible_check_mode
   register: __pve_rules
 
-# Which is checked together with the rules: older versions of promtool can't leave them out.
+# The configuration is written after the rules, because older versions of promtool cannot validate it without them.
 - name: Write the configuration
   ansible.builtin.template:
     src: "{{ item.src }}"
@@ -32,7 +32,7 @@
     - {src: alertmanager.default.j2, dest: /etc/default/prometheus-alertmanager}
   loop_control:
     label: "{{ item.dest }}"
-  # A password.
+  # The Alertmanager configuration may contain a password.
   diff: false
   when: not ansible_check_mode
   register: __pve_written
@@ -45,6 +45,6 @@
   loop: [prometheus-alertmanager, prometheus]
   when: not ansible_check_mode
 
-- name: Verify the monitoring
-  ansible.builtin.include_tasks: prove.yml
+- name: Verify that monitoring works
+  ansible.builtin.include_tasks: verify.yml
   when: not ansible_check_mode

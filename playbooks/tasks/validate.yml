@@ -1,6 +1,6 @@
 ---
-# What check.yml and report.yml know of a cluster: __pve_info from every host of the group. Nobody fails and nobody leaves the play,
-# whatever is found: a cluster is checked when it is sick, too.
+# Validates the cluster from every host in the group and registers the result as __pve_info, for check.yml and report.yml. No host fails or
+# leaves the play, whatever the result, because an unhealthy cluster must be checked too.
 - name: Check the cluster from every node
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"

@@ -1,5 +1,5 @@
 ---
-# A healthy node as a case takes it, and the checks as they are when nothing is wrong.
+# Defaults for the test cases: a healthy node, an unreachable node, and the check results of a healthy cluster.
 node:
   is_reached: true
   is_good: true

@@ -10,17 +10,17 @@
   ansible.builtin.assert:
     that: __pve_units.rc == 0
     fail_msg: >-
-      Prometheus is {{ __pve_units.stdout_lines | join(', Alertmanager ') }} on {{ inventory_hostname }}: see
-      "journalctl -u prometheus -u prometheus-alertmanager" there. If it shows "status=226/NAMESPACE", the container needs nesting:
+      Prometheus is {{ __pve_units.stdout_lines | join(', Alertmanager ') }} on {{ inventory_hostname }}: check
+      "journalctl -u prometheus -u prometheus-alertmanager" on that host. If it shows "status=226/NAMESPACE", the container needs nesting:
       run "pct set ID --features nesting=1" on its node, and restart it
     quiet: true
 
-# By what only our own set-up can answer: somebody else's may have their ports.
+# The query relies on this role's own rules, because another Prometheus could be listening on the same port.
 - name: Wait until Prometheus has metrics from every node
   ansible.builtin.uri:
-    url: http://{{ __pve_api }}:9090/api/v1/query?query={{ __pve_watched_query | urlencode }}
-  register: __pve_watched
-  until: __pve_unwatched | length == 0
+    url: http://{{ __pve_api }}:9090/api/v1/query?query={{ __pve_monitored_query | urlencode }}
+  register: __pve_monitored
+  until: __pve_unmonitored | length == 0
   retries: "{{ 20 + pve_monitoring_interval | int }}"
   delay: 2
   ignore_errors: true
@@ -28,20 +28,20 @@
 - name: Read the scrape errors from Prometheus
   ansible.builtin.uri:
     url: http://{{ __pve_api }}:9090/api/v1/targets?state=active
-  register: __pve_asked_targets
-  when: __pve_unwatched | length > 0
+  register: __pve_active_targets
+  when: __pve_unmonitored | length > 0
 
 - name: Check that every node is monitored
   ansible.builtin.assert:
-    that: __pve_unwatched | length == 0
+    that: __pve_unmonitored | length == 0
     fail_msg: >-
-      {{ inventory_hostname }} gets no metrics from {{ __pve_unwatched | join(', ') }}
-      ({{ __pve_unwatched_reasons or 'whoever answers there does not know the cluster' }}). Open TCP 9100 (Ceph:
-      9283) for it in all firewalls, set its pve_address to the address that the nodes see, and
+      {{ inventory_hostname }} receives no metrics from {{ __pve_unmonitored | join(', ') }}
+      ({{ __pve_scrape_errors or 'the responding exporter has no cluster metrics' }}). Allow this host to reach TCP port 9100
+      (9283 for Ceph) in all firewalls, set its pve_address to the address that the nodes see, and
       check "systemctl status prometheus-node-exporter sddc-pve-metrics.timer" on the nodes
     quiet: true
 
-- name: Count the alerts that were sent so far
+- name: Count the alerts sent so far
   ansible.builtin.uri:
     url: http://{{ __pve_api }}:9093/metrics
     return_content: true
@@ -62,10 +62,10 @@
           cluster: "{{ cluster_name }}"
           run: "{{ lookup('ansible.builtin.password', '/dev/null', length=8, chars=['digits']) }}"
         annotations:
-          summary: The monitoring of {{ cluster_name }} was set up, and can reach you
+          summary: Monitoring of {{ cluster_name }} is set up, and alert delivery works
           description: No action is needed.
 
-- name: Wait until the test alert has arrived
+- name: Wait until the test alert has been delivered
   ansible.builtin.uri:
     url: http://{{ __pve_api }}:9093/metrics
     return_content: true
@@ -75,11 +75,11 @@
   delay: 2
   ignore_errors: true
 
-- name: Check that the test alert has arrived
+- name: Check that the test alert has been delivered
   ansible.builtin.assert:
     that: __pve_delivery.missing | length == 0
     fail_msg: >-
-      Alertmanager on {{ inventory_hostname }} could not send an alert by {{ __pve_delivery.missing | join(', ') }}: see
-      "journalctl -u prometheus-alertmanager" there, and correct pve_monitoring_smarthost (mail) or pve_monitoring_webhook. The role's documentation
-      lists the supported chats
+      Alertmanager on {{ inventory_hostname }} could not send an alert via {{ __pve_delivery.missing | join(', ') }}: check
+      "journalctl -u prometheus-alertmanager" on that host, and correct pve_monitoring_smarthost (mail) or pve_monitoring_webhook.
+      The role's documentation lists the supported chat services
     quiet: true
