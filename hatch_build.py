@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Has `cargo xtask stage` build the collection, and puts what it staged into the wheel."""
+"""Builds the collection with `cargo xtask stage` and adds the staged files to the wheel."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 class StagedCollection(BuildHookInterface[Any]):
-    """Called by hatchling for each wheel."""
+    """Build hook that hatchling calls for each wheel."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """Name the files of the wheel."""
+        """Build the collection and list the files to include in the wheel."""
         cargo = shutil.which("cargo")
         if cargo is None:
             sys.exit(
-                "cargo is missing, and sddc.pve is compiled from its sources: install Rust 1.88 or newer"
+                "cargo was not found, but is needed to build sddc.pve from source: install Rust 1.88 or newer"
             )
         command = [cargo, "xtask", "stage", "--pip"]
         stage = subprocess.run(command, cwd=self.root, check=False)  # noqa: S603
@@ -29,8 +29,9 @@ class StagedCollection(BuildHookInterface[Any]):
         collections = Path(self.root, "target/collections")
         for path in collections.rglob("*"):
             name = path.relative_to(collections)
-            # What interpreters and linters left there.
+            # Skip caches left behind by interpreters and linters.
             is_cache = any(part.startswith((".", "__pycache__")) for part in name.parts)
-            # A wheel can't hold links. These lead to the one binary, which the action plugin finds by itself.
+            # A wheel cannot contain symlinks. They only point to the binary, which the action plugin finds
+            # without them.
             if path.is_file() and not path.is_symlink() and not is_cache:
                 build_data["force_include"][str(path)] = str(name)

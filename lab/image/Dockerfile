@@ -1,5 +1,5 @@
-# The quick layer of the lab's node image: units, configuration and the emulator over the Debian base.
-# The context is assembled by lab/nodes: root/ is rootfs/ with the emulator and setup.sh put in place.
+# The top layer of the lab's node image, which is quick to build. It adds units, configuration and the emulator to the Debian base.
+# lab/nodes assembles the build context: root/ is rootfs/ plus the emulator and setup.sh.
 ARG BASE
 FROM ${BASE}
 COPY root /

@@ -1,31 +1,31 @@
 #!/bin/sh
-# Runs once while the image is built, without a network: joins Debian, the units and the emulator into a node.
+# Runs once during the image build, without network access. Combines Debian, the units and the emulator into a node.
 set -eu
 here=/usr/lib/pve-lab/image
 
-# A clone starts without identity: each node makes its own at its first boot.
+# Remove the identity from the image. Each node generates its own on first boot.
 rm -f /etc/ssh/ssh_host_* /etc/hostname /etc/hosts /etc/resolv.conf 2>/dev/null || true
 : >/etc/machine-id
 rm -f /var/lib/dbus/machine-id
 mkdir -p /var/log/journal
 
-# Root as Proxmox VE sets it up: password login over ssh permitted.
+# Set up root as Proxmox VE does, with password login over SSH permitted.
 echo 'root:Secret123!' | chpasswd
 install -d -m 0700 /root/.ssh
 sed -i 's/^#\?PermitRootLogin .*/PermitRootLogin yes/' /etc/ssh/sshd_config
 
-# Debian's ifupdown2 fails without it.
+# Debian's ifupdown2 fails without this directory.
 mkdir -p /etc/iproute2/rt_tables.d
 
 [ ! -d /srv/debian ] || exec sh "$here/debian/setup.sh"
 
-# Debian ships an example; on Proxmox VE the file appears with the cluster.
+# Debian ships an example file. On Proxmox VE, the file exists only on cluster members.
 rm -f /etc/corosync/corosync.conf
 
-# Proxmox' sources as the installer of Proxmox VE leaves them. None can be reached from the lab.
+# Configure the Proxmox repositories as the Proxmox VE installer does. None of them is reachable from the lab.
 rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/99mmdebstrap
 install -d /etc/apt/sources.list.d /var/lib/apt/lists/partial
-# A container that is killed loses nothing that it has written.
+# Syncing is unnecessary, because killing a container loses no written data.
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/80lab
 source_of() {
@@ -33,7 +33,7 @@ source_of() {
 }
 source_of https://enterprise.proxmox.com/debian/pve pve-enterprise >/etc/apt/sources.list.d/pve-enterprise.sources
 source_of https://enterprise.proxmox.com/debian/ceph-squid enterprise >/etc/apt/sources.list.d/ceph.sources
-# What `pveceph install` brings lies on the node.
+# The packages that `pveceph install` needs are in a local repository on the node.
 if [ -d /srv/repository ]; then
     cd /srv/repository
     for file in *.deb; do
@@ -44,14 +44,14 @@ if [ -d /srv/repository ]; then
     cd /
 fi
 
-# The emulator under PVE's names.
+# Link the emulator under the names of the Proxmox VE commands.
 chmod 0755 /usr/lib/pve-lab/pve-lab /usr/lib/pve-lab/boot
 grep -v '^#' "$here/links.txt" | while read -r link; do ln -sf /usr/lib/pve-lab/pve-lab "$link"; done
 install -d /var/lib/pve-lab/shared /var/lib/pve-cluster /var/lib/vz /var/log/pve/tasks
-# Whoever makes a call that is not modelled notes it here.
+# Calls that the emulator does not model are logged here, so every user needs write access.
 install -m 0666 /dev/null /var/lib/pve-lab/not-modelled
 
-# dpkg reports PVE's packages as installed.
+# Make dpkg report the Proxmox VE packages as installed.
 grep -v '^#' "$here/pve-packages.txt" | while read -r name version; do
     cat >>/var/lib/dpkg/status <<EOF
 Package: $name
@@ -67,15 +67,15 @@ EOF
     : >"/var/lib/dpkg/info/$name.list"
 done
 
-# Ceph on a small machine, below PVE's own configuration: every daemon reads these settings with its environment.
-# Its module "restful", which is on at first, does not load with Debian's Python.
+# Tune Ceph for a small host without touching the configuration that Proxmox VE manages: every daemon reads these settings from its
+# environment. The manager module "restful", which is enabled by default, does not load with Debian's Python.
 if [ -e /usr/bin/ceph-mon ]; then
     cat >/etc/default/ceph <<'EOF'
 TCMALLOC_MAX_TOTAL_THREAD_CACHE_BYTES=16777216
 CEPH_ARGS="--osd-memory-target=939524096 --osd-mclock-skip-benchmark=true --mon-data-avail-warn=1 --mon-data-avail-crit=0 --mon-election-timeout=2 --mgr-initial-modules=iostat"
 EOF
-    # Debian's python3-bcrypt does not load in the manager's interpreters, and every module of Ceph's imports it. Only
-    # modules that have accounts of their own use it: none that runs here.
+    # Debian's python3-bcrypt does not load in the manager's interpreters, yet every manager module imports it. A stub is enough, because
+    # only modules with their own user accounts call it, and none of those runs here.
     cat >/usr/share/ceph/mgr/bcrypt.py <<'EOF'
 def gensalt(*_):
     raise NotImplementedError("the lab's managers have no bcrypt")
@@ -83,7 +83,7 @@ def gensalt(*_):
 
 hashpw = checkpw = gensalt
 EOF
-    # Without udevd its database is empty, and lsblk would believe that no disk has a file system.
+    # Without udevd, the udev database is empty and lsblk would report that no disk has a file system.
     mv /usr/bin/lsblk /usr/lib/pve-lab/lsblk
     cat >/usr/bin/lsblk <<'EOF'
 #!/bin/sh
@@ -94,13 +94,13 @@ fi
 
 systemctl enable --quiet pve-lab-boot ssh chrony corosync pve-cluster pvedaemon pveproxy \
     pvestatd pvescheduler pve-ha-lrm pve-ha-crm spiceproxy pve-firewall pve-guests
-# Installed on every node, at work where it is set up: without a device in corosync.conf it could not start.
+# These are installed on every node but enabled only where they are set up. corosync-qdevice cannot start without a device in corosync.conf.
 systemctl disable --quiet corosync-qdevice corosync-qnetd
-# What has no sense in a container or would reach for a mirror in the middle of a test.
+# Mask units that make no sense in a container or that would contact a mirror in the middle of a test.
 systemctl mask --quiet getty.target console-getty.service systemd-udevd.service \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer \
     nvmf-autoconnect.service networking.service
 systemctl set-default --quiet multi-user.target
 rm -rf /var/cache/apt/*.bin
-# Spares the first boot of every node the rebuilding of caches that are up to date.
+# Mark the caches as up to date, so that nodes do not rebuild them on first boot.
 touch /etc/.updated /var/.updated

@@ -1,12 +1,12 @@
 ---
 name: Test as root
-description: Runs a test command as root with the runner's Rust, and keeps the logs if it fails.
+description: Runs a test command as root with the runner's Rust toolchain, and uploads the logs if it fails.
 inputs:
   command:
-    description: The command.
+    description: The command to run.
     required: true
   logs:
-    description: The name under which the logs are kept.
+    description: The name of the artifact that holds the logs.
     required: true
 runs:
   using: composite

@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Brings a machine that has installed packages the new connection without which it goes back."""
+"""Reconnects to a host after packages are installed. Without a new connection, the host rolls back."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ from typing import Any
 from ansible.errors import AnsibleConnectionFailure
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 
-# Seconds for a machine to reboot, beside its trial.
-BOOT = 900
-# Between two connections.
-PAUSE = 3
-# Of a stage whose connection is lost.
-TRIES = 3
+# Seconds allowed for a reboot, in addition to the confirmation period (`undo_after`).
+BOOT_TIMEOUT = 900
+# Seconds between connection attempts.
+RETRY_INTERVAL = 3
+# Maximum number of attempts at a stage whose connection is lost.
+MAX_ATTEMPTS = 3
 
 
 class ActionModule(BinaryAction):
-    """The action of the module."""
+    """Action plugin for pve_debian."""
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Run the module, and get in once more over a new connection if packages may have run."""
+        """Run the module, then confirm over a new connection if packages may have been installed."""
         arguments = self._task.args
         if self._task.check_mode or self._task.async_val or arguments.get("confirm"):
             return super()._run_module(task_vars)
-        # A machine that can't be reached before the change is not waited for.
+        # Fail immediately, instead of waiting, if the host is unreachable before the change.
         self._low_level_execute_command("true", sudoable=False)
-        for _ in range(TRIES):
+        for _ in range(MAX_ATTEMPTS):
             try:
                 result = super()._run_module(task_vars)
             except AnsibleConnectionFailure:
@@ -44,28 +44,36 @@ class ActionModule(BinaryAction):
             elif result.get("reboot") and (confirmed := self._confirm(0, task_vars)).get("failed"):
                 return confirmed
             return result
-        return {"failed": True, "msg": f"the connection was lost {TRIES} times: run this again"}
+        return {
+            "failed": True,
+            "msg": f"the connection was lost {MAX_ATTEMPTS} times: run the playbook again",
+        }
 
-    def _confirm(self, work: int, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Return the first answer after the packages, which may take `work` seconds more."""
-        seconds = work + int(self._task.args.get("undo_after") or 300) + BOOT
-        end = time.monotonic() + seconds
+    def _confirm(self, install_timeout: int, task_vars: dict[str, Any]) -> dict[str, Any]:
+        """Reconnect until the installation has finished, and return the module's result.
+
+        `install_timeout` is the number of seconds that the installation may still take.
+        """
+        seconds = install_timeout + int(self._task.args.get("undo_after") or 300) + BOOT_TIMEOUT
+        deadline = time.monotonic() + seconds
         reason = "the packages are still being installed"
         self._task.args["confirm"] = True
         try:
-            while time.monotonic() < end:
+            while time.monotonic() < deadline:
                 self._connection.reset()
                 try:
                     result = super()._run_module(task_vars)
                 except AnsibleConnectionFailure as error:
                     if reason != str(error):
-                        display.display(f"{task_vars['inventory_hostname']} does not answer: waiting for it")
+                        display.display(
+                            f"{task_vars['inventory_hostname']} is not responding: waiting for it"
+                        )
                     reason = str(error)
                 else:
                     if not result.get("is_at_work"):
                         return result
-                time.sleep(PAUSE)
+                time.sleep(RETRY_INTERVAL)
         finally:
             del self._task.args["confirm"]
-        msg = f"no new connection got in for {seconds} s after the packages: check the machine's console"
+        msg = f"could not reconnect within {seconds} s of installing packages: check the host's console"
         return {"failed": True, "msg": f"{msg}\n  {reason}"}

@@ -1,9 +1,9 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Brings a step of the roles what only the controller has: variables, results of hosts, new connections.
+"""Gives the steps of pve_site what only the controller has: variables, host results and new connections.
 
-Knows nothing of what the steps do, and decides nothing.
+This plugin does not depend on what the steps do, and makes no decisions.
 """
 
 from __future__ import annotations
@@ -17,49 +17,55 @@ from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible_collections.sddc.pve.plugins.plugin_utils import _inventory
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
-from ansible_collections.sddc.pve.plugins.plugin_utils._screen import with_each_diff_once
+from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
 
-# As -vvv.
-SHOWS_ARGUMENTS = 3
-# The same for all hosts and tasks of a run: core loads the plugin before it forks a worker for each.
+# The verbosity (-vvv) at which results include the module's arguments.
+INVOCATION_VERBOSITY = 3
+# Shared by all hosts and tasks of a run, because ansible-core loads the plugin before it forks the workers.
 RUN = {"run_id": secrets.token_hex(10), "key": secrets.token_urlsafe(32)}
-# So these are read once, too.
+# Fill the cache before the fork, so that the variable names are read only once.
 _inventory.our_variables()
-IGNORED = "pve_spelling_ignore"
-# The groups of hosts beside the nodes that our roles run on, as they are called by default.
+IGNORE_VARIABLE = "pve_spelling_ignore"
+# Default names of the groups, other than the nodes, that the collection's roles run on.
 OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
-# The fields of results that steps read.
-READ = ("share", "failed", "msg", "cause", "checks", "view", "looks")
-# Files of the role `cluster`, one of which a plan names.
+# The result fields that steps read.
+RESULT_FIELDS = ("share", "failed", "msg", "cause", "checks", "view", "looks")
+# The task files of the role `cluster` that a plan may select.
 PHASES = ("resume", "ready", "device", "form", "sources", "keep")
 
 
-def results(
+def collect_results(
     names: list[str], hosts: list[str], task_vars: dict[str, Any]
 ) -> tuple[dict[str, str], str | None]:
-    """Return what steps read of the results that these hosts have registered, and the first view among them.
+    """Return the relevant fields of the results that these hosts registered, and the first cluster view.
 
-    A host that has left the play is marked so. A view names every node, so it has only the fields in which it
-    differs from the first. All as JSON: core would copy each value again.
+    Hosts that have left the play are marked with `has_left`. A view lists every node, so each view is reduced
+    to the fields that differ from the first one. Everything is returned as JSON, because ansible-core would
+    otherwise copy each value again.
     """
-    found, left, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
+    found, active, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
     common = None
-    # A result has no templates, which core would look for in each value.
+    # Results contain no templates, so skip ansible-core's search for them in every value.
     untemplated = getattr(variables, "raw_get", variables.get)
     for host in hosts:
-        own = untemplated(host)
-        read = {key: own[name][key] for name in names for key in READ if key in own.get(name, {})}
-        if view := read.get("view"):
+        host_vars = untemplated(host)
+        fields = {
+            key: host_vars[name][key]
+            for name in names
+            for key in RESULT_FIELDS
+            if key in host_vars.get(name, {})
+        }
+        if view := fields.get("view"):
             common = common or view
-            read["view"] = {key: value for key, value in view.items() if (key, value) not in common.items()}
-            # Those of a validation have been judged by it.
-            read.pop("checks", None)
-        found[host] = json.dumps(read if host in left else {**read, "has_left": True})
+            fields["view"] = {key: value for key, value in view.items() if (key, value) not in common.items()}
+            # The validation that produced the view has already evaluated these checks.
+            fields.pop("checks", None)
+        found[host] = json.dumps(fields if host in active else {**fields, "has_left": True})
     return found, common and json.dumps(common)
 
 
-def overreach(result: dict[str, Any], task_vars: dict[str, Any]) -> str | None:
-    """Return what a node's answer names on the controller that no plan may: another file, or another host."""
+def forbidden_reference(result: dict[str, Any], task_vars: dict[str, Any]) -> str | None:
+    """Describe a task file or host that a node's result refers to but that no plan may use, if any."""
     if result.get("phase", PHASES[0]) not in PHASES:
         return f"the phase {result['phase']!r}"
     for key in ("first", "primary"):
@@ -69,10 +75,10 @@ def overreach(result: dict[str, Any], task_vars: dict[str, Any]) -> str | None:
 
 
 class ActionModule(BinaryAction):
-    """The action of the module."""
+    """Action plugin for pve_site."""
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Run the step, and again over a new connection for as long as it asks for one."""
+        """Run the step, and rerun it over a new connection for as long as it requests one."""
         args = self._task.args
         if args.get("step") == "begin":
             return self._begin(args.get("node_groups"), task_vars)
@@ -84,12 +90,12 @@ class ActionModule(BinaryAction):
             hosts = task_vars[
                 "ansible_play_hosts_all" if args.get("step") == "summarise" else "ansible_play_hosts"
             ]
-            args["results"], args["common_view"] = results(
+            args["results"], args["common_view"] = collect_results(
                 names, [args["host"]] if args.get("only_own") else hosts, task_vars
             )
         first = latest = super()._run_module(task_vars)
-        if named := overreach(first, task_vars):
-            return {"failed": True, "msg": f"the answer of a node names {named}: do not trust that node"}
+        if target := forbidden_reference(first, task_vars):
+            return {"failed": True, "msg": f"a node's result refers to {target}: do not trust that node"}
         while failure := latest.pop("unless_reconnected", None):
             args["connection"] = args.get("connection", 0) + 1
             self._connection.reset()
@@ -99,30 +105,34 @@ class ActionModule(BinaryAction):
                 latest = {"failed": True, "msg": f"{failure}\n  {error}"}
         if args.get("disconnect"):
             self._connection.reset()
-        return latest if latest.get("failed") else with_each_diff_once(first, self._task, args["host"])
+        return latest if latest.get("failed") else deduplicate_diffs(first, self._task, args["host"])
 
-    def _begin(self, named: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Warn of misspelt variables, and fail on a truncated -e or where the named groups leave no node."""
+    def _begin(self, node_groups: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
+        """Warn about misspelt variables. Fail if a -e value is truncated or the groups contain no node."""
         groups = task_vars["groups"]
-        hosts = [host for group in (*named, *OTHER_GROUPS) for host in groups.get(group, [])] if named else []
-        lack = _inventory.lack_of_nodes(named, task_vars) if named else None
-        # The variables of the play are the same for all hosts.
-        own = task_vars["hostvars"][task_vars["inventory_hostname"]]
-        of_play = {name: task_vars[name] for name in task_vars.keys() - own.keys()}
-        misses_of = {}
+        hosts = (
+            [host for group in (*node_groups, *OTHER_GROUPS) for host in groups.get(group, [])]
+            if node_groups
+            else []
+        )
+        no_nodes = _inventory.no_nodes_error(node_groups, task_vars) if node_groups else None
+        # Play variables are the same for all hosts.
+        host_vars = task_vars["hostvars"][task_vars["inventory_hostname"]]
+        play_vars = {name: task_vars[name] for name in task_vars.keys() - host_vars.keys()}
+        misses_by_host = {}
         for host in dict.fromkeys(hosts or [task_vars["inventory_hostname"]]):
             variables = task_vars["hostvars"][host]
-            names = {*variables, *of_play}
-            ignored = variables.get(IGNORED) or self._templar.template(of_play.get(IGNORED))
-            misses_of[host] = _inventory.near_misses(names, names, ignored)
-        refusal = _inventory.truncated_value(context.CLIARGS.get("extra_vars") or ()) or lack
+            names = {*variables, *play_vars}
+            ignored = variables.get(IGNORE_VARIABLE) or self._templar.template(play_vars.get(IGNORE_VARIABLE))
+            misses_by_host[host] = _inventory.near_misses(names, names, ignored)
+        refusal = _inventory.truncated_value_error(context.CLIARGS.get("extra_vars") or ()) or no_nodes
         result = {"failed": True, "msg": refusal} if refusal else {"changed": False}
-        return {**result, "warnings": _inventory.warnings(misses_of)}
+        return {**result, "warnings": _inventory.warnings(misses_by_host)}
 
     def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
-        """Pass on the user's `module_defaults`, which are meant for the modules that a step calls."""
+        """Forward the user's `module_defaults`, which apply to the modules that a step calls."""
         super()._update_module_args(module_name, module_args, task_vars, **options)
-        # Not among the arguments of the task, so its result need not be hidden.
+        # The password is kept out of the task's arguments, so that the task does not need no_log.
         if module_args.get("logs_in"):
             module_args["password"] = self._templar.template(task_vars["pve_join_password"])
         found: dict[str, dict[str, Any]] = {}
@@ -132,20 +142,20 @@ class ActionModule(BinaryAction):
                     module = "*" if name.startswith("group/") else name.rpartition(".")[2]
                     found[module] = self._templar.template(defaults[name])
         module_args["_ansible_defaults_of_modules"] = found
-        # Ansible would go through the whole plan again in every result.
-        module_args["_ansible_inject_invocation"] = display.verbosity >= SHOWS_ARGUMENTS
+        # With the invocation included, Ansible would process the whole plan again in every result.
+        module_args["_ansible_inject_invocation"] = display.verbosity >= INVOCATION_VERBOSITY
 
     def _variables(self, roles: list[str], task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Return the variables of each role, checked and converted, or all mistakes in them.
+        """Return each role's variables, validated and converted, or all validation errors.
 
-        Of a secret, only whether it is given.
+        A secret is replaced by a boolean that indicates whether it is set.
         """
         found, invalid = {}, []
         for role in roles:
             options, given = _inventory.options_of(role), {}
             for name in options.keys() & task_vars.keys():
                 try:
-                    # In a mapping, so that a variable may be `omit`.
+                    # Template the value inside a mapping, so that it may be `omit`.
                     given.update(self._templar.template({name: task_vars[name]}))
                 except AnsibleError as error:
                     invalid.append(f"{name}: {error.message}")
@@ -162,12 +172,15 @@ class ActionModule(BinaryAction):
 
     @staticmethod
     def _misspelt(values: dict[str, Any], task_vars: dict[str, Any]) -> dict[str, str]:
-        """Return the near misses of variables that the user has not set, given those of the inventory."""
+        """Return likely misspellings of variables that the user has not set.
+
+        `values` holds the variables of the role `inventory`.
+        """
         given = set(task_vars)
-        # Of the variables that settle something for good, only this one has a default.
+        # Of the variables whose effect is permanent, only cluster_name has a default.
         default = _inventory.options_of("inventory")["cluster_name"]["default"]
-        own = task_vars["hostvars"][task_vars["inventory_hostname"]]
-        if values.get("cluster_name") == default and "cluster_name" not in own:
+        host_vars = task_vars["hostvars"][task_vars["inventory_hostname"]]
+        if values.get("cluster_name") == default and "cluster_name" not in host_vars:
             given.discard("cluster_name")
-        misses = _inventory.near_misses(task_vars, given, values.get(IGNORED))
+        misses = _inventory.near_misses(task_vars, given, values.get(IGNORE_VARIABLE))
         return {name: meant for name, meant in misses.items() if meant not in given}

@@ -1,10 +1,10 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What people write of their mail server and their chat, as a configuration of Alertmanager.
+"""Builds an Alertmanager configuration from the user's mail server and chat settings.
 
-It is made on the controller, since a monitoring host may be of any machine type. Of the alerts it knows only
-which are urgent.
+This runs on the controller, because a monitoring host may have any architecture. The only knowledge of the
+alerts in this file is which of them are urgent.
 """
 
 from __future__ import annotations
@@ -22,54 +22,56 @@ DOCUMENTATION = """
 name: alertmanager
 author: The sddc.pve contributors
 version_added: 0.1.0
-short_description: Make a configuration of Alertmanager from the variables of the role monitoring
+short_description: Build an Alertmanager configuration from the variables of the monitoring role
 description:
-  - Understands mail servers as people write them, and the URLs of common chats.
+  - Accepts mail servers in the common notations, and the webhook URLs of popular chat services.
 options:
   _input:
     type: dict
     required: true
     description: >-
-      The role's variables without their C(pve_monitoring_), the C(version) of Alertmanager, and the full
-      name of the C(host) that it runs on.
+      The role's variables without the prefix C(pve_monitoring_), the Alertmanager C(version), and the fully
+      qualified name of the C(host) that Alertmanager runs on.
 """
 EXAMPLES = """
-- name: See what is wrong with it
+- name: Show the errors in the settings
   ansible.builtin.debug:
     msg: "{{ ({'mail': 'admin@example.org'} | sddc.pve.alertmanager).faults }}"
 """
 RETURN = """
 _value:
   type: dict
-  description: C(config) for Alertmanager, C(ways) as its metrics name them, and C(faults) in what was given.
+  description: >-
+    The Alertmanager configuration in C(config), the integrations in C(ways), named as in Alertmanager's
+    metrics, and any errors in the input in C(faults).
 """
 
-# Ports of mail servers, as /etc/services names them.
+# Mail server ports by their names in /etc/services.
 PORTS = {"smtp": 25, "submission": 587, "submissions": 465, "smtps": 465}
-TLS_FROM_THE_START = 465
-STARTTLS = 587
+IMPLICIT_TLS_PORT = 465
+STARTTLS_PORT = 587
 HOST = re.compile(r"(?!\d+\Z)[\w.-]+")
 MAILBOX = re.compile(r"""[^\s@<>"(),:;]+@[^\s@<>"(),:;]+""")
-# Addresses one after the other, with whatever is between them: `Jane <MAILBOX>`, or `MAILBOX (Jane)`.
-PERSON = re.compile(
+# Matches one entry of an address list and the separator after it: `Jane <MAILBOX>` or `MAILBOX (Jane)`.
+ADDRESS = re.compile(
     rf"\s*(?:(?P<name>[^@<>]*?)\s*<(?:mailto:)?(?P<named>{MAILBOX.pattern})>"
     rf"|(?:mailto:)?(?P<bare>{MAILBOX.pattern})(?:\s*\((?P<comment>[^()]*)\))?)(?:[\s,;]+|\Z)"
 )
 ID = re.compile(r"[\w-]+")
-FULL_NAME = re.compile(r"(?!localhost\.)[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+FQDN = re.compile(r"(?!localhost\.)[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 
-# What is wrong, and how many things are. An alert of somebody else may have no summary.
-WHAT = "{{ or .Annotations.summary .Labels.alertname }}"
+# The title states the problem and the number of alerts. Third-party alerts may have no summary.
+SUMMARY = "{{ or .Annotations.summary .Labels.alertname }}"
 TITLE = (
     "{{ with .CommonLabels.cluster }}{{ . }}: {{ end }}"
-    '{{ if eq .Status "firing" }}{{ with index .Alerts.Firing 0 }}' + WHAT + "{{ end }}"
+    '{{ if eq .Status "firing" }}{{ with index .Alerts.Firing 0 }}' + SUMMARY + "{{ end }}"
     "{{ if and (gt (len .Alerts.Firing) 1) (not .CommonAnnotations.summary) }}"
     " (1 of {{ len .Alerts.Firing }}){{ end }}"
-    "{{ else }}resolved: {{ with index .Alerts 0 }}" + WHAT + "{{ end }}{{ end }}"
+    "{{ else }}resolved: {{ with index .Alerts 0 }}" + SUMMARY + "{{ end }}{{ end }}"
 )
-# One cause on several nodes is an alert for each, with the same summary: that is written once.
+# A problem that affects several nodes raises one alert per node. Their common summary is printed only once.
 IF_NEW = "{{ $what := or .Annotations.summary .Labels.alertname }}{{ if ne $what $last }}{{ $last = $what }}"
-# The first line says what is wrong, the next what to do.
+# For each alert, the first line states the problem and the second the remedy.
 TEXT = (
     '{{ $last := "" }}{{ range .Alerts.Firing }}' + IF_NEW + "{{ $what }}\n"
     "{{ .Annotations.description }}\n\n{{ end }}{{ end }}"
@@ -82,119 +84,124 @@ BELOW_TITLE = (
 )
 
 
-# The same in the words of ntfy, which sees the alerts as JSON.
+# The equivalent template for ntfy, which receives the alerts as JSON.
 NTFY_TEXT = (
     '{{ range .alerts }}{{ if eq .status "firing" }}{{ .annotations.summary }}\n'
     "{{ .annotations.description }}{{ else }}Resolved: {{ .annotations.summary }}{{ end }}\n\n{{ end }}"
 )
-HOW_TELEGRAM = (
-    "give https://api.telegram.org/botTOKEN/sendMessage?chat_id=NUMBER. Write to the bot, and "
-    "https://api.telegram.org/botTOKEN/getUpdates shows the number"
+TELEGRAM_HINT = (
+    "use https://api.telegram.org/botTOKEN/sendMessage?chat_id=NUMBER. To find the number, send the bot a "
+    "message and open https://api.telegram.org/botTOKEN/getUpdates"
 )
 
 
-class UnusableError(ValueError):
-    """What was written can't be used; the text says what to write. It never repeats a secret."""
+class InvalidSettingError(ValueError):
+    """A setting is invalid. The message explains how to correct it, and never contains a secret."""
 
 
-def literal(text: str) -> str:
-    """Return a text that Alertmanager takes for a template, so that it comes out as it is."""
+def escape_template(text: str) -> str:
+    """Escape a text that Alertmanager treats as a template, so that it is rendered unchanged."""
     return text.replace("{{", '{{ "{{" }}')
 
 
-def release(version: str) -> tuple[int, int]:
-    """Return the first two numbers of a version; who is unknown can all."""
+def parse_version(version: str) -> tuple[int, int]:
+    """Return the major and minor version. An unknown version is assumed to support everything."""
     found = re.match(r"(?:\d+:)?(\d+)\.(\d+)", version)
     return (int(found[1]), int(found[2])) if found else (99, 0)
 
 
-def mailboxes(written: Any, name: str) -> list[str]:
-    """Return mail addresses, each with its name if it has one, from a list or a text."""
-    text = ", ".join(map(str, written)) if isinstance(written, list) else str(written)
+def parse_addresses(value: Any, name: str) -> list[str]:
+    """Parse a list or string of email addresses, keeping any display names."""
+    text = ", ".join(map(str, value)) if isinstance(value, list) else str(value)
     found, end = [], 0
-    while person := PERSON.match(text, end):
-        who = (person["name"] or person["comment"] or "").strip("\"' ")
-        user, domain = (person["named"] or person["bare"]).split("@")
+    while address := ADDRESS.match(text, end):
+        display_name = (address["name"] or address["comment"] or "").strip("\"' ")
+        user, domain = (address["named"] or address["bare"]).split("@")
         try:
             domain = domain.encode("idna").decode()
         except UnicodeError:
             break
         if not user.isascii():
             break
-        # Alertmanager encodes a name that is not ASCII together with the address.
-        found.append(formataddr((who if who.isascii() else "", f"{user}@{domain}")))
-        end = person.end()
+        # Drop a non-ASCII display name, because Alertmanager would encode the address along with it.
+        found.append(formataddr((display_name if display_name.isascii() else "", f"{user}@{domain}")))
+        end = address.end()
     if not found or end < len(text):
-        raise UnusableError(
-            f"{name} is {text!r}: give mail addresses, as in admin@example.org or Jane Doe <jane@example.org>"
+        raise InvalidSettingError(
+            f"{name} is {text!r}: specify email addresses, such as admin@example.org or "
+            "Jane Doe <jane@example.org>"
         )
     return found
 
 
-def mail_server(written: str, *, has_login: bool) -> tuple[str, bool]:
-    """Return host and port of a mail server, and whether it is asked to encrypt what begins in clear text."""
-    found = re.fullmatch(r"(?:(\w+)://)?(.*?)/?", written.strip())
-    scheme, place = found.groups() if found else (None, "")
+def parse_smarthost(value: str, *, has_login: bool) -> tuple[str, bool]:
+    """Return the mail server as `host:port`, and whether STARTTLS is required."""
+    found = re.fullmatch(r"(?:(\w+)://)?(.*?)/?", value.strip())
+    scheme, location = found.groups() if found else (None, "")
     scheme = scheme and scheme.lower()
-    wrong = UnusableError(
-        f"pve_monitoring_smarthost is {written!r}: give the mail server's name with its port, as in "
+    invalid = InvalidSettingError(
+        f"pve_monitoring_smarthost is {value!r}: specify the mail server's name and port, such as "
         "smtp.example.org:587"
     )
-    if "@" in place:
-        raise UnusableError(
-            "pve_monitoring_smarthost has a login in it: give it as pve_monitoring_login and "
+    if "@" in location:
+        raise InvalidSettingError(
+            "pve_monitoring_smarthost contains credentials: move them to pve_monitoring_login and "
             "pve_monitoring_password"
         )
     if scheme not in (None, "smtp", "smtps"):
-        raise wrong
-    bare = re.fullmatch(r"\[([^]]*)](?::(\w+))?|([^:]*)(?::(\w+))?", place)
-    host, port = (bare[1] or bare[3], bare[2] or bare[4]) if bare else (place, None)
+        raise invalid
+    bare = re.fullmatch(r"\[([^]]*)](?::(\w+))?|([^:]*)(?::(\w+))?", location)
+    host, port = (bare[1] or bare[3], bare[2] or bare[4]) if bare else (location, None)
     if not HOST.fullmatch(host or ""):
         try:
             host = f"[{ip_address(host or '')}]"
         except ValueError:
-            raise wrong from None
-    default = TLS_FROM_THE_START if scheme == "smtps" else STARTTLS if has_login else PORTS["smtp"]
+            raise invalid from None
+    default = IMPLICIT_TLS_PORT if scheme == "smtps" else STARTTLS_PORT if has_login else PORTS["smtp"]
     named = str(port or default)
     number = PORTS.get(named, int(named) if named.isdecimal() else 0)
     if not 0 < number < 1 << 16:
-        raise wrong
-    if scheme == "smtps" and number != TLS_FROM_THE_START:
-        raise UnusableError(
-            f"pve_monitoring_smarthost is {written!r}: Alertmanager begins with TLS at port 465 only. Give "
-            "that, or port 587 without smtps://"
+        raise invalid
+    if scheme == "smtps" and number != IMPLICIT_TLS_PORT:
+        raise InvalidSettingError(
+            f"pve_monitoring_smarthost is {value!r}: Alertmanager supports implicit TLS only on port 465. "
+            "Use that port, or port 587 without smtps://"
         )
     is_local = host in ("localhost", "[::1]") or host.startswith("127.")
-    # Port 587 is there for it. Who writes smtp:// knows better.
-    is_asked = has_login or (number == STARTTLS and scheme is None and not is_local)
-    return f"{host}:{number}", is_asked and number != TLS_FROM_THE_START
+    # Port 587 implies STARTTLS, unless the user opts out with an explicit smtp://.
+    requires_starttls = has_login or (number == STARTTLS_PORT and scheme is None and not is_local)
+    return f"{host}:{number}", requires_starttls and number != IMPLICIT_TLS_PORT
 
 
-def submission(wanted: dict[str, Any], to: list[str]) -> tuple[str, str, bool, str, str]:
-    """Return the sender, the server with its port, whether it is asked to encrypt, login and password."""
-    login, password = (str(wanted.get(name) or "") for name in ("login", "password"))
+def smtp_settings(options: dict[str, Any], to: list[str]) -> tuple[str, str, bool, str, str]:
+    """Return the sender, the server as `host:port`, whether STARTTLS is required, the login and password."""
+    login, password = (str(options.get(name) or "") for name in ("login", "password"))
     if login and not password:
-        raise UnusableError("pve_monitoring_login has no pve_monitoring_password")
-    # Providers take the mail of those that log in, under their own address.
-    sender = wanted.get("sender") or (login if MAILBOX.fullmatch(login) else to[0])
-    senders = mailboxes(sender, "pve_monitoring_sender")
+        raise InvalidSettingError(
+            "pve_monitoring_login is set without a password: set pve_monitoring_password"
+        )
+    # Mail providers expect the sender to be the address of the authenticated user.
+    sender = options.get("sender") or (login if MAILBOX.fullmatch(login) else to[0])
+    senders = parse_addresses(sender, "pve_monitoring_sender")
     if len(senders) != 1:
-        raise UnusableError("pve_monitoring_sender names several: give one address")
-    smarthost, is_asked = mail_server(str(wanted.get("smarthost") or "localhost:25"), has_login=bool(login))
-    return senders[0], smarthost, is_asked, login, password
+        raise InvalidSettingError("pve_monitoring_sender contains several addresses: specify only one")
+    smarthost, requires_starttls = parse_smarthost(
+        str(options.get("smarthost") or "localhost:25"), has_login=bool(login)
+    )
+    return senders[0], smarthost, requires_starttls, login, password
 
 
-def mail(wanted: dict[str, Any], _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver that sends mail."""
-    to = mailboxes(wanted["mail"], "pve_monitoring_mail")
-    sender, smarthost, is_asked, login, password = submission(wanted, to)
+def mail(options: dict[str, Any], _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
+    """Return the email receiver."""
+    to = parse_addresses(options["mail"], "pve_monitoring_mail")
+    sender, smarthost, requires_starttls, login, password = smtp_settings(options, to)
     return "email", {
-        "to": literal(", ".join(to)),
-        "from": literal(sender),
+        "to": escape_template(", ".join(to)),
+        "from": escape_template(sender),
         "smarthost": smarthost,
-        # Many servers turn away whoever calls itself "localhost", as Alertmanager does.
-        **({"hello": wanted["host"]} if FULL_NAME.fullmatch(str(wanted.get("host") or "")) else {}),
-        "require_tls": is_asked,
+        # Many servers reject Alertmanager's default greeting name, "localhost".
+        **({"hello": options["host"]} if FQDN.fullmatch(str(options.get("host") or "")) else {}),
+        "require_tls": requires_starttls,
         **({"auth_username": login, "auth_password": password} if login else {}),
         "headers": {"Subject": TITLE},
         "html": "",
@@ -203,17 +210,17 @@ def mail(wanted: dict[str, Any], _version: tuple[int, int]) -> tuple[str, dict[s
 
 
 def slack(url: SplitResult, _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for an incoming webhook of Slack."""
+    """Return the receiver for a Slack incoming webhook."""
     if not url.path.startswith("/services/"):
-        raise UnusableError(
-            "pve_monitoring_webhook is the URL of a Slack workflow, which needs its own fields: create "
-            "an incoming webhook there, whose URL begins with https://hooks.slack.com/services/"
+        raise InvalidSettingError(
+            "pve_monitoring_webhook is the URL of a Slack workflow, which expects custom fields: create an "
+            "incoming webhook in Slack instead. Its URL begins with https://hooks.slack.com/services/"
         )
     return slack_message(url)
 
 
 def slack_message(url: SplitResult) -> tuple[str, dict[str, Any]]:
-    """Return a receiver that sends what Slack takes."""
+    """Return a receiver that sends messages in Slack's format."""
     return "slack", {
         "api_url": urlunsplit(url),
         "title": TITLE,
@@ -223,19 +230,19 @@ def slack_message(url: SplitResult) -> tuple[str, dict[str, Any]]:
     }
 
 
-def like_slack(url: SplitResult, _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for Mattermost and Rocket.Chat, which take what Slack does."""
+def slack_compatible(url: SplitResult, _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
+    """Return the receiver for Mattermost and Rocket.Chat, which accept Slack's format."""
     return slack_message(url)
 
 
 def discord(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for a webhook of Discord, also where its form for Slack was asked for."""
+    """Return the receiver for a Discord webhook, removing any /slack or /github suffix from the URL."""
     if not re.match(r"/api/(v\d+/)?webhooks/", url.path):
-        raise UnusableError(
-            "pve_monitoring_webhook is a Discord URL, but not a webhook: create one in the settings of the "
-            "channel, under Integrations, and copy its URL"
+        raise InvalidSettingError(
+            "pve_monitoring_webhook is a Discord URL, but not a webhook: create one in the channel "
+            "settings, under Integrations, and copy its URL"
         )
-    needs(version, (0, 25), "Discord")
+    require_version(version, (0, 25), "Discord")
     path = re.sub(r"/(slack|github)/?$", "", url.path)
     return "discord", {
         "webhook_url": urlunsplit(url._replace(path=path)),
@@ -245,22 +252,23 @@ def discord(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, 
 
 
 def teams(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for Microsoft Teams: a workflow, or a connector of former days."""
+    """Return the receiver for a Microsoft Teams workflow or legacy connector."""
     is_connector = re.search(r"\.office(365)?\.com\Z", url.hostname or "") is not None
     if is_connector and (0, 26) <= version < (0, 28):
         return "msteams", {"webhook_url": urlunsplit(url), "title": TITLE, "text": BELOW_TITLE}
-    needs(version, (0, 28), "Microsoft Teams")
+    require_version(version, (0, 28), "Microsoft Teams")
     return "msteamsv2", {"webhook_url": urlunsplit(url), "title": TITLE, "text": BELOW_TITLE}
 
 
 def telegram(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
     """Return the receiver for a Telegram bot."""
-    needs(version, (0, 24), "Telegram")
+    require_version(version, (0, 24), "Telegram")
     token = re.match(r"/bot(\d+:[\w-]+)", unquote(url.path))
     chat = parse_qs(url.query).get("chat_id", [""])[0]
     if not token or not re.fullmatch(r"-?\d+", chat):
-        raise UnusableError(
-            "pve_monitoring_webhook is a Telegram URL without the bot's token or the chat id: " + HOW_TELEGRAM
+        raise InvalidSettingError(
+            "pve_monitoring_webhook is a Telegram URL that lacks the bot token or the chat ID: "
+            + TELEGRAM_HINT
         )
     return "telegram", {
         "bot_token": token[1],
@@ -271,19 +279,19 @@ def telegram(url: SplitResult, version: tuple[int, int]) -> tuple[str, dict[str,
 
 
 def ntfy(url: SplitResult, _version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for ntfy, which makes a text of Alertmanager's JSON when the URL says how."""
+    """Return the receiver for ntfy, which formats Alertmanager's JSON using a template in the URL."""
     if re.search(r"(^|&)(tpl|template)=", url.query):
         return "webhook", {"url": urlunsplit(url)}
     form = urlencode({"tpl": "1", "t": "{{ .commonLabels.cluster }}", "m": NTFY_TEXT})
     return "webhook", {"url": urlunsplit(url._replace(query="&".join(filter(None, [url.query, form]))))}
 
 
-def needs(version: tuple[int, int], least: tuple[int, int], chat: str) -> None:
-    """Refuse a chat that this Alertmanager does not know yet."""
-    if version < least:
-        raise UnusableError(
-            f"{chat} needs Alertmanager {least[0]}.{least[1]}, and this monitoring host has "
-            f"{version[0]}.{version[1]}: take a host with Debian 13 or newer, or pve_monitoring_mail"
+def require_version(version: tuple[int, int], minimum: tuple[int, int], chat: str) -> None:
+    """Raise an error if this Alertmanager version is too old to support the chat service."""
+    if version < minimum:
+        raise InvalidSettingError(
+            f"{chat} requires Alertmanager {minimum[0]}.{minimum[1]}, but this monitoring host has "
+            f"{version[0]}.{version[1]}: use a host with Debian 13 or newer, or use pve_monitoring_mail"
         )
 
 
@@ -295,35 +303,39 @@ CHATS: dict[str, Callable[[SplitResult, tuple[int, int]], tuple[str, dict[str, A
     r"api\.telegram\.org/": telegram,
     r"([^/@]+@)?([\w-]+\.)*ntfy\.[\w.-]+(:\d+)?/[\w-]+/?(\?|\Z)": ntfy,
     # Mattermost, then Rocket.Chat.
-    r"[^/?]+/([\w-]+/)*hooks/([a-z0-9]{26}|[A-Za-z0-9]{17,24}/[A-Za-z0-9]{40,})/?\Z": like_slack,
+    r"[^/?]+/([\w-]+/)*hooks/([a-z0-9]{26}|[A-Za-z0-9]{17,24}/[A-Za-z0-9]{40,})/?\Z": slack_compatible,
 }
 
 
-def chat(wanted: dict[str, Any], version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
-    """Return the receiver for a URL: of a chat, or of a program that takes what Alertmanager sends."""
-    written = str(wanted["webhook"]).strip(" \t\r\n<>\"'")
-    if re.fullmatch(r"(bot)?\d{6,}:[\w-]{30,}.*", written):
-        raise UnusableError("pve_monitoring_webhook is the token of a Telegram bot: " + HOW_TELEGRAM)
-    parts = re.fullmatch(r"((?i:https?)://)?([^\s{}\"'<>/?]+)([/?][^\s{}\"'<>]*)?", written)
-    if not parts:
-        raise UnusableError("pve_monitoring_webhook is not a URL: give one as in https://example.org/alerts")
-    scheme, host, path = (parts[1] or "").lower(), parts[2], parts[3] or ""
-    # Names of hosts are the same in capitals. What is before an @ is a login.
-    place = host.lower() + path if "@" not in host else host + path
-    for pattern, receiver in CHATS.items():
-        if re.match(pattern, place):
-            # A server of one's own may have no certificate.
-            is_own = receiver in (like_slack, ntfy)
-            return receiver(urlsplit(((is_own and scheme) or "https://") + place), version)
-    if not scheme:
-        raise UnusableError(
-            "pve_monitoring_webhook begins with neither https:// nor http://: write it in full"
+def chat(options: dict[str, Any], version: tuple[int, int]) -> tuple[str, dict[str, Any]]:
+    """Return the receiver for a webhook URL: a known chat service, or otherwise a generic webhook."""
+    value = str(options["webhook"]).strip(" \t\r\n<>\"'")
+    if re.fullmatch(r"(bot)?\d{6,}:[\w-]{30,}.*", value):
+        raise InvalidSettingError(
+            "pve_monitoring_webhook is a Telegram bot token, not a URL: " + TELEGRAM_HINT
         )
-    return "webhook", {"url": scheme + place}
+    parts = re.fullmatch(r"((?i:https?)://)?([^\s{}\"'<>/?]+)([/?][^\s{}\"'<>]*)?", value)
+    if not parts:
+        raise InvalidSettingError(
+            "pve_monitoring_webhook is not a URL: specify one such as https://example.org/alerts"
+        )
+    scheme, host, path = (parts[1] or "").lower(), parts[2], parts[3] or ""
+    # Host names are case-insensitive, but credentials before an @ are not.
+    location = host.lower() + path if "@" not in host else host + path
+    for pattern, receiver in CHATS.items():
+        if re.match(pattern, location):
+            # A self-hosted server may have no certificate, so http:// is allowed.
+            is_self_hosted = receiver in (slack_compatible, ntfy)
+            return receiver(urlsplit(((is_self_hosted and scheme) or "https://") + location), version)
+    if not scheme:
+        raise InvalidSettingError(
+            "pve_monitoring_webhook does not begin with https:// or http://: specify the full URL"
+        )
+    return "webhook", {"url": scheme + location}
 
 
 def route(ignored: list[str]) -> dict[str, Any]:
-    """Return the routes: urgent alerts are sent at once, and the rest in few messages."""
+    """Return the routing tree. Urgent alerts are sent promptly, and the rest are batched."""
     routes: list[dict[str, Any]] = [
         {"receiver": "test", "matchers": ['alertname="PveTest"'], "group_by": ["run"], "group_wait": "0s"},
     ]
@@ -335,7 +347,7 @@ def route(ignored: list[str]) -> dict[str, Any]:
         ]
     urgent = {"group_interval": "30s", "repeat_interval": "12h"}
     routes += [
-        # Several nodes that fail, and the quorum that goes with them, are one message.
+        # Report several failed nodes and the resulting loss of quorum in a single message.
         {
             "matchers": ['alertname=~"Pve(NodeMissing|NoQuorum|ClusterSilent)"'],
             "group_by": ["cluster"],
@@ -355,40 +367,42 @@ def route(ignored: list[str]) -> dict[str, Any]:
     }
 
 
-def alertmanager(wanted: dict[str, Any]) -> dict[str, Any]:
-    """Return a configuration, the ways by which it notifies somebody, and what could not be understood."""
-    version = release(str(wanted.get("version") or ""))
+def alertmanager(options: dict[str, Any]) -> dict[str, Any]:
+    """Return the configuration, the integrations that it uses, and any errors in the settings."""
+    version = parse_version(str(options.get("version") or ""))
     faults: list[str] = []
     receivers: dict[str, dict[str, Any]] = {}
-    ignored = wanted.get("ignore") or []
-    ignored = ignored.replace(",", " ").split() if isinstance(ignored, str) else [str(one) for one in ignored]
-    if not all(ID.fullmatch(one) for one in ignored):
-        faults.append("pve_validate_ignore: give ids of checks or names of alerts, as in ha-memory")
+    ignored = options.get("ignore") or []
+    ignored = (
+        ignored.replace(",", " ").split() if isinstance(ignored, str) else [str(item) for item in ignored]
+    )
+    if not all(ID.fullmatch(item) for item in ignored):
+        faults.append("pve_validate_ignore: specify check IDs or alert names, such as ha-memory")
     for name, receiver in (("mail", mail), ("webhook", chat)):
-        if wanted.get(name):
+        if options.get(name):
             try:
-                way, settings = receiver(wanted, version)
-            except UnusableError as fault:
+                integration, settings = receiver(options, version)
+            except InvalidSettingError as fault:
                 faults.append(str(fault))
             else:
-                receivers[way] = settings
+                receivers[integration] = settings
     if not receivers and not faults:
         faults.append(
-            "give an address for alerts, as in -e pve_monitoring_mail=admin@example.org, or a "
-            "pve_monitoring_webhook"
+            "no recipient for alerts is configured: set pve_monitoring_mail, as in "
+            "-e pve_monitoring_mail=admin@example.org, or pve_monitoring_webhook"
         )
 
-    def integrations(*, also_of_the_end: bool) -> dict[str, Any]:
+    def integrations(*, send_resolved: bool) -> dict[str, Any]:
         return {
-            f"{way}_configs": [{**settings, "send_resolved": also_of_the_end}]
-            for way, settings in receivers.items()
+            f"{integration}_configs": [{**settings, "send_resolved": send_resolved}]
+            for integration, settings in receivers.items()
         }
 
     config = {
         "route": route(ignored),
         "receivers": [
-            {"name": "told", **integrations(also_of_the_end=True)},
-            {"name": "test", **integrations(also_of_the_end=False)},
+            {"name": "told", **integrations(send_resolved=True)},
+            {"name": "test", **integrations(send_resolved=False)},
             {"name": "nobody"},
         ],
     }
@@ -396,8 +410,8 @@ def alertmanager(wanted: dict[str, Any]) -> dict[str, Any]:
 
 
 class FilterModule:
-    """The filters of this file."""
+    """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return them by name."""
+        """Return the filters by name."""
         return {"alertmanager": alertmanager}

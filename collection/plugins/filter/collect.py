@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Brings a variable of many hosts together, for a module that takes it. Knows nothing of what it means."""
+"""Collects one variable from many hosts, as input for a module. The values are not interpreted."""
 
 from __future__ import annotations
 
@@ -15,48 +15,48 @@ DOCUMENTATION = """
 name: collect
 author: The sddc.pve contributors
 version_added: 0.1.0
-short_description: Bring a variable of many hosts together in one mapping
+short_description: Collect a variable from many hosts into one mapping
 description:
-  - Reads the variables of each host once. A host that lacks the value, or has C(null), is left out.
+  - Reads the variables of each host once. Hosts on which the value is missing or C(null) are omitted.
 positional: variables, path
 options:
   _input:
     type: raw
     required: true
-    description: A list of hosts, or a mapping of other names to hosts. The result has the same keys.
+    description: A list of hosts, or a mapping from arbitrary names to hosts. The result has the same keys.
   variables:
     type: dict
     required: true
-    description: The variables of each host, as a rule C(hostvars).
+    description: The variables of each host, usually C(hostvars).
   path:
     type: raw
     description:
-      - The variable and the keys below it, as in V(found.info). Without it, all variables.
-      - Of a list of paths, the first that the host has is taken.
+      - The variable name followed by any nested keys, such as V(found.info). The default is all variables.
+      - If this is a list of paths, the first one that exists on the host is used.
   only:
     type: list
     elements: str
-    description: The keys of the value that are kept.
+    description: Keep only these keys of each value.
   into:
     type: dict
     description: >-
-      Mappings by the same keys as the result. All of them are returned, each with its value under the
-      last key of O(path), if it has one.
+      Existing mappings to add the values to, keyed like the result. All of them are returned. Each collected
+      value is added to its mapping under the last key of O(path).
 """
 EXAMPLES = """
-- name: Show the state of each host that answered
+- name: Show the state of each host that responded
   ansible.builtin.debug:
     msg: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, 'found.info', only=['state']) }}"
 """
 RETURN = """
 _value:
   type: dict
-  description: The value of each host, in the order of the input, or of O(into).
+  description: The value of each host, in the order of the input or, if it is set, of O(into).
 """
 
 
-def at(value: Any, path: str) -> Any:
-    """Return what is at a path of keys, or None."""
+def value_at(value: Any, path: str) -> Any:
+    """Return the value at a dotted path, or None if there is none."""
     for key in filter(None, path.split(".")):
         if not isinstance(value, Mapping) or key not in value:
             return None
@@ -71,14 +71,16 @@ def collect(
     only: Sequence[str] | None = None,
     into: Mapping[str, Mapping[str, Any]] | None = None,
 ) -> dict[str, Any]:
-    """Return the value that each host has at the path."""
+    """Return each host's value at the path."""
     paths = [path] if isinstance(path, str) else path
     host_of = hosts if isinstance(hosts, Mapping) else {host: host for host in hosts}
     found = {}
     for name, host in host_of.items():
-        # Ansible works out all variables of a host each time that it is asked for them.
-        own = variables[host]
-        value = next((value for one in paths if (value := at(own, one)) is not None), None)
+        # Look the host up only once, because Ansible computes all of its variables on every lookup.
+        host_vars = variables[host]
+        value = next(
+            (value for candidate in paths if (value := value_at(host_vars, candidate)) is not None), None
+        )
         if value is not None:
             found[name] = value if only is None else {key: value[key] for key in only if key in value}
     if into is None:
@@ -88,8 +90,8 @@ def collect(
 
 
 class FilterModule:
-    """The filters of this file."""
+    """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return them by name."""
+        """Return the filters by name."""
         return {"collect": collect}

@@ -1,9 +1,9 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Whether an alert has arrived, by Alertmanager's counters.
+"""Determines from Alertmanager's counters whether an alert was delivered.
 
-It is decided on the controller, since a monitoring host may be of any machine type.
+This runs on the controller, because a monitoring host may have any architecture.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ DOCUMENTATION = """
 name: delivery
 author: The sddc.pve contributors
 version_added: 0.1.0
-short_description: Say which receivers of Alertmanager have not accepted an alert
+short_description: Report which Alertmanager integrations have not delivered an alert
 description:
   - Compares two readings of Alertmanager's metrics.
 positional: before, after
@@ -31,52 +31,55 @@ options:
   before:
     type: str
     required: true
-    description: The metrics before the alert.
+    description: The metrics from before the alert was raised.
   after:
     type: str
     required: true
-    description: The metrics now.
+    description: The current metrics.
 """
 EXAMPLES = """
-- name: Check that a mail has arrived
+- name: Check that the email was delivered
   ansible.builtin.assert:
     that: (['email'] | sddc.pve.delivery(before.content, after.content)).missing == []
 """
 RETURN = """
 _value:
   type: dict
-  description: The integrations that are still C(missing), and those that Alertmanager has C(given_up).
+  description: >-
+    C(missing) lists the integrations that have not delivered the alert yet, and C(given_up) those that
+    Alertmanager has stopped retrying.
 """
 
 
-def count(metrics: str, counter: str, way: str) -> float:
-    """Return the sum of a counter over all its series of one integration."""
-    line = rf'^alertmanager_{counter}_total\{{[^}}]*integration="{re.escape(way)}"[^}}]*\}} (\S+)$'
+def count(metrics: str, counter: str, name: str) -> float:
+    """Return the sum of a counter across all series of one integration."""
+    line = rf'^alertmanager_{counter}_total\{{[^}}]*integration="{re.escape(name)}"[^}}]*\}} (\S+)$'
     return sum(map(float, re.findall(line, metrics, re.MULTILINE)))
 
 
 def delivery(ways: list[str], before: str, after: str) -> dict[str, list[str]]:
-    """Return the integrations without a successful request since before, and those that were given up.
+    """Return the integrations with no new successful request, and those that Alertmanager has given up on.
 
-    Alertmanager counts a notification before it tries to send it, and as failed only when it gives up.
+    Alertmanager counts a notification before it tries to send it, and counts it as failed only when it stops
+    retrying.
     """
 
-    def new(counter: str, way: str) -> float:
-        return count(after, counter, way) - count(before, counter, way)
+    def increase(counter: str, name: str) -> float:
+        return count(after, counter, name) - count(before, counter, name)
 
     return {
         "missing": [
-            way
-            for way in ways
-            if new("notification_requests", way) <= new("notification_requests_failed", way)
+            name
+            for name in ways
+            if increase("notification_requests", name) <= increase("notification_requests_failed", name)
         ],
-        "given_up": [way for way in ways if new("notifications_failed", way) > 0],
+        "given_up": [name for name in ways if increase("notifications_failed", name) > 0],
     }
 
 
 class FilterModule:
-    """The filters of this file."""
+    """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return them by name."""
+        """Return the filters by name."""
         return {"delivery": delivery}

@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The mail server that monitoring knows, as Proxmox VE's own notifications need it."""
+"""Converts the monitoring role's mail settings into the form that Proxmox VE notifications require."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from email.utils import parseaddr
 from typing import TYPE_CHECKING, Any
 
 from ansible_collections.sddc.pve.plugins.filter.alertmanager import (
-    TLS_FROM_THE_START,
-    UnusableError,
-    mailboxes,
-    submission,
+    IMPLICIT_TLS_PORT,
+    InvalidSettingError,
+    parse_addresses,
+    smtp_settings,
 )
 
 if TYPE_CHECKING:
@@ -22,55 +22,57 @@ DOCUMENTATION = """
 name: mail_route
 author: The sddc.pve contributors
 version_added: 0.1.0
-short_description: Make the option mail of pve_datacenter from the variables of the role monitoring
+short_description: Build the mail option of pve_datacenter from the variables of the monitoring role
 description:
-  - Understands addresses and mail servers as the filter P(sddc.pve.alertmanager#filter) does.
+  - Accepts the same notations for addresses and mail servers as the P(sddc.pve.alertmanager#filter) filter.
 options:
   _input:
     type: dict
     required: true
     description: >-
-      C(mail), which has the addresses or is V(absent), and C(smarthost), C(sender), C(login) and C(password).
+      The keys C(mail) (the recipients, or V(absent)), C(smarthost), C(sender), C(login) and C(password).
 """
 EXAMPLES = """
-- name: See how the mail would go
+- name: Show how mail would be sent
   ansible.builtin.debug:
     msg: "{{ ({'mail': 'admin@example.org'} | sddc.pve.mail_route).route }}"
 """
 RETURN = """
 _value:
   type: dict
-  description: The C(route), unless nobody is named or there are C(faults) in what was given.
+  description: >-
+    Any errors in the input in C(faults), and the mail settings in C(route). C(route) is omitted if there are
+    errors or no recipients.
 """
 
 
-def mail_route(wanted: dict[str, Any]) -> dict[str, Any]:
-    """Return the route, and what can't be understood."""
-    if not wanted.get("mail"):
+def mail_route(options: dict[str, Any]) -> dict[str, Any]:
+    """Return the mail route and any errors in the settings."""
+    if not options.get("mail"):
         return {"faults": []}
-    if wanted["mail"] == "absent":
+    if options["mail"] == "absent":
         return {"route": {"state": "absent"}, "faults": []}
     try:
-        to = mailboxes(wanted["mail"], "pve_notification_mail")
-        sender, smarthost, is_asked, login, password = submission(wanted, to)
-    except UnusableError as error:
+        to = parse_addresses(options["mail"], "pve_notification_mail")
+        sender, smarthost, starttls, login, password = smtp_settings(options, to)
+    except InvalidSettingError as error:
         return {"faults": [str(error)]}
     server, _colon, port = smarthost.rpartition(":")
     route = {
-        # Proxmox VE takes addresses without names.
-        "to": list(dict.fromkeys(parseaddr(one)[1] for one in to)),
+        # Proxmox VE accepts only addresses without display names.
+        "to": list(dict.fromkeys(parseaddr(address)[1] for address in to)),
         "sender": parseaddr(sender)[1],
         "server": server.strip("[]"),
         "port": int(port),
-        "mode": "tls" if int(port) == TLS_FROM_THE_START else "starttls" if is_asked else "insecure",
+        "mode": "tls" if int(port) == IMPLICIT_TLS_PORT else "starttls" if starttls else "insecure",
         **({"login": login, "password": password} if login else {}),
     }
     return {"route": route, "faults": []}
 
 
 class FilterModule:
-    """The filters of this file."""
+    """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return them by name."""
+        """Return the filters by name."""
         return {"mail_route": mail_route}

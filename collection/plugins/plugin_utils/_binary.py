@@ -1,11 +1,11 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Runs a binary of the collection on a host: from a copy kept there, with the arguments on standard input.
+"""Runs one of the collection's binaries from a cached copy on the host, passing the arguments on stdin.
 
-Ansible uploads a binary module anew for every task: seven ssh invocations. Here a task is one: the host keeps
-the binary below its remote_tmp, in a directory named after the content, and is only sent it when it lacks it.
-Knows nothing of what a module does.
+Ansible uploads a binary module again for every task, which takes seven `ssh` invocations. With the cache, a
+task takes one. The host stores the binary under its remote_tmp, in a directory named after the content, and
+the binary is uploaded only if it is missing. This file does not depend on what any module does.
 """
 
 from __future__ import annotations
@@ -23,80 +23,83 @@ from ansible.errors import AnsibleActionFail, AnsibleActionSkip, AnsibleConnecti
 from ansible.module_utils.common.json import Direction, get_module_encoder
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
-from ansible_collections.sddc.pve.plugins.plugin_utils._screen import show, warn, without_bulk
-from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_in_step, takes_input
+from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
+from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_lockstep, supports_stdin
 
 if TYPE_CHECKING:
     from ansible.plugins.connection import ConnectionBase
 
 try:
     from ansible.vars.clean import remove_internal_keys
-except ImportError:  # since ansible-core 2.21 the parsed result does it itself
+except ImportError:  # Since ansible-core 2.21, this is a method of the parsed result.
     remove_internal_keys = None
 
 display = Display()
 
-# What the scripts below end with; a module itself ends with 0 or 1.
+# Exit codes of the scripts below. A module itself exits with 0 or 1.
 MISSING, REFUSED, TERMINAL = 86, 87, 88
-# The shell could not start the kept copy: damaged, or removed by another controller's pruning just now.
+# The shell could not start the cached copy: it is damaged, or another controller has just pruned it.
 NOT_STARTED = (126, 127)
-# Core's name for plain JSON, in which a binary module is spoken to.
+# ansible-core's serialisation profile for plain JSON, which binary modules use.
 PROFILE = "legacy"
 # A remote_tmp without variables or globs; group 1 is a leading ~ or ~user, which the shell must see unquoted.
 PLAIN_PATH = re.compile(r"(~[\w.-]*)?((?:/[\w.@%+=:,-]+)*)/?")
 
-# $d is the cache: another one where the first is somebody else's, such as root's in the home of a user (sudo
-# without -H) or a shared remote_tmp.
+# Sets $d to the cache directory. A per-user directory is used if the default one belongs to another user, as
+# happens with a shared remote_tmp or when root uses a user's home directory (sudo without -H).
 LOCATE = 'd={base}/sddc.pve-{digest}; if [ -e "$d" ] && [ ! -O "$d" ]; then d="$d-$(id -u)"; fi'
-# Size, time and mode of a copy. The time is set to one that follows from the content, so a copy that was cut
-# short or written over is known by a look; a checksum would cost a tenth of a task, every time.
-LOOK = '$(stat -c %s.%Y.%a "$d/pve" 2>/dev/null)'
-# Standard input is drained, or ssh would complain about a broken pipe. Through a terminal, as ssh_config's
-# "RequestTTY force" makes one, a module would wait for the end of its arguments without end.
+# Prints the size, modification time and mode of the cached copy. The time is derived from the content, so
+# stat alone detects a truncated or overwritten copy. A checksum would add a tenth to the duration of every
+# task.
+STAT = '$(stat -c %s.%Y.%a "$d/pve" 2>/dev/null)'
+# Runs the cached copy. If the copy is missing, stdin is drained so that ssh does not report a broken pipe.
+# The script exits early on a terminal ("RequestTTY force" in ssh_config), where a module would wait forever
+# for the end of its arguments.
 RUN = (
     "if [ -t 0 ]; then exit {terminal}; fi; "
     + LOCATE
     + '; if [ -O "$d" ] && [ ! -L "$d" ] && [ -O "$d/pve" ] && [ -x "$d/pve" ]; '
-    'then case "' + LOOK + '" in {whole}) {environment} "$d/pve" -; exit;; esac; fi; '
+    'then case "' + STAT + '" in {valid_stat}) {environment} "$d/pve" -; exit;; esac; fi; '
     'cat >/dev/null; echo "MISSING $(uname -s) $(uname -m)"; exit {missing}'
 )
-# Standard input is the binary and then the arguments. What was copied is checked, made durable, then renamed:
-# whoever looks sees a whole binary or none. The newest caches are kept, other controllers' among them.
+# Installs and runs the binary. Stdin carries the binary followed by the arguments. The upload is verified,
+# synced and then renamed, so a partial binary is never visible. Only the newest caches are kept, including
+# those of other controllers.
 UPLOAD = (
     LOCATE + '; refuse() {{ cat >/dev/null; echo "$1" >&2; exit {refused}; }}; '
     '(umask 077; mkdir -p {base}) || refuse "cannot create "{base}; '
     'mkdir -p -m 700 "$d" || refuse "cannot create $d"; '
     '[ -O "$d" ] && [ ! -L "$d" ] && [ -d "$d" ] '
-    '|| refuse "$d is not a directory of the user $(id -un): remove it, or set ansible_remote_tmp"; '
-    't=$(mktemp "$d/pve.XXXXXX") || refuse "cannot write below $d"; '
+    '|| refuse "$d is not a directory owned by $(id -un): remove it, or set ansible_remote_tmp"; '
+    't=$(mktemp "$d/pve.XXXXXX") || refuse "cannot write to $d"; '
     'if head -c {size} >"$t" && [ "$(sha256sum <"$t")" = "{checksum}  -" ] && chmod 700 "$t" '
     '&& touch -d @{time} "$t" && sync "$t" && mv -f "$t" "$d/pve"; then :; '
-    'else rm -f "$t"; refuse "the binary did not arrive whole in $d"; fi; '
+    'else rm -f "$t"; refuse "the binary uploaded to $d is incomplete or corrupt"; fi; '
     "ls -dt {base}/sddc.pve-* 2>/dev/null | tail -n +{keep} | while read -r old; do "
     'if [ "$old" != "$d" ] && [ -O "$old" ] && [ ! -L "$old" ]; then rm -rf "$old"; fi; done; '
     'find "$d" -name "pve.*" -cmin +60 -delete; '
     '{environment} "$d/pve" -'
 )
 KEPT_CACHES = 4
-# Of several binaries, the one that core uploads: core does not ask a host what machine it is.
+# The architecture of the binary to use when ansible-core does the upload, since it does not query the host's.
 UPLOADED_MACHINE = "x86_64"
 
-# A join changes the network under its own connection. A dead one is noticed within 15 seconds, and the
-# command is run again. What it had started on the node goes on, and the second run finds it.
+# A join changes the network that its own connection uses. These settings detect a dead connection within 15
+# seconds and rerun the command. Any operation already started on the node continues, and the rerun finds it.
 KEEPALIVE = "-o ServerAliveInterval=5 -o ServerAliveCountMax=3"
 RETRIES = 2
 
 
 @functools.cache
 def shipped_binaries(program: str) -> dict[str, Path]:
-    """Return the binary of a program for each machine type, as uname -m names it."""
-    folder = Path(__file__).parent / "_bin"
-    return {path.parent.name: path for path in sorted(folder.glob(f"*/{program}"))}
+    """Return the program's binary for each architecture, keyed by the output of `uname -m`."""
+    directory = Path(__file__).parent / "_bin"
+    return {path.parent.name: path for path in sorted(directory.glob(f"*/{program}"))}
 
 
 @functools.cache
 def checksums(program: str) -> dict[str, str]:
-    """Return the SHA-256 of the binary for each machine type."""
+    """Return the SHA-256 checksum of the binary for each architecture."""
     return {
         machine: hashlib.sha256(path.read_bytes()).hexdigest()
         for machine, path in shipped_binaries(program).items()
@@ -105,28 +108,28 @@ def checksums(program: str) -> dict[str, str]:
 
 @functools.cache
 def digest(program: str) -> str:
-    """Return the name that the binaries of all machine types together have on a host."""
+    """Return the digest that names the cache directory. It covers the binaries of all architectures."""
     sums = [f"{machine} {checksum}" for machine, checksum in checksums(program).items()]
     return hashlib.sha256("\n".join(sums).encode()).hexdigest()[:16]
 
 
-def time_of(checksum: str) -> int:
-    """Return the modification time that a copy with this content is given, some day before 1979."""
+def mtime_for(checksum: str) -> int:
+    """Derive a cached copy's modification time from its checksum. The result is always before 1979."""
     return int(checksum[:7], 16)
 
 
 @functools.cache
-def whole(program: str) -> str:
-    """Return what a look at a whole copy shows, as a pattern of the shell."""
-    looks = [
-        f"{shipped_binaries(program)[machine].stat().st_size}.{time_of(checksum)}.700"
+def valid_stat_pattern(program: str) -> str:
+    """Return a shell pattern that matches the output of STAT for an intact copy."""
+    alternatives = [
+        f"{shipped_binaries(program)[machine].stat().st_size}.{mtime_for(checksum)}.700"
         for machine, checksum in checksums(program).items()
     ]
-    return "|".join(looks)
+    return "|".join(alternatives)
 
 
 def shell_path(remote_tmp: str) -> str | None:
-    """Return remote_tmp as a word of a shell script, or None where only core can tell what it means."""
+    """Return remote_tmp as a shell word, or None if only ansible-core can expand it."""
     match = PLAIN_PATH.fullmatch(remote_tmp)
     if not match or not (match[1] or match[2]):
         return None
@@ -135,16 +138,16 @@ def shell_path(remote_tmp: str) -> str | None:
 
 
 def has_forced_tty(connection: ConnectionBase) -> bool:
-    """Tell whether ssh arguments ask for a terminal, through which no module can read its arguments.
+    """Return whether the ssh arguments request a terminal, through which a module cannot read its arguments.
 
-    Core asks `is_pipelining_enabled`, which is false as well where pipelining is merely switched off.
+    ansible-core uses `is_pipelining_enabled`, but that is also false when pipelining is simply turned off.
     """
     is_requested = getattr(connection, "_is_tty_requested", None)
     return is_requested is not None and bool(is_requested())
 
 
-def hold_connection(connection: ConnectionBase) -> None:
-    """Have ssh notice a lost connection and connect again, except where the user has settings for that."""
+def configure_keepalive(connection: ConnectionBase) -> None:
+    """Configure ssh to detect a lost connection and reconnect, unless the user has already done so."""
     if getattr(connection, "_load_name", "").rpartition(".")[2] != "ssh":
         return
     arguments = [connection.get_option(f"ssh_{which}args") or "" for which in ("", "common_", "extra_")]
@@ -154,82 +157,82 @@ def hold_connection(connection: ConnectionBase) -> None:
         connection.set_option("reconnection_retries", RETRIES)
 
 
-def defaults_of_groups(module_defaults: list[dict[str, Any]] | None) -> list[str]:
-    """Return the options that `module_defaults` sets for whole groups of modules."""
+def group_default_options(module_defaults: list[dict[str, Any]] | None) -> list[str]:
+    """Return the names of the options that `module_defaults` sets for action groups."""
     groups = [(name, options) for defaults in module_defaults or [] for name, options in defaults.items()]
     return sorted({option for name, options in groups if name.startswith("group/") for option in options})
 
 
 def with_remedy(error: AnsibleConnectionFailure, host: str) -> AnsibleConnectionFailure:
-    """Return the failure of a connection, with what to do where ssh does not know the host's key."""
+    """Return the connection error, adding a remedy if the cause is an unknown host key."""
     text = str(error)
-    # A key that has changed is no reason to accept another one, and ssh has its own advice.
+    # Never suggest accepting a changed key. ssh prints its own advice for that case.
     if "Host key verification failed" not in text or "HAS CHANGED" in text:
         return error
     return AnsibleConnectionFailure(
-        f"{text.strip()} ssh does not know the host key of {host} yet: log in to it once with ssh, "
-        "compare and accept its key, and run this again."
+        f"{text.strip()} The host key of {host} is not known yet: log in once with ssh, "
+        "verify and accept the key, and run the playbook again."
     )
 
 
 class BinaryLoader:
-    """Leads core to the binary where it looks for the file of a module.
+    """Points ansible-core to the binary when it looks up a module's file.
 
-    A link beside the documentation would do so as well, but a wheel can't hold links.
+    A symlink next to the documentation file would also work, but a wheel cannot contain symlinks.
     """
 
     def __init__(self, program: str) -> None:
-        """Stand for core's loaders, of which it asks only this one here."""
+        """Stand in for ansible-core's plugin loaders, of which only `module_loader` is used here."""
         self.module_loader = self
         self.program = program
 
     def find_plugin_with_context(self, *_arguments: Any, **_options: Any) -> SimpleNamespace:
-        """Return what core's loader of modules would."""
+        """Return the binary's path in the form that ansible-core's module loader uses."""
         shipped = shipped_binaries(self.program)
         path = shipped.get(UPLOADED_MACHINE) or next(iter(shipped.values()))
         return SimpleNamespace(resolved=True, redirect_list=[], plugin_resolved_path=str(path))
 
 
 class BinaryAction(ActionBase):  # type: ignore[misc]
-    """The action of every module of this collection."""
+    """Base action plugin for all modules of this collection."""
 
-    # The one that has the module: nodes get no more than they need.
+    # The binary that contains the module. Nodes receive only the binary that they need.
     program = "pve"
     _supports_async = True
     _shared_loader_obj: Any
 
     def __init_subclass__(cls) -> None:
-        """Compute the digest once: core loads the plugin before it forks a worker for each host."""
+        """Compute the digest once, before ansible-core forks a worker for each host."""
         super().__init_subclass__()
         digest(cls.program)
-        whole(cls.program)
+        valid_stat_pattern(cls.program)
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
-        """Run the module named like the task's action."""
+        """Run the module that the task's action refers to."""
         result: dict[str, Any] = super().run(tmp, task_vars)
         task_vars = task_vars or {}
-        ensure_in_step(self._task, task_vars)
+        ensure_lockstep(self._task, task_vars)
         try:
             result.update(self._run_module(task_vars))
         except AnsibleConnectionFailure as error:
             failure = with_remedy(error, self._task.delegate_to or task_vars.get("inventory_hostname", ""))
-            # Playbooks that tell of such hosts at their end.
+            # This variable is set by playbooks that report unreachable hosts at the end of the run.
             if task_vars.get("__pve_skips_unreachable"):
                 raise AnsibleActionSkip(str(failure)) from None
             if failure is error:
                 raise
             raise failure from None
         warn(result)
-        return without_bulk(show(result, self._task), self._task)
+        return drop_large_fields(show(result, self._task), self._task)
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Return what the module returned, from the kept copy where core need not run it its own way."""
+        """Run the module and return its result, using the cached copy whenever possible."""
         if not shipped_binaries(self.program):
-            folder = Path(__file__).parent / "_bin"
-            raise AnsibleActionFail(f"{folder} has no {self.program}: install the collection again")
-        hold_connection(self._connection)
+            directory = Path(__file__).parent / "_bin"
+            raise AnsibleActionFail(f"{self.program} is missing from {directory}: reinstall the collection")
+        configure_keepalive(self._connection)
         base = self._cache_base()
-        data = None if base is None else self._run_kept_copy(base, task_vars)
+        data = None if base is None else self._run_cached_copy(base, task_vars)
         if data is None:
             wrap_async = self._task.async_val and not self._connection.has_native_async
             data = self._execute_module(task_vars=task_vars, wrap_async=wrap_async)
@@ -238,7 +241,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
         return data
 
     def _configure_module(self, module_name: str, module_args: Any, task_vars: Any) -> Any:
-        """Return what core uploads; besides the module itself that may be its own async_wrapper."""
+        """Return the file for ansible-core to upload: the module's binary, or its own async_wrapper."""
         if module_name != self._task.action:
             return super()._configure_module(module_name, module_args, task_vars)
         loaders = self._shared_loader_obj
@@ -249,66 +252,74 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
             self._shared_loader_obj = loaders
 
     def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
-        """Tell the module, beside core's own words, which arguments may be meant for other modules."""
+        """Add the names of arguments that come from group defaults and may be intended for other modules."""
         super()._update_module_args(module_name, module_args, task_vars, **options)
-        if names := defaults_of_groups(getattr(self._task, "module_defaults", None)):
+        if names := group_default_options(getattr(self._task, "module_defaults", None)):
             module_args["_ansible_defaults_of_groups"] = names
 
     def _cache_base(self) -> str | None:
-        """Return where the cache lives, or None where core must run the module its own way."""
+        """Return the cache's parent directory, or None if ansible-core must run the module itself."""
         connection = self._connection
-        is_plain = (
+        can_use_cache = (
             not self._task.async_val
             and not constants.DEFAULT_KEEP_REMOTE_FILES
-            and takes_input(connection)
+            and supports_stdin(connection)
             and not has_forced_tty(connection)
             and (not connection.become or connection.become.pipelining)
             and getattr(connection._shell, "SHELL_FAMILY", None) == "sh"  # noqa: SLF001
         )
-        return shell_path(self.get_shell_option("remote_tmp", default="~/.ansible/tmp")) if is_plain else None
+        return (
+            shell_path(self.get_shell_option("remote_tmp", default="~/.ansible/tmp"))
+            if can_use_cache
+            else None
+        )
 
-    def _run_kept_copy(self, base: str, task_vars: dict[str, Any]) -> dict[str, Any] | None:
-        """Run the host's copy, sending it first where it is missing; None where a terminal is in the way."""
+    def _run_cached_copy(self, base: str, task_vars: dict[str, Any]) -> dict[str, Any] | None:
+        """Run the cached copy, uploading it first if necessary. Return None if a terminal prevents this."""
         arguments = dict(self._task.args)
         self._update_module_args(self._task.action, arguments, task_vars)
         encoder = get_module_encoder(PROFILE, Direction.CONTROLLER_TO_MODULE)
         payload = json.dumps(arguments, cls=encoder).encode()
-        words = {
+        placeholders = {
             "base": base,
             "digest": digest(self.program),
             "environment": self._compute_environment_string(),
         }
 
-        run = RUN.format(missing=MISSING, terminal=TERMINAL, whole=whole(self.program), **words)
-        answer = self._low_level_execute_command(run, in_data=payload)
-        if answer["rc"] == TERMINAL or "you must have a tty" in answer["stderr"]:
+        run = RUN.format(
+            missing=MISSING, terminal=TERMINAL, valid_stat=valid_stat_pattern(self.program), **placeholders
+        )
+        response = self._low_level_execute_command(run, in_data=payload)
+        if response["rc"] == TERMINAL or "you must have a tty" in response["stderr"]:
             return None
-        if answer["rc"] == MISSING or answer["rc"] in NOT_STARTED:
-            binary = self._binary_for(answer)
+        if response["rc"] == MISSING or response["rc"] in NOT_STARTED:
+            binary = self._binary_for(response)
             checksum = hashlib.sha256(binary).hexdigest()
             upload = UPLOAD.format(
                 refused=REFUSED,
                 size=len(binary),
                 checksum=checksum,
-                time=time_of(checksum),
+                time=mtime_for(checksum),
                 keep=KEPT_CACHES + 1,
-                **words,
+                **placeholders,
             )
-            display.vv(f"sending the binary ({len(binary)} bytes)", host=task_vars.get("inventory_hostname"))
-            answer = self._low_level_execute_command(upload, in_data=binary + payload)
-            self._check_started(answer)
-        return self._module_result(answer)
+            display.vv(
+                f"uploading the binary ({len(binary)} bytes)", host=task_vars.get("inventory_hostname")
+            )
+            response = self._low_level_execute_command(upload, in_data=binary + payload)
+            self._check_started(response)
+        return self._module_result(response)
 
-    def _binary_for(self, answer: dict[str, Any]) -> bytes:
-        """Return the binary for the host that answered."""
-        found = re.search(r"^MISSING (\S+) (\S+)\s*$", answer["stdout"], re.MULTILINE)
+    def _binary_for(self, response: dict[str, Any]) -> bytes:
+        """Return the binary for the architecture that the host reported."""
+        found = re.search(r"^MISSING (\S+) (\S+)\s*$", response["stdout"], re.MULTILINE)
         if found is None:
-            # The copy could not be started, so its host once took it: it says no machine type.
+            # A copy exists but could not be started, so the script did not print the architecture.
             probe = self._low_level_execute_command('echo "MISSING $(uname -s) $(uname -m)"', sudoable=False)
             found = re.search(r"^MISSING (\S+) (\S+)\s*$", probe["stdout"], re.MULTILINE)
         if found is None:
             raise AnsibleActionFail(
-                f"the host does not say what machine it is: {answer['stdout']}{answer['stderr']}"
+                f"could not determine the host's architecture: {response['stdout']}{response['stderr']}"
             )
         system, machine = found.groups()
         path = shipped_binaries(self.program).get(machine)
@@ -320,19 +331,19 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
         return path.read_bytes()
 
     @staticmethod
-    def _check_started(answer: dict[str, Any]) -> None:
-        """Fail where the binary was not taken or does not start."""
-        if answer["rc"] == REFUSED:
-            raise AnsibleActionFail(f"cannot keep the binary on the host: {answer['stderr'].strip()}")
-        if answer["rc"] in NOT_STARTED:
+    def _check_started(response: dict[str, Any]) -> None:
+        """Fail if the binary could not be stored or started."""
+        if response["rc"] == REFUSED:
+            raise AnsibleActionFail(f"cannot store the binary on the host: {response['stderr'].strip()}")
+        if response["rc"] in NOT_STARTED:
             raise AnsibleActionFail(
-                "the host does not start the binary: is the file system of ansible_remote_tmp noexec? "
-                f"{answer['stderr'].strip()}"
+                "cannot execute the binary on the host: is ansible_remote_tmp on a noexec file system? "
+                f"{response['stderr'].strip()}"
             )
 
-    def _module_result(self, answer: dict[str, Any]) -> dict[str, Any]:
-        """Return what the module printed as core would."""
-        parsed = self._parse_returned_data(answer, PROFILE)
+    def _module_result(self, response: dict[str, Any]) -> dict[str, Any]:
+        """Parse the module's output in the same way as ansible-core."""
+        parsed = self._parse_returned_data(response, PROFILE)
         if remove_internal_keys is None:
             parsed.remove_internal_keys()
             return dict(parsed.as_result_dict(for_round_trip=True))

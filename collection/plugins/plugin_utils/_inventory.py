@@ -1,9 +1,9 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is wrong before any host is reached: no nodes, misspelt variables, or values that -e has truncated.
+"""Detects problems before any host is contacted: no nodes, misspelt variables and truncated -e values.
 
-The binary runs on nodes only, so this is found here. Which mistakes stop a run is the plan's to decide.
+These checks are here because the binary runs only on nodes. The plan decides which mistakes stop a run.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
 COLLECTION = Path(__file__).parents[2]
-# A variable that a playbook reads, outside of comments and of the names of modules.
-IN_PLAYBOOK = re.compile(r"#.*|(?<![\w.])(pve_\w*[a-z0-9])\b")
-# Of lae.proxmox, and of the many roles that speak to the API.
-OF_OTHER_ROLES = frozenset({"pve_groups", "pve_port"})
-# Good names for a variable of one's own that ours is made from: mistakes only where ours is missing.
-OTHER_NAMES = {"pve_cluster_name": "cluster_name"}
-# From so many letters on, a name with two slips is not another word.
-LONG = 17
-# Where Ansible puts the words of -e that are not NAME=VALUE.
-LEFT_OVER = "_raw_params"
-# What Ansible reads where no inventory is named.
+# Matches a variable used in a playbook, skipping comments and module names.
+PLAYBOOK_VARIABLE = re.compile(r"#.*|(?<![\w.])(pve_\w*[a-z0-9])\b")
+# Variables used by lae.proxmox and by the many roles that call the API.
+THIRD_PARTY_VARIABLES = frozenset({"pve_groups", "pve_port"})
+# Plausible names for a user's own variable that feeds ours. They are reported only if ours is unset.
+PLAUSIBLE_ALIASES = {"pve_cluster_name": "cluster_name"}
+# From this length on, a name with two typos is unlikely to be a different word.
+LONG_NAME_LENGTH = 17
+# The key under which Ansible stores the parts of -e that are not NAME=VALUE.
+RAW_PARAMS = "_raw_params"
+# The inventory that Ansible reads if none is specified.
 DEFAULT_SOURCES = ["/etc/ansible/hosts"]
 
 
@@ -44,83 +44,85 @@ def options_of(role: str) -> dict[str, Any]:
 
 @functools.cache
 def our_variables() -> dict[str, str]:
-    """Return the variables of all roles and playbooks, each with its letters."""
+    """Return the variables of all roles and playbooks, each mapped to its normalised name."""
     specs = COLLECTION.glob("roles/*/meta/argument_specs.yml")
     names = {name for path in specs for name in options_of(path.parts[-3])}
     for path in COLLECTION.glob("playbooks/**/*.yml"):
-        names.update(filter(None, IN_PLAYBOOK.findall(path.read_text(encoding="utf-8"))))
-    return {name: letters(name) for name in sorted(names)}
+        names.update(filter(None, PLAYBOOK_VARIABLE.findall(path.read_text(encoding="utf-8"))))
+    return {name: normalise(name) for name in sorted(names)}
 
 
-def letters(name: str) -> str:
-    """Return a name without its case and separators."""
+def normalise(name: str) -> str:
+    """Return the name in lower case and without separators."""
     return name.lower().replace("_", "").replace("-", "")
 
 
-def is_within(slips: int, one: str, other: str) -> bool:
-    """Tell whether so many slips make one of the other: a letter lost, added or changed, or two swapped."""
+def is_within_distance(edits: int, one: str, other: str) -> bool:
+    """Return whether the strings differ by at most `edits` insertions, deletions, substitutions or swaps."""
     if one == other:
         return True
-    if slips == 0 or abs(len(one) - len(other)) > slips:
+    if edits == 0 or abs(len(one) - len(other)) > edits:
         return False
     while one and other and one[0] == other[0]:
         one, other = one[1:], other[1:]
     rests = [(one[1:], other), (one, other[1:]), (one[1:], other[1:])]
     if one[:2] == other[1::-1]:
         rests.append((one[2:], other[2:]))
-    return any(is_within(slips - 1, *rest) for rest in rests)
+    return any(is_within_distance(edits - 1, *rest) for rest in rests)
 
 
 @functools.cache
-def meant_by(name: str) -> str | None:
-    """Return the variable of ours that a name is nearly."""
+def intended_variable(name: str) -> str | None:
+    """Return the collection variable of which the name is a likely misspelling, if any."""
     ours = our_variables()
-    if name in ours or name in OF_OTHER_ROLES or name.startswith(("_", "ansible_")):
+    if name in ours or name in THIRD_PARTY_VARIABLES or name.startswith(("_", "ansible_")):
         return None
-    written = letters(name)
-    # Another prefix is another product's, as pxe_ is; pev_ is a slip.
-    if sorted(written[:3]) != sorted("pve") and not is_within(1, written, letters("cluster_name")):
+    normalised = normalise(name)
+    # A different prefix such as pxe_ belongs to another product, whereas pev_ is a typo.
+    if sorted(normalised[:3]) != sorted("pve") and not is_within_distance(
+        1, normalised, normalise("cluster_name")
+    ):
         return None
-    for slips in range(3 if len(written) >= LONG else 2):
-        for meant, right in ours.items():
-            if is_within(slips, written, right):
+    for edits in range(3 if len(normalised) >= LONG_NAME_LENGTH else 2):
+        for meant, candidate in ours.items():
+            if is_within_distance(edits, normalised, candidate):
                 return meant
     return None
 
 
 def near_misses(names: Iterable[str], given: Collection[str], ignored: Any) -> dict[str, str]:
-    """Return each name that is nearly one of ours, with that one.
+    """Map each likely misspelling to the variable that was probably intended.
 
-    `given` are the variables that the user has set, `ignored` is the value of pve_spelling_ignore.
+    `given` holds the variables that the user has set, and `ignored` is the value of pve_spelling_ignore.
     """
     words = re.findall(r"[\w-]+", ignored if isinstance(ignored, str) else ",".join(map(str, ignored or [])))
     found = {}
     for name in sorted(set(map(str, names)).difference(words)):
-        meant = OTHER_NAMES.get(name) or meant_by(name)
-        if meant and not (name in OTHER_NAMES and meant in given):
+        meant = PLAUSIBLE_ALIASES.get(name) or intended_variable(name)
+        if meant and not (name in PLAUSIBLE_ALIASES and meant in given):
             found[name] = meant
     return found
 
 
-def warnings(misses_of: Mapping[str, Mapping[str, str]]) -> list[str]:
-    """Return one warning for each near miss of these hosts. It names the hosts unless all have it."""
-    hosts_of: dict[tuple[str, str], list[str]] = {}
-    for host, misses in misses_of.items():
+def warnings(misses_by_host: Mapping[str, Mapping[str, str]]) -> list[str]:
+    """Return one warning per misspelling. A warning lists the affected hosts unless all are affected."""
+    hosts_by_miss: dict[tuple[str, str], list[str]] = {}
+    for host, misses in misses_by_host.items():
         for miss in misses.items():
-            hosts_of.setdefault(miss, []).append(host)
+            hosts_by_miss.setdefault(miss, []).append(host)
     return [
-        f"sddc.pve does not read the variable {name}"
-        f"{'' if len(hosts) == len(misses_of) else ' of ' + ', '.join(hosts)}: did you mean {meant}? "
-        f"If it is meant for something else, set pve_spelling_ignore={name}"
-        for (name, meant), hosts in sorted(hosts_of.items())
+        f"sddc.pve does not use the variable {name}"
+        f"{'' if len(hosts) == len(misses_by_host) else ' on ' + ', '.join(hosts)}: did you mean {meant}? "
+        f"If the variable serves another purpose, set pve_spelling_ignore={name}"
+        for (name, meant), hosts in sorted(hosts_by_miss.items())
     ]
 
 
-def truncated_value(arguments: Iterable[str]) -> str | None:
-    """Return why one of our variables has lost part of its value, given the arguments of -e.
+def truncated_value_error(arguments: Iterable[str]) -> str | None:
+    """Return an error message if the -e arguments truncate the value of a collection variable.
 
-    Ansible splits `a=x, y` at the space: `a` is `x,`, and `y` goes into a variable that nothing reads.
-    The message has no values, since one may be a password.
+    Ansible splits `a=x, y` at the space, so `a` becomes `x,` and `y` ends up in a variable that is never
+    read. The message contains no values, because they may include a password.
     """
     ours = our_variables()
     for argument in arguments:
@@ -128,10 +130,10 @@ def truncated_value(arguments: Iterable[str]) -> str | None:
             continue
         words = [pair for word in split_args(argument) for pair in parse_kv(word).items()]
         for (name, value), (following, _) in itertools.pairwise(words):
-            # With a space before the equals sign, the name itself is left over.
-            variable = value if name == LEFT_OVER else name
+            # If there is a space before the equals sign, the name itself ends up in the raw parameters.
+            variable = value if name == RAW_PARAMS else name
             is_known = following in ours or following.startswith("ansible_")
-            if variable in ours and (following == LEFT_OVER or (value.endswith(",") and not is_known)):
+            if variable in ours and (following == RAW_PARAMS or (value.endswith(",") and not is_known)):
                 return (
                     "nothing was changed: Ansible splits -e at spaces, "
                     f"so the value of {variable} is incomplete. "
@@ -141,12 +143,12 @@ def truncated_value(arguments: Iterable[str]) -> str | None:
     return None
 
 
-def lack_of_nodes(named: list[str], task_vars: Mapping[str, Any]) -> str | None:
-    """Return why there is no node to work on, given the groups of nodes that the inventory names."""
-    groups, [group, *others] = task_vars["groups"], named
+def no_nodes_error(node_groups: list[str], task_vars: Mapping[str, Any]) -> str | None:
+    """Return an error message unless there is exactly one node group and it has a host in the play."""
+    groups, [group, *others] = task_vars["groups"], node_groups
     if others:
         return (
-            f"the inventory names several groups of nodes ({', '.join(named)}): "
+            f"the inventory specifies several node groups ({', '.join(node_groups)}): "
             "choose one with -e pve_group=NAME"
         )
     if set(groups.get(group, [])) & set(task_vars["ansible_play_hosts_all"]):
@@ -154,17 +156,17 @@ def lack_of_nodes(named: list[str], task_vars: Mapping[str, Any]) -> str | None:
     sources = list(task_vars.get("ansible_inventory_sources") or DEFAULT_SOURCES)
     if sources == DEFAULT_SOURCES and group not in groups:
         return (
-            "no node to work on: name your inventory with -i hosts.ini. "
-            "If you have none yet, sddc.pve.inventory writes one"
+            "no nodes found: specify your inventory with -i hosts.ini. "
+            "If you do not have one yet, create it with sddc.pve.inventory"
         )
     if not groups["all"]:
         return (
-            f"no node to work on: Ansible has found no host in {', '.join(sources)}: "
-            "correct the file, or name another one as in -i hosts.ini"
+            f"no nodes found: Ansible read no hosts from {', '.join(sources)}. "
+            "Correct the file, or specify another one, as in -i hosts.ini"
         )
     existing = ", ".join(name for name in groups if name not in {"all", "ungrouped"}) or "none"
     return (
-        f"no node to work on: the inventory, or what --limit leaves of it, has no host in the group {group} "
-        f"(it has the groups {existing}): name the group of your nodes with -e pve_group=NAME, "
-        "or as the variable pve_group in the inventory"
+        f"no nodes found: the group {group} is missing, empty or excluded by --limit "
+        f"(groups in the inventory: {existing}). Specify the group of your nodes with -e pve_group=NAME, "
+        "or set pve_group in the inventory"
     )

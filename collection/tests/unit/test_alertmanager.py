@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Who is told, how and how often: by the filter, and by Debian's own Alertmanager."""
+"""Tests alert routing and delivery, both in the filter alone and with Debian's Alertmanager."""
 
 import json
 import os
@@ -18,12 +18,12 @@ MAIL = {"mail": "admin@example.org", "smarthost": "localhost:25"}
 LOGIN = {"login": "jane", "password": 'x{{ y }}: "ß"'}
 
 
-def settings(way, **wanted):
-    made = alertmanager(wanted)
-    assert made["faults"] == []
-    assert made["ways"] == [way]
-    told = next(one for one in made["config"]["receivers"] if one["name"] == "told")
-    return told[f"{way}_configs"][0]
+def settings(way, **options):
+    result = alertmanager(options)
+    assert result["faults"] == []
+    assert result["ways"] == [way]
+    receiver = next(item for item in result["config"]["receivers"] if item["name"] == "told")
+    return receiver[f"{way}_configs"][0]
 
 
 @pytest.mark.parametrize(
@@ -47,13 +47,13 @@ def settings(way, **wanted):
         ("SMTPS://smtp.example.org", {}, "smtp.example.org:465", False),
     ],
 )
-def test_a_mail_server_is_understood_as_people_write_it(written, login, smarthost, starttls):
-    made = settings("email", mail="a@example.org", smarthost=written, **login)
-    assert (made["smarthost"], made["require_tls"]) == (smarthost, starttls)
+def test_common_mail_server_notations_are_accepted(written, login, smarthost, starttls):
+    result = settings("email", mail="a@example.org", smarthost=written, **login)
+    assert (result["smarthost"], result["require_tls"]) == (smarthost, starttls)
 
 
 @pytest.mark.parametrize(
-    ("written", "told", "sender"),
+    ("written", "recipients", "sender"),
     [
         ("admin@example.org", "admin@example.org", "admin@example.org"),
         ("a@example.org; b@example.org", "a@example.org, b@example.org", "a@example.org"),
@@ -67,20 +67,20 @@ def test_a_mail_server_is_understood_as_people_write_it(written, login, smarthos
         ("a@example.org b@example.org", "a@example.org, b@example.org", "a@example.org"),
     ],
 )
-def test_mail_addresses_are_understood_as_people_write_them(written, told, sender):
-    made = settings("email", mail=written)
-    assert (made["to"], made["from"]) == (told, sender)
+def test_common_address_notations_are_accepted(written, recipients, sender):
+    result = settings("email", mail=written)
+    assert (result["to"], result["from"]) == (recipients, sender)
 
 
 @pytest.mark.parametrize(
     ("host", "hello"),
     [("mon.example.org", "mon.example.org"), ("mon", None), ("localhost.localdomain", None), ("", None)],
 )
-def test_the_mail_server_is_told_the_full_name_of_the_host(host, hello):
+def test_smtp_greeting_uses_the_fully_qualified_host_name(host, hello):
     assert settings("email", mail="a@example.org", host=host).get("hello") == hello
 
 
-def test_who_logs_in_sends_under_that_address():
+def test_sender_defaults_to_the_login_address():
     login = {"login": "me@example.org", "password": "x"}
     assert settings("email", mail="you@example.org", **login)["from"] == "me@example.org"
     assert (
@@ -90,42 +90,42 @@ def test_who_logs_in_sends_under_that_address():
 
 
 @pytest.mark.parametrize(
-    ("wanted", "words"),
+    ("options", "expected"),
     [
-        ({}, "give an address for alerts"),
-        ({"mail": "admin"}, "pve_monitoring_mail is 'admin': give mail addresses"),
-        ({"mail": "jörg@example.org"}, "give mail addresses"),
-        ({**MAIL, "smarthost": 25}, "as in smtp.example.org:587"),
-        ({"mail": "a@example.org", "sender": "a@example.org, b@example.org"}, "give one address"),
-        ({**MAIL, "login": "jane"}, "no pve_monitoring_password"),
-        ({**MAIL, "smarthost": "https://mail.example.org"}, "as in smtp.example.org:587"),
-        ({**MAIL, "smarthost": "mail.example.org:x"}, "as in smtp.example.org:587"),
-        ({**MAIL, "smarthost": "mail.example.org:99999"}, "as in smtp.example.org:587"),
-        ({**MAIL, "smarthost": "mail.example.org (TLS)"}, "as in smtp.example.org:587"),
-        ({**MAIL, "smarthost": "smtps://mail.example.org:587"}, "at port 465 only"),
-        ({**MAIL, "smarthost": "smtp://jane:secret@mail.example.org"}, "give it as pve_monitoring_login"),
-        ({**MAIL, "ignore": ["a.*"]}, "give ids of checks"),
-        ({"webhook": "example.org/secret"}, "write it in full"),
+        ({}, "no recipient for alerts"),
+        ({"mail": "admin"}, "pve_monitoring_mail is 'admin': specify email addresses"),
+        ({"mail": "jörg@example.org"}, "specify email addresses"),
+        ({**MAIL, "smarthost": 25}, "such as smtp.example.org:587"),
+        ({"mail": "a@example.org", "sender": "a@example.org, b@example.org"}, "specify only one"),
+        ({**MAIL, "login": "jane"}, "set pve_monitoring_password"),
+        ({**MAIL, "smarthost": "https://mail.example.org"}, "such as smtp.example.org:587"),
+        ({**MAIL, "smarthost": "mail.example.org:x"}, "such as smtp.example.org:587"),
+        ({**MAIL, "smarthost": "mail.example.org:99999"}, "such as smtp.example.org:587"),
+        ({**MAIL, "smarthost": "mail.example.org (TLS)"}, "such as smtp.example.org:587"),
+        ({**MAIL, "smarthost": "smtps://mail.example.org:587"}, "only on port 465"),
+        ({**MAIL, "smarthost": "smtp://jane:secret@mail.example.org"}, "move them to pve_monitoring_login"),
+        ({**MAIL, "ignore": ["a.*"]}, "specify check IDs"),
+        ({"webhook": "example.org/secret"}, "specify the full URL"),
         ({"webhook": "https://example.org/{{ secret }}"}, "is not a URL"),
         ({"webhook": "https://hooks.slack.com/triggers/secret"}, "create an incoming webhook"),
         ({"webhook": "https://api.telegram.org/bot1:secret/sendMessage"}, "sendMessage?chat_id=NUMBER"),
-        ({"webhook": "https://api.telegram.org/bot1:secret/sendMessage?chat_id=@us"}, "shows the number"),
-        ({"webhook": "https://discord.com/channels/1/secret"}, "create one in the settings of the channel"),
-        ({"webhook": "123456789:secret-and-thirty-letters-or-more"}, "the token of a Telegram bot: give"),
+        ({"webhook": "https://api.telegram.org/bot1:secret/sendMessage?chat_id=@us"}, "To find the number"),
+        ({"webhook": "https://discord.com/channels/1/secret"}, "create one in the channel settings"),
+        ({"webhook": "123456789:secret-and-thirty-letters-or-more"}, "is a Telegram bot token"),
         (
             {"webhook": "https://discord.com/api/webhooks/1/secret", "version": "0.23.0-4"},
-            "needs Alertmanager 0.25",
+            "requires Alertmanager 0.25",
         ),
         (
             {"webhook": "https://x.logic.azure.com:443/workflows/secret", "version": "0.26.0+ds-1"},
-            "Microsoft Teams needs Alertmanager 0.28, and this monitoring host has 0.26",
+            "Microsoft Teams requires Alertmanager 0.28, but this monitoring host has 0.26",
         ),
     ],
 )
-def test_what_can_not_be_used_is_answered_without_the_secret(wanted, words):
-    faults = alertmanager(wanted)["faults"]
+def test_invalid_settings_are_reported_without_revealing_secrets(options, expected):
+    faults = alertmanager(options)["faults"]
     assert len(faults) == 1
-    assert words in faults[0]
+    assert expected in faults[0]
     assert "secret" not in faults[0]
 
 
@@ -167,11 +167,11 @@ def test_what_can_not_be_used_is_answered_without_the_secret(wanted, words):
         ("https://example.org/services/x", "", "webhook", "url", None),
     ],
 )
-def test_a_chat_is_known_by_its_url(url, version, way, field, value):
+def test_chat_service_is_recognised_by_its_url(url, version, way, field, value):
     assert settings(way, webhook=url, version=version)[field] == (value or url)
 
 
-def test_ntfy_is_told_how_to_make_a_text():
+def test_ntfy_url_includes_a_message_template():
     url = urlsplit(settings("webhook", webhook="ntfy.example.org/ops?auth=x")["url"])
     form = parse_qs(url.query)
     assert (url.scheme, url.path, form["auth"], form["tpl"]) == ("https", "/ops", ["x"], ["1"])
@@ -182,10 +182,10 @@ def test_ntfy_is_told_how_to_make_a_text():
 def real(tmp_path_factory):
     if os.geteuid() != 0:
         pytest.skip("a network namespace needs root")
-    folder = tmp_path_factory.mktemp("alertmanager")
-    path = program(folder, "prometheus-alertmanager", "prometheus-alertmanager")
-    said = subprocess.run([path, "--version"], check=True, capture_output=True, text=True)
-    version = (said.stdout + said.stderr).split("version ")[1].split()[0].strip(",")
+    directory = tmp_path_factory.mktemp("alertmanager")
+    path = program(directory, "prometheus-alertmanager", "prometheus-alertmanager")
+    output = subprocess.run([path, "--version"], check=True, capture_output=True, text=True)
+    version = (output.stdout + output.stderr).split("version ")[1].split()[0].strip(",")
     return {"program": str(path), "version": version}
 
 
@@ -196,21 +196,21 @@ def alert(alertname, severity="info", summary=None, **labels):
     }
 
 
-def told(folder, real, wanted, *rounds):
-    made = alertmanager({**wanted, "version": real["version"], "host": "mon.example.org"})
-    assert made["faults"] == []
-    config = yaml.safe_dump(made["config"], allow_unicode=True, width=1000)
-    given = {"program": real["program"], "config": config, "alerts": rounds}
-    command = ["unshare", "--net", "--mount", sys.executable, HERE.with_name("outside.py")]
+def deliver(directory, real, options, *batches):
+    result = alertmanager({**options, "version": real["version"], "host": "mon.example.org"})
+    assert result["faults"] == []
+    config = yaml.safe_dump(result["config"], allow_unicode=True, width=1000)
+    given = {"program": real["program"], "config": config, "alerts": batches}
+    command = ["unshare", "--net", "--mount", sys.executable, HERE.with_name("fake_receivers.py")]
     done = subprocess.run(
-        command, check=False, cwd=folder, input=json.dumps(given), capture_output=True, text=True
+        command, check=False, cwd=directory, input=json.dumps(given), capture_output=True, text=True
     )
     assert done.returncode == 0, done.stderr
     found = json.loads(done.stdout)
-    # Each group is a message, so there is no need to wait for one that might still come.
+    # Each alert group produces one message, so there is no need to wait for further messages.
     assert len([name for name in found["receivers"] if name != "nobody"]) == 1, found
     arrived = found["arrived"]
-    assert len(arrived) == 1, (arrived, (folder / "am.log").read_text())
+    assert len(arrived) == 1, (arrived, (directory / "am.log").read_text())
     return arrived[0]
 
 
@@ -224,9 +224,9 @@ def told(folder, real, wanted, *rounds):
         ("smtp.example.org:25", {}, False),
     ],
 )
-def test_mail_arrives_by_each_port(tmp_path, real, server, login, encrypted):
-    wanted = {"mail": '"Jane {{ .Status }}" <jane@example.org>', "smarthost": server, **login}
-    mail = told(tmp_path, real, wanted, [alert("PveTest", summary="It works")])
+def test_mail_is_delivered_on_each_port(tmp_path, real, server, login, encrypted):
+    options = {"mail": '"Jane {{ .Status }}" <jane@example.org>', "smarthost": server, **login}
+    mail = deliver(tmp_path, real, options, [alert("PveTest", summary="It works")])
     assert (mail["port"], mail["encrypted"]) == (int(server.split(":")[1]), encrypted)
     assert bool(mail["login"]) == bool(login)
     assert mail["To"] == '"Jane {{ .Status }}" <jane@example.org>'
@@ -235,7 +235,7 @@ def test_mail_arrives_by_each_port(tmp_path, real, server, login, encrypted):
 
 
 @pytest.mark.parametrize(
-    ("url", "least"),
+    ("url", "minimum"),
     [
         ("https://hooks.slack.com/services/T/B/x", "0.25"),
         ("https://discord.com/api/webhooks/1/x", "0.25"),
@@ -243,15 +243,15 @@ def test_mail_arrives_by_each_port(tmp_path, real, server, login, encrypted):
         ("https://x.westeurope.logic.azure.com:443/workflows/x/triggers/manual/paths/invoke?sig=y", "0.28"),
     ],
 )
-def test_a_chat_takes_the_message(tmp_path, real, url, least):
-    if real["version"] < least:
+def test_chat_service_accepts_the_message(tmp_path, real, url, minimum):
+    if real["version"] < minimum:
         pytest.skip(f"Alertmanager {real['version']}")
-    message = told(tmp_path, real, {"webhook": url}, [alert("PveTest", summary="It works")])
+    message = deliver(tmp_path, real, {"webhook": url}, [alert("PveTest", summary="It works")])
     assert message["host"] in url
     assert "homelab: It works" in json.dumps(message["message"])
 
 
-def test_what_fails_together_is_one_message_and_what_was_accepted_none(tmp_path, real):
+def test_related_failures_send_one_message_and_ignored_warnings_send_none(tmp_path, real):
     alerts = [
         [
             alert("PveCheckFailed", "warning", check="ha-memory"),
@@ -261,13 +261,13 @@ def test_what_fails_together_is_one_message_and_what_was_accepted_none(tmp_path,
         [alert("PveNodeMissing", "critical", peer="pve3"), alert("PveNoQuorum", "critical")],
         [alert("CephHealthWarning", "warning", name="POOL_NO_REDUNDANCY")],
     ]
-    wanted = {**MAIL, "ignore": ["ha-memory", "certificates", "POOL_NO_REDUNDANCY"]}
-    mail = told(tmp_path, real, wanted, *alerts)
+    options = {**MAIL, "ignore": ["ha-memory", "certificates", "POOL_NO_REDUNDANCY"]}
+    mail = deliver(tmp_path, real, options, *alerts)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong (1 of 3)"
 
 
-def test_one_cause_on_several_nodes_is_said_once(tmp_path: Path, real: dict[str, str]) -> None:
+def test_same_problem_on_several_nodes_is_reported_once(tmp_path: Path, real: dict[str, str]) -> None:
     alerts = [alert("PveNoQuorum", "critical", node=node) for node in ("pve1", "pve2", "pve3")]
-    mail = told(tmp_path, real, MAIL, alerts)
+    mail = deliver(tmp_path, real, MAIL, alerts)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong"
     assert mail["text"].strip().splitlines() == ["PveNoQuorum is wrong", "Do something."]

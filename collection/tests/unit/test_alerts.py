@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The alert rules under Debian's promtool: each condition that a release has alerted still raises one alert.
+"""Tests with Debian's promtool that every condition any release alerted on still raises one alert.
 
-The build b4dcb61 had rules of its own, and loaded those of the package ceph-prometheus-alerts (16.2.15 of
-Debian 12, 18.2.7 of Debian 13). The tables go by the names that the alerts had there.
+Build b4dcb61 had its own rules and also loaded those of the package ceph-prometheus-alerts (16.2.15 in Debian
+12, 18.2.7 in Debian 13). The tables below are keyed by the alert names used in that build.
 """
 
 import json
@@ -17,12 +17,12 @@ from debian_programs import program
 RULES = Path(__file__).resolve().parents[2] / "roles/monitoring/files"
 DAY = 86400
 NODES = ("pve1", "pve2", "pve3")
-# A value that stays, or values in promtool's notation, one a minute.
+# Maps each series to a constant value, or to one value per minute in promtool's notation.
 Series = dict[str, float | str]
 
 
 class Case(NamedTuple):
-    """What differs from a healthy cluster, and all that fires: an alert's name, with `@` and its node."""
+    """The series that differ from a healthy cluster, and all expected alerts as `NAME` or `NAME@NODE`."""
 
     series: Series
     fires: str
@@ -30,7 +30,7 @@ class Case(NamedTuple):
 
 
 def on(node: str, metric: str, **labels: str) -> str:
-    """A series of a node's exporter."""
+    """Return the name of a series from a node's exporter."""
     more = "".join(f', {label}="{value}"' for label, value in labels.items())
     return f'{metric}{{job="sddc_pve", cluster="c", node="{node}", instance="{node}:9100"{more}}}'
 
@@ -50,7 +50,7 @@ def certificate(file: str, days: int) -> Series:
 
 
 def cut(*pairs: tuple[str, str]) -> Series:
-    """Link 1 is down between these, as both ends say."""
+    """Return series in which link 1 is down between these pairs of nodes, as reported by both ends."""
     ends = [*pairs, *(pair[::-1] for pair in pairs)]
     return {
         on(node, "sddc_pve_link_up", peer=peer, link=link): int(link == "0" or (node, peer) not in ends)
@@ -62,7 +62,7 @@ def cut(*pairs: tuple[str, str]) -> Series:
 
 
 def packets(device: str, lost: str, each_minute: int) -> Series:
-    """Of 1000 packets a second."""
+    """Return packet counters for a device that receives 1000 packets per second."""
     counted = {"receive_packets": 60000, "transmit_packets": 0, f"transmit_{lost}": 0}
     counted[f"receive_{lost}"] = each_minute
     return {on("pve1", f"node_network_{n}_total", device=device): f"0+{by}x70" for n, by in counted.items()}
@@ -117,7 +117,7 @@ HEALTHY: Series = {
 MISSED: Series = {on("pve1", "sddc_pve_peer_online", peer="pve2"): 0}
 OFF = MISSED | {on("pve2", "up"): 0} | osds("up", 1, 0, 1) | health("OSD_DOWN", "OSD_HOST_DOWN")
 
-# Ceph's health checks with an alert of their own, which has its former name.
+# Ceph health checks that have a dedicated alert, which keeps its former name.
 NAMED = {
     "CephDaemonCrash": "RECENT_CRASH",
     "CephDeviceFailurePredicted": "DEVICE_HEALTH",
@@ -142,7 +142,7 @@ NAMED = {
     "CephPoolNearFull": "POOL_NEAR_FULL",
     "CephSlowOps": "SLOW_OPS",
 }
-# Those that CephHealthWarning reports.
+# Ceph health checks that CephHealthWarning reports.
 MERGED = {
     "CephDeviceFailurePredictionTooHigh": "DEVICE_HEALTH_TOOMANY",
     "CephDeviceFailureRelocationIncomplete": "DEVICE_HEALTH_IN_USE",
@@ -155,18 +155,18 @@ MERGED = {
     "CephPGsHighPerOSD": "TOO_MANY_PGS",
     "CephPoolBackfillFull": "POOL_BACKFILLFULL",
 }
-# These have no case, since their conditions can't occur here:
-# - CephadmDaemonFailed, CephadmPaused, CephadmUpgradeFailed and the six Hardware*Error are health checks of
-#   cephadm, which Proxmox VE does not use. CephHealthWarning and CephHealthError take any health check.
-# - The 14 NVMeoF* read the exporter of a gateway, and the four CephRBDMirror* read ceph-exporter. No release
-#   has scraped either.
+# The following alerts have no test case, because their conditions cannot occur here:
+# - CephadmDaemonFailed, CephadmPaused, CephadmUpgradeFailed and the six Hardware*Error alerts are cephadm
+#   health checks, and Proxmox VE does not use cephadm. CephHealthWarning and CephHealthError cover any check.
+# - The 14 NVMeoF* alerts read a gateway's exporter, and the four CephRBDMirror* alerts read ceph-exporter.
+#   No release has scraped either.
 FORMER = {
     **{name: Case(health(found), name) for name, found in NAMED.items()},
     **{name: Case(health(found), "CephHealthWarning", 16) for name, found in MERGED.items()},
     "PveNodeMissing": Case(MISSED, "PveNodeMissing@pve2"),
     "PveNoQuorum": Case(votes(1, 1, 1), "PveNoQuorum@pve1 PveNoQuorum@pve2 PveNoQuorum@pve3"),
     "PveNoQuorum, one node": Case(MISSED | votes(2, 1, 2), "PveNodeMissing@pve2"),
-    "PveLinkDown, a card": Case(cut(("pve1", "pve3"), ("pve2", "pve3")), "PveLinkDown@pve3"),
+    "PveLinkDown, a NIC": Case(cut(("pve1", "pve3"), ("pve2", "pve3")), "PveLinkDown@pve3"),
     "PveLinkDown, a path": Case(cut(("pve1", "pve2")), "PveLinkDown@pve1 PveLinkDown@pve2"),
     "PveLinkDown, a switch": Case(
         cut(("pve1", "pve2"), ("pve1", "pve3"), ("pve2", "pve3")),
@@ -225,16 +225,16 @@ FORMER = {
         {on("pve1", "node_bonding_slaves"): 2, on("pve1", "node_bonding_active"): 1}, "PveBondDegraded@pve1"
     ),
 }
-# What is no fault, or follows from another.
+# Conditions that are harmless, or that are only a consequence of another problem.
 QUIET = {
     "healthy": Case(pool(pg_total=32, pg_active=32, pg_clean=32, pool_percent_used=0.5) | root(5000), "", 33),
     "a standby that Ceph lists": Case({STANDBY: 0, 'ceph_mgr_status{ceph_daemon="mgr.pve2"}': 0}, ""),
     "disks of two sizes": Case(osds("numpg", 100, 100, 25) | osds("stat_bytes", 4, 4, 1), ""),
     "a disk that restarts": Case(osds("up", "1 1 0 1x10"), ""),
-    "interfaces of guests": Case(packets("tap100i0", "drop", 6000) | mtus("fwbr100i0", 9000, 9000, 1500), ""),
+    "guest interfaces": Case(packets("tap100i0", "drop", 6000) | mtus("fwbr100i0", 9000, 9000, 1500), ""),
     "a few drops": Case(packets("eno1", "drop", 500), ""),
     "a certificate that Proxmox VE renews tonight": Case(certificate("pve-ssl.pem", 13), ""),
-    "a node that is off": Case(
+    "a powered-off node": Case(
         OFF | {STANDBY: 0, "ceph_healthcheck_slow_ops": 3} | pool(pg_total=32, pg_active=32, pg_clean=0),
         "PveNodeMissing@pve2",
         16,
@@ -260,20 +260,20 @@ def as_test(name: str, case: Case) -> dict[str, Any]:
         for alert, _at, node in fired
     ]
     ever = f'count by (alertname, node) (count_over_time(ALERTS{{alertstate="firing"}}[{case.minutes + 1}m]))'
-    # The case's name is a comment in the query, which promtool quotes when the case fails.
-    asked = {"expr": f"{ever} # <{name}>", "eval_time": f"{case.minutes}m", "exp_samples": samples}
-    return {"interval": "1m", "input_series": series, "promql_expr_test": [asked]}
+    # The case name is embedded as a comment in the query, which promtool quotes when the case fails.
+    query = {"expr": f"{ever} # <{name}>", "eval_time": f"{case.minutes}m", "exp_samples": samples}
+    return {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
 
 
 @pytest.fixture(scope="module")
 def promtool(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    # It has a package of its own since Debian 13.
+    # promtool is a separate package since Debian 13.
     return program(tmp_path_factory.mktemp("prometheus"), "promtool prometheus", "promtool")
 
 
 @pytest.fixture(scope="module")
 def failures(promtool: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    """What promtool says of each case that fails. All run in one call."""
+    """Run all cases in a single promtool call, and return its output for each failing case."""
     tests = {
         "rule_files": [str(RULES / "sddc_pve.rules.yml"), str(RULES / "sddc_pve_ceph.rules.yml")],
         "evaluation_interval": "1m",
@@ -283,10 +283,10 @@ def failures(promtool: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[s
     file = tmp_path_factory.mktemp("alerts") / "test.yml"
     file.write_text(json.dumps(tests))
     done = subprocess.run([promtool, "test", "rules", file], check=False, capture_output=True, text=True)
-    said = done.stdout + done.stderr
-    found = dict(re.findall(r'# <(.+?)>", time: .*\n(\s*exp: .*\n\s*got: .*)', said))
-    assert bool(found) == bool(done.returncode), said
-    assert "err:" not in said, said
+    output = done.stdout + done.stderr
+    found = dict(re.findall(r'# <(.+?)>", time: .*\n(\s*exp: .*\n\s*got: .*)', output))
+    assert bool(found) == bool(done.returncode), output
+    assert "err:" not in output, output
     return found
 
 
@@ -296,7 +296,7 @@ def test_a_condition_raises_its_alert_and_no_other(failures: dict[str, str], nam
 
 
 @pytest.mark.parametrize("name", ["sddc_pve", "sddc_pve_ceph"])
-def test_the_rules_tell_a_cause_once(promtool: Path, name: str) -> None:
+def test_each_cause_is_reported_only_once(promtool: Path, name: str) -> None:
     command = [promtool, "test", "rules", RULES / f"{name}.rules.test.yml"]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

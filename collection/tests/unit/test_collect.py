@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is brought together of the variables of many hosts."""
+"""Tests the `collect` filter."""
 
 from ansible_collections.sddc.pve.plugins.filter.collect import collect
 
@@ -13,28 +13,28 @@ HOSTS = {
 }
 
 
-def test_hosts_without_the_value_are_left_out_and_the_order_stays():
+def test_hosts_without_the_value_are_omitted_and_order_is_preserved():
     assert list(collect(list(HOSTS), HOSTS, "found.info.node").items()) == [("b", "pve2"), ("a", "pve1")]
 
 
-def test_a_value_that_is_false_is_a_value():
+def test_falsy_values_are_kept():
     assert collect(["a", "b"], HOSTS, "found.info.cpus") == {"b": 0}
 
 
-def test_hosts_may_go_by_other_names():
+def test_hosts_can_be_keyed_by_other_names():
     assert collect({"pve1": "a", "pve3": "off"}, HOSTS, "at") == {"pve1": "10.0.0.1"}
 
 
-def test_only_the_named_keys_are_kept():
+def test_only_the_listed_keys_are_kept():
     assert collect(["a", "b"], HOSTS, "found.info", only=["guests"]) == {"a": {}, "b": {"guests": [100]}}
     assert collect(["a"], HOSTS, only=["at"]) == {"a": {"at": "10.0.0.1"}}
 
 
-def test_the_first_path_that_a_host_has_counts():
+def test_first_existing_path_is_used():
     assert collect(["a", "b"], HOSTS, ["address", "at"]) == {"a": "10.0.1.1", "b": "10.0.0.2"}
 
 
-def test_every_row_stays_and_only_those_of_the_given_hosts_get_a_value():
+def test_into_keeps_every_row_and_adds_values_only_for_the_given_hosts():
     rows = {"off": {"name": "pve3"}, "a": {"name": "pve1"}, "b": {"name": "pve2"}}
     assert list(collect(["a", "off"], HOSTS, "found.info", into=rows).values()) == [
         {"name": "pve3"},

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""When the test alert counts as arrived."""
+"""Tests when the test alert counts as delivered."""
 
 import pytest
 from ansible_collections.sddc.pve.plugins.filter.delivery import delivery
@@ -25,9 +25,9 @@ def metrics(requests, refused, given_up=0):
         ("", ["email"], []),
     ],
 )
-def test_only_a_new_request_that_succeeded_counts(after, missing, given_up):
+def test_only_a_new_successful_request_counts_as_delivery(after, missing, given_up):
     assert delivery(["email"], metrics(5, 2), after) == {"missing": missing, "given_up": given_up}
 
 
-def test_a_mail_says_nothing_of_a_chat():
+def test_integrations_are_evaluated_separately():
     assert delivery(["email", "slack"], metrics(0, 0), metrics(1, 0))["missing"] == ["slack"]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the role monitoring takes as the address of its pages, and whom it finds at its ports."""
+"""Tests the monitoring role's handling of its listen address, port conflicts and prerequisites."""
 
 import os
 import subprocess
@@ -12,16 +12,16 @@ import yaml
 ROLE = Path(__file__).resolve().parents[2] / "roles/monitoring"
 
 
-def play(folder, address, retention="30d"):
+def play(directory, address, retention="30d"):
     tasks = yaml.safe_load((ROLE / "tasks/check_present.yml").read_text())
     check = next(task for task in tasks if "started with" in task["name"])
-    told = {
-        "name": "Tell",
+    report = {
+        "name": "Show the addresses",
         "ansible.builtin.debug": {"msg": "listens at {{ __pve_listen }}, asked at {{ __pve_api }}"},
     }
-    book = folder / "play.yml"
+    playbook = directory / "play.yml"
     variables = {"pve_monitoring_listen": address, "pve_monitoring_retention": retention}
-    book.write_text(
+    playbook.write_text(
         yaml.safe_dump(
             [
                 {
@@ -30,13 +30,13 @@ def play(folder, address, retention="30d"):
                     "gather_facts": False,
                     "vars": variables,
                     "vars_files": [str(ROLE / "vars/main.yml")],
-                    "tasks": [check, told],
+                    "tasks": [check, report],
                 }
             ]
         )
     )
     program = Path(sys.executable).with_name("ansible-playbook")
-    command = [program, "-i", "localhost,", book]
+    command = [program, "-i", "localhost,", playbook]
     return subprocess.run(command, check=False, capture_output=True, text=True, timeout=300)
 
 
@@ -50,7 +50,7 @@ def play(folder, address, retention="30d"):
         ("[::]", "[::]", "[::1]"),
     ],
 )
-def test_an_address_is_taken_in_each_notation(tmp_path, address, listens, asked):
+def test_listen_address_is_accepted_in_every_notation(tmp_path, address, listens, asked):
     done = play(tmp_path, address)
     assert f"listens at {listens}, asked at {asked}" in done.stdout, done.stdout + done.stderr
 
@@ -58,7 +58,9 @@ def test_an_address_is_taken_in_each_notation(tmp_path, address, listens, asked)
 @pytest.mark.parametrize(
     ("address", "retention"), [("", "30d"), ("127.0.0.1 --x", "30d"), ("127.0.0.1", "30d --x")]
 )
-def test_what_would_open_the_pages_or_add_an_argument_is_refused(tmp_path, address, retention):
+def test_values_that_would_expose_the_web_interface_or_add_an_argument_are_refused(
+    tmp_path, address, retention
+):
     done = play(tmp_path, address, retention)
     assert done.returncode == 2, done.stdout + done.stderr
     assert "give one IP address" in done.stdout
@@ -89,8 +91,8 @@ sys.exit(subprocess.run(["sh", "-c", script, "look", *args], env=environment).re
         ("127.0.0.1", "own", "127.0.0.1", False),
     ],
 )
-def test_who_has_a_port_already_is_named(tmp_path, place, own, wanted, is_taken):
-    """By the real sockets of a network namespace. Only what systemd says of the unit is made up."""
+def test_process_that_occupies_a_port_is_reported(tmp_path, place, own, wanted, is_taken):
+    """Uses real sockets in a network namespace. Only the output of systemctl is faked."""
     systemctl = tmp_path / "systemctl"
     systemctl.write_text('#!/bin/sh\necho "$PID"\n')
     systemctl.chmod(0o755)
@@ -110,7 +112,7 @@ def test_who_has_a_port_already_is_named(tmp_path, place, own, wanted, is_taken)
         ("  Installed: 0.28.1+ds-1\\n  Candidate: 0.31.0-1", "0.28.1+ds-1"),
     ],
 )
-def test_a_container_without_lists_of_packages_reads_them_first(tmp_path, known, version):
+def test_missing_package_lists_are_fetched_first(tmp_path, known, version):
     for name, text in {
         "apt-cache": f"[ -e lists ] && printf '{known}\\n' || printf '  Candidate: (none)\\n'",
         "apt-get": '[ "$*" = "-qq update" ] && touch lists && echo reading',
@@ -119,9 +121,9 @@ def test_a_container_without_lists_of_packages_reads_them_first(tmp_path, known,
         program = tmp_path / name
         program.write_text(f"#!/bin/sh\n{text}\n")
         program.chmod(0o755)
-    look = yaml.safe_load((ROLE / "tasks/check_present.yml").read_text())[0]
+    task = yaml.safe_load((ROLE / "tasks/check_present.yml").read_text())[0]
     done = subprocess.run(
-        look["ansible.builtin.command"]["argv"],
+        task["ansible.builtin.command"]["argv"],
         check=True,
         cwd=tmp_path,
         env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
@@ -131,8 +133,8 @@ def test_a_container_without_lists_of_packages_reads_them_first(tmp_path, known,
     assert done.stdout.splitlines() == [f"version {version}", "host mon.example.org"]
 
 
-def test_the_configuration_is_checked_with_its_rules():
-    """Without options that Prometheus 2.31 of Ubuntu 22.04 lacks, so the rules have to be there."""
+def test_configuration_is_validated_after_the_rules_are_written():
+    """The rules must exist, as validation cannot use options that Prometheus 2.31 (Ubuntu 22.04) lacks."""
     tasks = yaml.safe_load((ROLE / "tasks/server_present.yml").read_text())
     names = [task["name"] for task in tasks]
     assert names.index("Write the alert rules") < names.index("Write the configuration")

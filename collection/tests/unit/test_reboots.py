@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A reboot may cut the connection that asks for it. Ansible's ssh would then ask again, of the new boot."""
+"""Tests that a reboot is requested only once.
+
+A reboot may drop the connection that requested it. If Ansible's ssh plugin then retried the command, it would
+reboot the node a second time.
+"""
 
 import contextlib
 from pathlib import Path
@@ -15,7 +19,7 @@ FILES = [path for path in ROLES.glob("*/tasks/*.yml") if "ansible.builtin.reboot
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.parts[-3])
-def test_a_reboot_that_cuts_its_connection_is_asked_for_once(path, tmp_path, monkeypatch):
+def test_reboot_is_not_retried_when_it_drops_the_connection(path, tmp_path, monkeypatch):
     (task,) = [task for task in yaml.safe_load(path.read_text()) if "ansible.builtin.reboot" in task]
     ssh = tmp_path / "ssh"
     ssh.write_text('#!/bin/sh\necho "$@" >>"$0.calls"\nexit 255\n')

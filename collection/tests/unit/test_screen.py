@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a person reads of a task: the real ansible-playbook, over this machine as its hosts."""
+"""Tests what is displayed for a task, using the real ansible-playbook with local connections."""
 
 import json
 import math
@@ -22,7 +22,7 @@ REFUSAL = {
 }
 SHOWN = f"FAILED! => \n  pve2 can't be removed:\n    - {REASONS[0]}\n    - {REASONS[1]}\n"
 REFUSE = {"sddc.pve.pve_echo": REFUSAL}
-# Stands for a module: its result is its arguments.
+# A fake module that returns its arguments as its result.
 ECHO = """
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
@@ -30,7 +30,7 @@ class ActionModule(BinaryAction):
     def _run_module(self, task_vars):
         return dict(self._task.args)
 """
-# Somebody's callbacks: for people, for programs, of a format that nobody knows, and beside the screen.
+# Third-party callbacks: human-readable, machine-readable, of an unknown format, and non-stdout.
 CALLBACK = """
 import json
 from ansible.plugins.callback import CallbackBase
@@ -54,18 +54,20 @@ class CallbackModule(Default):
 LINES = "The cluster is well.\n  Members: {{ '{' }}{ pve1 }}"
 PRINTED = "The cluster is well.\n  Members: {{ pve1 }}\n"
 SHOW = {"sddc.pve.pve_echo": {"msg": "well", "shown": LINES, "warnings": ["mind the gap"]}}
-BULKY = {"sddc.pve.pve_echo": {"failed": True, "msg": "not ready", "checks": "{{ ['bul' ~ 'ky'] * 99 }}"}}
+LARGE_FAILURE = {
+    "sddc.pve.pve_echo": {"failed": True, "msg": "not ready", "checks": "{{ ['bul' ~ 'ky'] * 99 }}"}
+}
 
 
 @pytest.fixture
 def screen(tmp_path):
     """Run tasks as one of the collection's playbooks, with Ansible's defaults, and return the output."""
     collection = tmp_path / "ansible_collections/sddc/pve"
-    # A checkout has its playbooks beside the collection.
-    beside = next(
+    # In a checkout, the playbooks directory is next to the collection instead of inside it.
+    callbacks = next(
         COLLECTION.glob("playbooks/callback_plugins"), COLLECTION.parent / "playbooks/callback_plugins"
     )
-    shutil.copytree(beside, collection / "playbooks/callback_plugins")
+    shutil.copytree(callbacks, collection / "playbooks/callback_plugins")
     shutil.copytree(COLLECTION / "plugins/callback", collection / "plugins/callback")
     shutil.copytree(
         COLLECTION / "plugins/plugin_utils",
@@ -129,7 +131,7 @@ def screen(tmp_path):
         {"playbook": "own.yml", "stdout_callback": "sddc.pve.default"},
     ],
 )
-def test_each_reason_stands_once_below_the_headline(screen, settings):
+def test_each_reason_is_displayed_once_below_the_headline(screen, settings):
     role = {"ansible.builtin.import_role": {"name": "sddc.pve.refuse"}}
     output = screen([role], hosts="pve1,pve2", forks="1", **settings)
     assert f"fatal: [pve1]: {SHOWN}fatal: [pve2]: FAILED! => the same as pve1\n" in output
@@ -148,7 +150,7 @@ def test_register_and_rescue_get_every_field(screen):
     assert "All assertions passed" in output
 
 
-def test_the_messages_of_roles_and_of_loops_stand_once_and_in_three_lines(screen):
+def test_role_and_loop_messages_are_displayed_once_and_fit_three_lines(screen):
     command = 'run "systemctl reset-failed corosync; systemctl restart corosync"'
     long = f"pve1 has no quorum; {command}; " + "word " * 100
     tasks = [
@@ -164,7 +166,7 @@ def test_the_messages_of_roles_and_of_loops_stand_once_and_in_three_lines(screen
     assert "[ERROR]" not in output
 
 
-def test_a_failure_whose_message_is_not_all_keeps_its_fields_and_no_log_is_kept(screen):
+def test_fields_are_kept_if_the_message_is_insufficient_and_no_log_is_respected(screen):
     tasks = [
         {"sddc.pve.pve_echo": {"failed": True, "msg": "crashed", "module_stderr": "{{ 'bus' }} error"}},
         {"sddc.pve.pve_echo": {"msg": "done", "ok": False}, "failed_when": True},
@@ -184,20 +186,20 @@ def test_a_failure_whose_message_is_not_all_keeps_its_fields_and_no_log_is_kept(
         ([], {"stdout_callback": "ansible.builtin.default"}),
     ],
 )
-def test_whoever_asks_for_the_fields_sees_them(screen, arguments, settings):
+def test_fields_are_displayed_on_request(screen, arguments, settings):
     line = next(line for line in screen([REFUSE], *arguments, **settings).splitlines() if "FAILED!" in line)
     assert json.loads(line.partition("=> ")[2])["refusals"] == REASONS
 
 
 @pytest.mark.parametrize("callback", ["ansible.builtin.default", "minimal", "oneline", "sddc.pve.pretty"])
-def test_lines_for_a_person_show_as_they_are_under_every_callback_for_people(screen, callback):
+def test_shown_text_is_printed_verbatim_by_every_human_readable_callback(screen, callback):
     failure = {"sddc.pve.pve_echo": {"failed": True, "msg": "see above", "shown": "{{ 'the' }} reason"}}
     output = screen([SHOW, failure], stream="stdout", stdout_callback=callback)
     assert PRINTED in output
     assert ("\nthe reason\n" in output, output.count("the reason")) == (True, 1)
 
 
-def test_under_ansible_runner_they_are_in_the_output_and_the_events_of_the_job(screen, tmp_path):
+def test_shown_text_appears_in_the_output_and_events_of_ansible_runner(screen, tmp_path):
     pytest.importorskip("ansible_runner")
     screen([SHOW], playbook="runner")
     [job] = (tmp_path / "artifacts").iterdir()
@@ -207,24 +209,24 @@ def test_under_ansible_runner_they_are_in_the_output_and_the_events_of_the_job(s
         assert "mind the gap" in text
 
 
-@pytest.mark.parametrize(("callback", "beside"), [("json", False), ("strange", True)])
-def test_what_is_printed_for_programs_stays_valid_and_has_the_lines(screen, callback, beside):
+@pytest.mark.parametrize(("callback", "uses_stderr"), [("json", False), ("strange", True)])
+def test_machine_readable_output_stays_valid_and_contains_the_shown_text(screen, callback, uses_stderr):
     failure = {"sddc.pve.pve_echo": {"failed": True, "msg": "see above", "shown": "the reason"}}
     output = screen([SHOW, failure], stream="stdout", stdout_callback=f"sddc.pve.{callback}")
-    well, failed = map(json.loads, output.splitlines())
-    assert (well["shown"], failed["msg"]) == (PRINTED.rstrip(), "the reason")
-    assert (PRINTED in screen([SHOW], stream="stderr", stdout_callback=f"sddc.pve.{callback}")) == beside
+    succeeded, failed = map(json.loads, output.splitlines())
+    assert (succeeded["shown"], failed["msg"]) == (PRINTED.rstrip(), "the reason")
+    assert (PRINTED in screen([SHOW], stream="stderr", stdout_callback=f"sddc.pve.{callback}")) == uses_stderr
 
 
-def test_a_failure_is_without_its_bulk_only_where_nothing_can_read_it(screen):
-    def has_it(result):
+def test_large_fields_are_dropped_only_if_nothing_can_read_them(screen):
+    def assert_has_checks(result):
         return {"ansible.builtin.assert": {"that": f"{result}.checks | length == 99"}}
 
     tasks = [
-        {**BULKY, "ignore_errors": True},
-        {**BULKY, "ignore_errors": True, "register": "registered"},
-        has_it("registered"),
-        {"block": [{"block": [BULKY]}], "rescue": [has_it("ansible_failed_result")]},
+        {**LARGE_FAILURE, "ignore_errors": True},
+        {**LARGE_FAILURE, "ignore_errors": True, "register": "registered"},
+        assert_has_checks("registered"),
+        {"block": [{"block": [LARGE_FAILURE]}], "rescue": [assert_has_checks("ansible_failed_result")]},
     ]
     output = screen(tasks, playbook="own.yml")
     first = next(line for line in output.splitlines() if "FAILED!" in line)
@@ -240,5 +242,5 @@ def test_a_failure_is_without_its_bulk_only_where_nothing_can_read_it(screen):
     ("arguments", "settings"),
     [(["-v"], {}), ([], {"callback_result_format": "json"}), ([], {"callbacks_enabled": "sddc.pve.archive"})],
 )
-def test_it_is_whole_for_whoever_asks_and_for_other_callbacks(screen, arguments, settings):
-    assert '"bulky"' in screen([BULKY], *arguments, playbook="own.yml", **settings)
+def test_large_fields_are_kept_on_request_and_for_other_callbacks(screen, arguments, settings):
+    assert '"bulky"' in screen([LARGE_FAILURE], *arguments, playbook="own.yml", **settings)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Roles and modules under other strategies, in a collection without links to its binary, as pip has it."""
+"""Tests roles and modules under other strategies, in a collection without symlinks, as pip installs it."""
 
 import json
 import os
@@ -64,14 +64,14 @@ def play(tmp_path):
 
 
 @pytest.mark.parametrize("strategy", ["free", "ansible.builtin.host_pinned"])
-def test_a_role_refuses_hosts_that_overtake_each_other(play, strategy):
+def test_role_refuses_strategies_without_lockstep(play, strategy):
     output = play(strategy=strategy, roles=ROLES)
-    assert "give it strategy: linear" in output
+    assert "set strategy: linear" in output
     assert "changed=1" not in output
 
 
 @pytest.mark.parametrize("keywords", [{"tasks": TASKS}, {"roles": ROLES, "serial": 1}])
-def test_a_module_takes_any_strategy_and_so_does_one_host_at_a_time(play, keywords):
+def test_any_strategy_is_accepted_for_modules_and_with_serial_1(play, keywords):
     assert play(strategy="free", **keywords).count("changed=1") == 2
 
 

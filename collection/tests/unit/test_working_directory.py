@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Files for the user go where the playbook was started, also where no shell says that, as under sudo."""
+"""Tests that files for the user go to the working directory even if PWD is unset, as it is under sudo."""
 
 import os
 import subprocess

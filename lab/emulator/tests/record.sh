@@ -1,6 +1,6 @@
 #!/bin/sh
-# record.sh ADDRESS CASE STATE <COMMANDS: runs shell commands on a genuine node, and writes golden/CASE.txt.
-# SSH names another ssh command, such as "ssh -i KEY".
+# record.sh ADDRESS CASE STATE <COMMANDS: runs shell commands on a real Proxmox VE node and writes golden/CASE.txt.
+# Set SSH to use a different ssh command, such as "ssh -i KEY".
 set -eu
 [ $# = 3 ] || { sed -n '2s/^# /usage: /p' "$0" >&2; exit 2; }
 ssh="${SSH:-ssh} root@$1"

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes a rented Debian server of the image: what is Proxmox VE of it goes into packages of a signed repository, /srv/proxmox. They have the
-# names of Proxmox's, and the habits of theirs that can cost a login.
+# Turns the image into a rented Debian server. Its Proxmox VE parts are moved into packages in a signed repository, /srv/proxmox.
+# The packages have the same names as Proxmox's, and reproduce the behaviour of the originals that can lock an administrator out.
 set -eu
 here=/usr/lib/pve-lab/image
 pool=/srv/proxmox/pve
@@ -8,7 +8,7 @@ kernel=6.17.2-1-pve
 mkdir -p "$pool/dists/trixie/pve-no-subscription/binary-amd64" /tmp/packages
 cd /tmp/packages
 
-# package NAME VERSION [DEPENDS [RECOMMENDS]], of the files in the folder NAME. Its postinst is the standard input.
+# package NAME VERSION [DEPENDS [RECOMMENDS]]: builds a package from the directory NAME. Reads the postinst script from stdin.
 package() {
     mkdir -p "$1/DEBIAN"
     printf 'Package: %s\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDepends: %s\nDescription: stands in for Proxmox\n' \
@@ -26,7 +26,7 @@ index() {
 }
 version() { sed -n "s/^$1 //p" "$here/pve-packages.txt"; }
 
-# A container has no kernel, and no disk for GRUB to look at.
+# A container has no kernel, and no disk for GRUB to probe.
 if ! ls /boot/vmlinuz-* >/dev/null 2>&1; then
     mkdir -p linux-image-amd64/boot
     echo none >linux-image-amd64/boot/vmlinuz-6.12.48+deb13-amd64
@@ -34,7 +34,7 @@ if ! ls /boot/vmlinuz-* >/dev/null 2>&1; then
     package linux-headers-amd64 6.12.48-1 linux-image-amd64 </dev/null
     dpkg --install "$pool"/linux-*.deb >/dev/null
     rm "$pool"/linux-*.deb
-    # As it does on a cloud image, where no disk is chosen.
+    # grub-pc fails to configure, as it does on a cloud image where no install disk is selected.
     echo 'exit 1' | package grub-pc 2.12-9
     install "$here/debian/grub-probe" /usr/sbin/grub-probe
     mkdir -p /boot/grub
@@ -46,7 +46,7 @@ mkdir -p proxmox-default-kernel/boot
 echo none >"proxmox-default-kernel/boot/vmlinuz-$kernel"
 loaders='grub-pc | grub-efi-amd64 | grub-efi-ia32 | grub-efi-arm64'
 echo update-grub | package proxmox-default-kernel 2.0.2 base-files "$loaders"
-# The kernel of a later update.
+# The kernel that a later update installs.
 package proxmox-kernel-6.17.4-1-pve-signed 6.17.4-1 base-files "$loaders" </dev/null
 
 units=/usr/lib/systemd/system
@@ -65,7 +65,7 @@ printf 'Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: tri
     >pve-manager/etc/apt/sources.list.d/pve-enterprise.sources
 package pve-manager "$(version pve-manager)" \
     "$(grep -v '^#\|^$\|qnetd\|chrony' "$here/packages.txt" | paste -sd,),postfix | mail-transport-agent" <<'END'
-# As Proxmox's ifupdown2 does: it stages a file for the next boot, and reloads, which fails without /run/network.
+# Like Proxmox's ifupdown2, stage a file for the next boot and then reload, which fails without /run/network.
 printf 'auto lo\niface lo inet loopback\n' >/etc/network/interfaces.new
 [ -d /run/network ] || { echo "error: Another instance of this program is already running." >&2; exit 89; }
 ifreload -a
@@ -96,7 +96,7 @@ echo 'deb [trusted=yes] file:/srv/debian ./' >/etc/apt/sources.list.d/debian.lis
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
 install -d /var/lib/pve-lab/shared
 install "$here/debian/boot" /usr/lib/pve-lab/boot
-# It stands in for GRUB, and so comes before all that a real boot would start.
+# The boot script stands in for GRUB, so it must run before everything that a real boot would start.
 install -d $units/pve-lab-boot.service.d
 printf '[Unit]\nBefore=local-fs.target\n' >$units/pve-lab-boot.service.d/grub.conf
 systemctl enable --quiet pve-lab-boot ssh

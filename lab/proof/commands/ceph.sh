@@ -1,4 +1,4 @@
-# Ceph, on a node with one OSD and an empty second disk, in a cluster that is thrown away afterwards.
+# Ceph commands. Runs on a node with one OSD and an empty second disk, in a cluster that is discarded afterwards.
 own=$(hostname)
 id=$(ls /var/lib/ceph/osd | sed s/ceph-//)
 spare=$(readlink -f "/dev/disk/by-id/virtio-$own-disk2")
@@ -44,7 +44,7 @@ typed 'ceph osd crush move osd.{} host={}' {}="$id" {}="$own"; [ "$(ceph osd ls-
 typed 'systemctl stop ceph-osd@{}' {}="$id"
 typed 'systemctl reset-failed; systemctl start ceph-osd@ID' ID="$id"; systemctl is-active --quiet "ceph-osd@$id"
 
-# A disk that was wiped has no signature, and is empty at both ends.
+# A wiped disk has no signature and is zeroed at both ends.
 is_wiped() { [ -z "$(wipefs "$spare")" ] && cmp --bytes 1M "$spare" /dev/zero && tail --bytes 512 "$spare" | cmp --bytes 512 - /dev/zero; }
 vgcreate --quiet typed "$spare"
 typed 'vgremove --yes $(pvs --noheadings --options vg_name --select pv_count=1 {})' {}="$spare"

@@ -1,4 +1,4 @@
-# corosync and /etc/pve, on pve1 of a cluster of three without high availability. pve1 is its only node afterwards.
+# Commands for corosync and /etc/pve. Runs on pve1 in a three-node cluster without HA, and leaves pve1 as the only member.
 address_of() { sed -n "/name: $1\$/,/}/s/.*ring0_addr: //p" /etc/corosync/corosync.conf; }
 version() { corosync-cmapctl -g totem.config_version | sed 's/.* //'; }
 second=$(address_of pve2) third=$(address_of pve3)

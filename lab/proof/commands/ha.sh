@@ -1,4 +1,4 @@
-# High availability, on pve1 of a cluster with ct:101 started there, vm:100 and the rule "apart".
+# HA commands. Runs on pve1 in a cluster that has ct:101 (started on pve1), vm:100 and the rule "apart".
 typed 'ha-manager status'; says 'ct:101 \(pve1, started\)'
 typed 'systemctl status pve-ha-crm'; says 'active \(running\)'
 typed 'journalctl -u pve-ha-crm'; says pve-ha-crm.service

@@ -1,11 +1,11 @@
-# On the host that installs others. /root/printed has the output of provision.yml.
+# Commands for the installation medium. Runs on the provisioning host, where /root/printed holds the output of provision.yml.
 cd "$(mktemp -d)"
 touch proxmox-ve.iso
 server=$(hostname --ip-address | cut -d" " -f1):8443
 served=$(openssl s_client -connect "$server" </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256)
 
-# Only Proxmox has this program. The stand-in takes the options of its prepare-iso for an answer by HTTP (pve-installer,
-# proxmox-auto-install-assistant/src/main.rs), and keeps each in a file, where the original writes them to the medium.
+# This program is available only from Proxmox. The stub accepts the prepare-iso options for fetching an answer over HTTP (pve-installer,
+# proxmox-auto-install-assistant/src/main.rs), and stores each one in a file instead of writing it to the ISO.
 proxmox-auto-install-assistant() {
     [ "$1" = prepare-iso ] && [ -f "$2" ] && shift 2 || return
     while [ $# -gt 0 ]; do
@@ -21,7 +21,7 @@ typed 'proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from ht
     {}="$server" {}="${served#*=}" {}=' --answer-auth-token "$(cat /var/lib/sddc-pve/provision/token)"' {}= {}=
 grep -qF -- "${command//\"/\\\"}" /root/printed
 
-# The medium leads to the service, with the token by which the scenario's machines have got their answers.
+# The ISO must point to the service, and carry the token with which the scenario's hosts fetched their answer files.
 [ "$(cat answer-auth-token)" = "$(cat /var/lib/sddc-pve/provision/token)" ]
 output=$(curl -sSk --json '{"network_interfaces": [{"link": "eno1", "mac": "52:54:00:00:00:99"}]}' "$(cat url)")
 says '^no node is to be installed on a machine with 52:54:00:00:00:99'

@@ -1,4 +1,4 @@
-# Debian's own programs, on a member of a cluster that is thrown away afterwards.
+# Standard Debian commands. Runs on a member of a cluster that is discarded afterwards.
 cd "$(mktemp -d)"
 own=$(hostname)
 
@@ -15,7 +15,7 @@ typed 'systemctl status pveproxy'; says 'active \(running\)'
 typed 'systemctl status {}' {}=ssh; says 'active \(running\)'
 typed 'chronyc sources'; says 'Name/IP address'
 typed 'chronyc tracking'; says 'System time'
-# By Debian's own configuration, chrony steps the clock when it starts.
+# With Debian's default configuration, chrony steps the clock at startup.
 typed 'systemctl restart chrony'; grep -q '^makestep ' /usr/share/chrony/chrony.conf
 typed 'ip -json address'; says addr_info
 typed 'ip -s -s link show {}' {}=vmbr0; says 'RX errors'
@@ -24,7 +24,7 @@ typed 'cat /proc/cmdline'; says =
 typed 'timedatectl list-timezones'; says Europe/Vienna
 typed 'ip address'; says 'inet 10\.'
 typed 'ip -statistics link'; says errors
-# A bridge is the master of its ports as a bond is, and needs no module for bonding.
+# A bridge stands in for a bond: it is also the master of its ports, but does not need the bonding kernel module.
 ip link add typed0 type bridge && ip link add port0 master typed0 type veth peer name port1
 typed 'ip -brief link show master {}' {}=typed0; says '^port0@port1 +DOWN '; [ "$(wc -l <<<"$output")" = 1 ]
 typed 'ss -ulpn'; says ':5405 .*corosync'
@@ -50,7 +50,7 @@ typed 'ssh-keygen -R NAME -f FILE' NAME=pve9 FILE=known_hosts; [ ! -s known_host
 ssh-keygen -q -p -N secret -f key
 answer=$'secret\n\n' typed 'ssh-keygen -p -f {}' {}=key; ssh-keygen -y -P '' -f key >/dev/null
 
-# As an installation of Debian has it: D-Bus keeps a copy.
+# As on a normal Debian installation, D-Bus has its own copy of the machine ID.
 former=$(cat /etc/machine-id) && cp --remove-destination /etc/machine-id /var/lib/dbus/machine-id
 typed 'rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup'; [ "$(cat /etc/machine-id)" != "$former" ]
 mkdir -p /etc/cloud

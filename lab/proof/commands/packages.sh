@@ -1,4 +1,4 @@
-# Packages and monitoring, on a monitoring host whose apt offers postfix and putty-tools.
+# Package and monitoring commands. Runs on a monitoring host where apt can install postfix and putty-tools.
 cd "$(mktemp -d)"
 
 typed 'journalctl -u prometheus-alertmanager'; says prometheus-alertmanager.service

@@ -1,4 +1,4 @@
-# What the emulator lacks, on a genuine node that is thrown away afterwards. It needs no cluster and no guests.
+# Commands that the emulator lacks. Runs on a real Proxmox VE node that is discarded afterwards. No cluster or guests are required.
 typed 'pvenode cert info'; says 'pve-ssl.pem'; says 'fingerprint'
 typed 'pve-firewall compile'; says 'firewall'
 typed 'ifreload -a'
@@ -8,7 +8,7 @@ typed 'pveum user modify root@pam --enable 1 --expire 0'; grep -q '^user:root@pa
 
 pvesm add dir typed --path /srv/typed --content images,rootdir
 pvesm add dir former --path /srv/former --content images,rootdir
-# Of size 0, a container's volume is a directory, which needs no loop device.
+# A container volume of size 0 is a directory, which needs no loop device.
 pvesm alloc former 901 subvol-901-disk-0.subvol 0 --format subvol
 touch /srv/former/images/901/subvol-901-disk-0.subvol/kept
 printf 'arch: amd64\nostype: unmanaged\nrootfs: former:901/subvol-901-disk-0.subvol,size=0T\n' >/etc/pve/lxc/901.conf

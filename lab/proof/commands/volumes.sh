@@ -1,4 +1,4 @@
-# What needs a kernel of its own, on a node with osd.0 to osd.2 and the empty disk /dev/vde. It leaves all of that as it was.
+# Commands that need the node's own kernel. Runs on a node with osd.0 to osd.2 and the empty disk /dev/vde, and restores that state.
 typed 'dmesg'; says vde
 typed 'ceph-volume lvm create --data DISK' DISK=/dev/vde; says 'create successful'
 typed 'ceph-volume lvm list {}' {}=/dev/vde; says "cluster fsid +$(ceph fsid)"

@@ -1,34 +1,34 @@
 ---
-# Each fault is one task, and is seen by the nodes' own tools. pve1 has the guest 100.
-- name: Break the nodes and repair them
+# Each fault is injected by one task and then verified with the nodes' own tools. Guest 100 is on pve1.
+- name: Inject faults and clear them
   hosts: pve1
   gather_facts: false
   tasks:
-    - name: Have the guest stick
+    - name: Block migration of the guest
       sddc.pve.pve_lab_fault: {node: pve1, fault: guest_stuck, vmid: 100}
       delegate_to: localhost
 
-    - name: See it stay
+    - name: Verify that the guest cannot migrate
       ansible.builtin.shell: "! qm migrate 100 pve2 && test -e /etc/pve/nodes/pve1/qemu-server/100.conf"
 
-    - name: Let it go
+    - name: Unblock migration of the guest
       sddc.pve.pve_lab_fault: {node: pve1, fault: guest_stuck, vmid: 100, state: absent}
       delegate_to: localhost
 
-    - name: See it move
+    - name: Verify that the guest migrates
       ansible.builtin.shell: qm migrate 100 pve2 && pvesh get /nodes/pve2/qemu/100/config | grep -q test
 
-    - name: Fill the disk, twice
+    - name: Fill the disk twice
       sddc.pve.pve_lab_fault: {node: pve1, fault: disk_full}
       delegate_to: localhost
       loop: [1, 2]
       register: filled
 
-    - name: See that the second time has changed nothing
+    - name: Verify that the second call changed nothing
       ansible.builtin.assert:
         that: filled.results | map(attribute='changed') == [true, false]
 
-    - name: See writes fail, and reads work
+    - name: Verify that writes fail and reads succeed
       ansible.builtin.shell: |
         set -e
         for file in /etc/hosts /var/lib/vz/new /root/new; do
@@ -37,11 +37,11 @@
         echo text | tee /etc/pve/new 2>&1 | grep 'Input/output error'
         grep pve1 /etc/hosts /etc/pve/corosync.conf
 
-    - name: Make room
+    - name: Free the disk space
       sddc.pve.pve_lab_fault: {node: pve1, fault: disk_full, state: absent}
       delegate_to: localhost
 
-    - name: See writes work, in /etc/pve after a restart
+    - name: Verify that writes succeed, and that /etc/pve needs a restart first
       ansible.builtin.shell: |
         set -e
         echo text >/var/lib/vz/new
@@ -53,23 +53,23 @@
       sddc.pve.pve_lab_fault: {node: pve2, fault: cable_out, link: 1}
       delegate_to: localhost
 
-    - name: Take the power away
+    - name: Power off a node
       sddc.pve.pve_lab_fault: {node: pve3, fault: power_off}
       delegate_to: localhost
 
-    - name: See that one of four paths is left
+    - name: Verify that only one of the four paths is connected
       ansible.builtin.command: corosync-cfgtool -n
       register: paths
       until: paths.stdout | regex_findall(' enabled connected ') | length == 1
       retries: 120
       delay: 1
 
-    - name: Repair both
+    - name: Clear both faults
       sddc.pve.pve_lab_fault: {node: "{{ item.0 }}", fault: "{{ item.1 }}", state: absent}
       delegate_to: localhost
       loop: [[pve2, cable_out], [pve3, power_off]]
 
-    - name: See all four again
+    - name: Verify that all four paths are connected again
       ansible.builtin.command: corosync-cfgtool -n
       register: paths
       until: paths.stdout | regex_findall(' enabled connected ') | length == 4

@@ -1,6 +1,6 @@
-# Makes packages in the folder $root, and repositories of them in $mirror.
+# Functions that build packages from the directory $root and publish them in repositories under $mirror.
 
-# put PATH [MODE]: a file of the next package, from standard input.
+# put PATH [MODE]: writes stdin to a file in the next package.
 put() { mkdir -p "$root/$(dirname "$1")"; cat >"$root/$1"; chmod "${2:-644}" "$root/$1"; }
 
 # build PLACE SUITE COMPONENT NAME VERSION [FIELD]…
@@ -10,7 +10,7 @@ build() {
     pack "$1" "$2" "$3" "$4_$5.deb"
 }
 
-# pack PLACE SUITE COMPONENT FILE: the next package, which has its control file.
+# pack PLACE SUITE COMPONENT FILE: builds and publishes the next package, whose control file must already exist.
 pack() {
     mkdir -p "$mirror/$1/pool"
     dpkg-deb -Znone --build "$root" "$mirror/$1/pool/$4" >/dev/null
@@ -18,7 +18,7 @@ pack() {
     offer "$@"
 }
 
-# offer PLACE SUITE COMPONENT [FILE]…: lists files of the pool.
+# offer PLACE SUITE COMPONENT [FILE]…: adds files from the pool to the repository index.
 offer() {
     local place=$mirror/$1 part=$3/binary-amd64/Packages origin=Proxmox file
     local list=$place/dists/$2/$part

@@ -1,5 +1,5 @@
-# Makes a lab node one of Proxmox VE 8.4 with Ceph Reef, as far as apt, dpkg and the upgrade can see, and gives it a mirror with both
-# releases. The packages are stand-ins: real ones to dpkg and ucf, with none of Proxmox's programs in them.
+# Makes a lab node look like Proxmox VE 8.4 with Ceph Reef to apt, dpkg and the upgrade, and gives it a mirror with both releases.
+# The packages are stubs: dpkg and ucf treat them as real packages, but they contain none of Proxmox's programs.
 set -euo pipefail
 here=$(dirname "$0") mirror=/srv/mirror root=/root/package
 export DEBIAN_FRONTEND=noninteractive
@@ -21,7 +21,7 @@ proxmox() {
 ucf /usr/share/pve-manager/sshd_config /etc/ssh/sshd_config
 systemctl try-restart pvedaemon pveproxy
 END
-        # A scenario strikes here, which leaves pve-manager half installed.
+        # A scenario interrupts the upgrade here, which leaves pve-manager half-installed.
         printf '#!/bin/sh\n[ ! -p /root/unpacking ] || cat /root/unpacking\n' | put DEBIAN/preinst 755
     fi
     build "${at[@]}" pve-manager "$2" "Depends: pve-cluster (= $3)" 'Replaces: lvm2'
@@ -43,7 +43,7 @@ proxmox trixie 9.1.10 9.1.6 6.17.2-1
 build debian bookworm-backports main lab-backport 1
 build vendor bookworm main lab-agent 1
 
-# Debian's Ceph stays, under a package that takes its name; the program "ceph" of this folder reports that package's release.
+# Debian's Ceph stays installed, but a stub package takes over its name. The `ceph` wrapper in this directory reports the stub's release.
 real=$(dpkg-query --showformat='${Version}' --show ceph-common)
 for version in reef:bookworm:18.2.8-pve1 squid:bookworm:19.2.3-pve1~bpo12 squid:trixie:19.2.3-pve1; do
     IFS=: read -r name suite version <<<"$version"
@@ -65,7 +65,7 @@ echo 'mine = 1' >>/etc/lab-edited.conf
 printf 'devices {\n     # added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n     global_filter=["r|/dev/zd.*|","r|/dev/rbd.*|"]\n}\n' \
     >>/etc/lvm/lvm.conf
 
-# Each daemon notes the release that is installed when it starts.
+# Each daemon records the release that is installed when it starts.
 mkdir -p /var/lib/pve-lab/shared/ceph
 for kind in mon mgr osd mds; do
     mkdir -p /etc/systemd/system/ceph-$kind@.service.d

@@ -1,8 +1,8 @@
-# make.sh KIND: makes the disks of a server from the files of the lab's Debian in ./root. Debian's packages are installed here, where
-# that is quick; what looks at disks or firmware is left to /root/install-grub, for the machine's first start.
+# make.sh KIND: builds a server's disk images from the lab's Debian tree in ./root. Debian packages are installed here, because that is
+# faster. Steps that inspect disks or firmware are left to /root/install-grub, which runs on the server's first boot.
 #
-# NAME, ADDRESS, GATEWAY and MAC say who it is, KEY who gets in. DEBIAN is a mirror, which apt reaches with the options in ./apt.conf.
-# CACHE keeps renamed kernels.
+# NAME, ADDRESS, GATEWAY and MAC identify the server, and KEY is the public key authorised for root. DEBIAN is a mirror, which apt accesses
+# with the options in ./apt.conf. CACHE is the directory for renamed kernels.
 set -euo pipefail
 here=$(dirname "$0") kind=$1 system=$PWD/root root=$PWD/package
 mirror=$system/srv/mirror
@@ -17,10 +17,10 @@ inside() {
         'mount -t proc proc proc; mount -t tmpfs tmpfs dev; mknod -m 666 dev/null c 1 3; mknod dev/urandom c 1 9; exec chroot . "$@"' sh "$@"
 }
 apt() { inside apt-get --quiet --yes --no-install-recommends --option Dpkg::Options::=--force-confold "$@"; }
-# write PATH [MODE]: a file of the server, from standard input.
+# write PATH [MODE]: writes stdin to a file on the server.
 write() { root=$system put "$@"; }
 
-# Debian's mirror, until the disks are made.
+# Enables the Debian mirror until the disk images are built.
 online() {
     cp /etc/resolv.conf /etc/hosts "$system/etc/"
     write etc/apt/apt.conf.d/99online <apt.conf
@@ -29,15 +29,15 @@ online() {
     apt update
 }
 
-# A small initramfs is made in a tenth of the time.
+# A small initramfs takes a tenth of the time to build.
 small_initramfs() {
     printf 'MODULES=list\nCOMPRESSLEVEL=1\nRESUME=none\n' | write etc/initramfs-tools/conf.d/lab
     printf 'virtio_pci\nvirtio_blk\next4\n' | write etc/initramfs-tools/modules
 }
 
-# What Proxmox VE needs, but for the packages that take over a part of the machine.
+# The packages that Proxmox VE needs, except for those that take over part of the system.
 harmless=$(grep -v '^#\|corosync\|chrony\|ifupdown2' "$system/usr/lib/pve-lab/image/packages.txt")
-# These spare an installation minutes. One kind of server does without them.
+# Preinstalling these packages saves minutes per installation. One kind of server omits them.
 ahead='dma open-iscsi libknet1t64 libnss3-tools xsltproc'
 
 rented() {
@@ -50,7 +50,7 @@ rented() {
 
 with_ifupdown() { printf 'source /etc/network/interfaces.d/*\n\nauto lo\niface lo inet loopback\n' | write etc/network/interfaces; }
 
-# The firmware starts a copy of GRUB on the first disk, and the package keeps the one on the second.
+# The firmware boots a copy of GRUB on the first disk, while the package maintains the copy on the second.
 two_efi_partitions() {
     echo 'LABEL=EFI2 /boot/efi vfat umask=0077 0 0' >>"$system/etc/fstab"
     write root/install-grub 755 <<'END'
@@ -62,7 +62,7 @@ umount /mnt
 END
 }
 
-# As Debian's cloud images are: BIOS, and a bond by cloud-init under ifupdown.
+# A server like Debian's cloud images: BIOS boot, and a bond that cloud-init configures through ifupdown.
 cloud() {
     rented $ahead grub-cloud-amd64 cloud-init ifenslave netplan-generator-
     with_ifupdown
@@ -115,7 +115,7 @@ network-manager() {
     printf '#!/bin/sh -e\ngrub-install /dev/vda\n' | write root/install-grub 755
 }
 
-# A node of Proxmox VE 8 on Debian 12, whose mirrors have the next release of both.
+# A Proxmox VE 8 node on Debian 12, whose mirrors offer the next release of both.
 bookworm() {
     local newer=$PWD/trixie kernel
     mv "$system" "$newer"
@@ -152,10 +152,10 @@ END
     online trixie
     apt dist-upgrade --download-only
     mkdir -p "$mirror/debian/pool"
-    # apt would take the percent sign of an epoch for an escape.
+    # apt would interpret the percent sign in an epoch as an escape character.
     for file in "$system"/var/cache/apt/archives/*.deb; do mv "$file" "$mirror/debian/pool/$(basename "${file//%/-}")"; done
     offer debian trixie main $(ls "$mirror/debian/pool")
-    # apt knows no publisher of a source without packages.
+    # apt reports no origin for a source that has no packages.
     build debian bookworm main lab-base 1
     echo 'deb [trusted=yes] file:/srv/mirror/debian bookworm main' | write etc/apt/sources.list
     mkdir -p "$system/etc/iproute2/rt_tables.d" "$system/var/lib/pve-lab/shared"
@@ -163,7 +163,7 @@ END
     inside systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer
 }
 
-# disk FILE SIZE LABEL: a partition for GRUB under BIOS, an EFI partition, and the rest from 66 MiB on.
+# disk FILE SIZE LABEL: creates an image with a BIOS boot partition, an EFI partition, and a Linux partition starting at 66 MiB.
 disk() {
     truncate --size="$2" "$1"
     printf 'label: gpt\nstart=1MiB,size=1MiB,type=21686148-6449-6E6F-744E-656564454649\nsize=64MiB,type=uefi\ntype=linux\n' | sfdisk --quiet "$1"
@@ -188,7 +188,7 @@ write root/.ssh/authorized_keys 600 <"$KEY"
 inside ssh-keygen -A
 inside systemd-machine-id-setup
 mkdir -p "$system/boot/efi" "$system/var/log/journal"
-# Each would cost a boot or a login seconds.
+# Each of these would add seconds to a boot or a login.
 inside systemctl mask e2scrub_reap.service getty.target
 mkdir -p "$system/etc/systemd/system-generators"
 for generator in debug getty gpt-auto hibernate-resume rc-local run ssh system-update sysv tpm2; do
@@ -196,14 +196,14 @@ for generator in debug getty gpt-auto hibernate-resume rc-local run ssh system-u
 done
 write var/lib/systemd/linger/root </dev/null
 printf '[Manager]\nDefaultTimeoutStartSec=900\nDefaultDeviceTimeoutSec=900\n' | write etc/systemd/system.conf.d/lab.conf
-# What only waits for an operation would take half of the emulated processor from it.
+# Prioritise the operation. Otherwise, processes that only wait for it would take half of the emulated CPU.
 printf '[Service]\nCPUWeight=1000\n' | write etc/systemd/system/sddc-pve-operation.service.d/lab.conf
 printf '[Slice]\nCPUWeight=20\n' | write etc/systemd/system/user.slice.d/lab.conf
 echo off | write var/lib/pve-lab/delays
 # Proxmox's ifupdown2 starts after the file systems and its ifupdown2-pre.service. Debian's, which stands in for it, waits for nothing.
 printf '[Unit]\nAfter=local-fs.target network-pre.target systemd-udev-trigger.service\n[Service]\nExecStartPre=udevadm settle\n' |
     write usr/lib/systemd/system/networking.service.d/proxmox.conf
-# What pvenetcommit.service does.
+# Emulate pvenetcommit.service.
 printf '#!/bin/sh\n[ ! -e /etc/network/interfaces.new ] || mv /etc/network/interfaces.new /etc/network/interfaces\n' | write usr/lib/pve-lab/boot 755
 printf 'GRUB_TIMEOUT=0\nGRUB_TERMINAL=console\nGRUB_CMDLINE_LINUX="%s"\n' "$OPTIONS" | write etc/default/grub.d/lab.cfg
 inside update-initramfs -u -k all

@@ -1,9 +1,9 @@
-# The packages that stand in for Proxmox's on a server, with the relations that those have (pve-kernel, debian/control.in). The
-# emulator's packages come from /srv/proxmox of the lab's Debian.
+# Builds the stub Proxmox packages for a server, with the same dependencies as the originals (pve-kernel, debian/control.in).
+# The emulator's packages come from /srv/proxmox in the lab's Debian tree.
 at=(pve trixie pve-no-subscription)
 services='pve-cluster pvedaemon pveproxy pvestatd pvescheduler pve-ha-lrm pve-ha-crm spiceproxy pve-firewall pve-guests'
 
-# kernel TREE VERSION: the kernel of that Debian as Proxmox's VERSION-pve, with the modules that a virtual machine needs.
+# kernel TREE VERSION: packages the Debian kernel in TREE as Proxmox's VERSION-pve, with the modules that a virtual machine needs.
 kernel() {
     local own release=$2-pve file
     own=$(ls "$1/usr/lib/modules")
@@ -29,7 +29,7 @@ END
     build "${at[@]}" proxmox-kernel-6.17 "$2" "Depends: proxmox-kernel-$release-signed" 'Provides: linux-image-amd64, linux-image-generic'
 }
 
-# grub SUFFIX: the packages in ./grub once more, as Proxmox has its own builds. Their scripts install the loader again.
+# grub SUFFIX: repackages the files in ./grub, because Proxmox ships its own GRUB builds. Their scripts reinstall the boot loader.
 grub() {
     local file
     for file in grub/*.deb; do
@@ -41,7 +41,7 @@ grub() {
 
 sign() { gpg --homedir keys --batch --yes --clearsign --output "$mirror"/pve/dists/trixie/{InRelease,Release}; }
 
-# from TREE NAME…: the emulator's packages, as they are.
+# from TREE NAME…: publishes the emulator's packages unchanged.
 from() {
     local name
     for name in "${@:2}"; do
@@ -50,7 +50,7 @@ from() {
     done
 }
 
-# For a server with Debian 13. With dists-later in the place of dists, the mirror has a newer kernel and a newer GRUB.
+# Builds the mirror for a Debian 13 server. Replacing dists with dists-later makes it offer a newer kernel and a newer GRUB.
 proxmox_9() {
     mkdir -p grub "$system/grub" && mkdir -m 700 keys
     inside sh -ec 'cd /grub; apt-get download $(dpkg-query --show --showformat="\${db:Status-Status} \${Package}\n" "grub*" | sed -n "s/^installed //p")'
@@ -67,7 +67,7 @@ proxmox_9() {
         cp -r "$mirror/pve/dists" dists
         kernel "$system" 6.17.4-1
         grub +pmx2
-        # The package that a kernel recommends, and that fails here.
+        # The kernel recommends this package, which fails to install on this server.
         inside sh -ec 'cd /srv/mirror/pve/pool; apt-get download grub-pc'
         rm grub/* && mv "$mirror"/pve/pool/grub-pc_*.deb grub/
         grub +pmx2
@@ -79,7 +79,7 @@ proxmox_9() {
     rm -r grub keys "$system/srv/proxmox"
 }
 
-# manager TREE VERSION: the emulator as a node has it that is installed already.
+# manager TREE VERSION: packages the emulator for a node on which Proxmox VE is already installed.
 manager() {
     dpkg-deb --extract "$1/srv/proxmox/pve/pve-manager.deb" "$root"
     [ "${at[1]}" = trixie ] || rm -r "$root/etc/apt"
@@ -89,7 +89,7 @@ manager() {
     build "${at[@]}" pve-manager "$2" 'Depends: corosync, ifupdown2, python3'
 }
 
-# proxmox_8_and_9 TREE KERNEL: Proxmox VE 8 runs that kernel of Debian 12, and 9 the one of the Debian 13 in TREE.
+# proxmox_8_and_9 TREE KERNEL: Proxmox VE 8 runs the Debian 12 kernel KERNEL, and Proxmox VE 9 runs the Debian 13 kernel in TREE.
 proxmox_8_and_9() {
     kernel "$1" 6.17.2-1
     build "${at[@]}" proxmox-default-kernel 2.0.2 'Depends: proxmox-kernel-6.17'

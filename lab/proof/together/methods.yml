@@ -1,6 +1,6 @@
 ---
-# All nodes join at once, by the method that the variable `method` names, or by those that `methods` has for each host.
-- name: Form a cluster by any method
+# All nodes join concurrently. Each uses its entry in `methods` if it has one, and otherwise the join method in `method`.
+- name: Form a cluster with any join method
   hosts: proxmox_nodes
   gather_facts: false
   vars:
@@ -18,12 +18,12 @@
       when: inventory_hostname == first
       register: created
 
-    - name: Ask the first node for its host keys
+    - name: Read the host keys of the first node
       sddc.pve.pve_cluster_info:
       when: inventory_hostname == first
       register: node
 
-    - name: Ask each node for a key
+    - name: Create a join request on each node
       sddc.pve.pve_cluster_join:
         state: requested
       register: request
@@ -43,7 +43,7 @@
       when: inventory_hostname != first and way in credentials
       register: issued
 
-    - name: Join
+    - name: Join the cluster
       sddc.pve.pve_cluster_join:
         method: "{{ way }}"
         peer: "{{ hostvars[first].created.address }}"
@@ -54,7 +54,7 @@
         password: "{{ root_password if way in ['api', 'expect'] else omit }}"
       when: inventory_hostname != first
 
-    - name: Prove that the cluster is healthy
+    - name: Verify that the cluster is healthy
       sddc.pve.pve_cluster_validate:
         nodes: "{{ groups.proxmox_nodes }}"
       tags: validate

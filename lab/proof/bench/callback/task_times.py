@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Writes how long each task took, from its start to the start of the next: milliseconds, place and name, one line each."""
+"""Records the duration of each task, measured from its start to the start of the next task.
+
+Writes one line per task, with the duration in milliseconds, the location and the name.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +16,20 @@ from ansible.plugins.callback import CallbackBase
 DOCUMENTATION = """
 name: task_times
 type: aggregate
-short_description: How long each task took
-description: Writes a line for each task to the file that TASK_TIMES names.
+short_description: Record the duration of each task
+description: Writes one line per task to the file specified by the environment variable TASK_TIMES.
 """
 
 
-def place(path: str) -> str:
-    """Name the role and the file that a task stands in, or the playbook."""
+def location(path: str) -> str:
+    """Return the role and file, or the playbook, that contains a task."""
     parts = Path(path.rsplit(":", 1)[0]).parts
     role = f"{parts[len(parts) - 1 - parts[::-1].index('roles') + 1]}/" if "roles" in parts else ""
     return role + Path(parts[-1]).stem if parts else "?"
 
 
 class CallbackModule(CallbackBase):  # type: ignore[misc]
-    """The callback."""
+    """Callback that times tasks."""
 
     CALLBACK_VERSION = 2.0
     CALLBACK_TYPE = "aggregate"
@@ -34,7 +37,7 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
     CALLBACK_NEEDS_ENABLED = True
 
     def __init__(self) -> None:
-        """Begin with no task."""
+        """Start with no current task."""
         super().__init__()
         self.began = time.monotonic()
         self.task = ""
@@ -47,11 +50,11 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
         self.began, self.task = now, task
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:  # noqa: FBT001
-        """End the task before this one."""
+        """Record the duration of the previous task."""
         name = " ".join(task.get_name().split())
-        self._next(f"{place(task.get_path())}\t{name}")
+        self._next(f"{location(task.get_path())}\t{name}")
 
     def v2_playbook_on_stats(self, stats: Any) -> None:
-        """End the last task, write all lines."""
+        """Record the duration of the last task and write the file."""
         self._next("")
         Path(os.environ["TASK_TIMES"]).write_text("".join(self.lines))

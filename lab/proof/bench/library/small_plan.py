@@ -1,6 +1,6 @@
 #!/usr/bin/python
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A Python module of equal work for the benchmark: the arguments of pve_cluster_plan_info in, a plan as large out."""
+"""A Python equivalent of pve_cluster_plan_info for benchmarks: it takes the same arguments and returns a plan of equal size."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ansible.module_utils.basic import AnsibleModule
 
 
 def main() -> None:
-    """Take nodes without facts and refuse each of them, as pve_cluster_plan_info does."""
+    """Refuse every node for lack of facts, as pve_cluster_plan_info does."""
     began = time.monotonic()
     module = AnsibleModule(
         argument_spec={

@@ -1,6 +1,6 @@
-"""Generated argument specs and inputs, the same for the same seed.
+"""Generates argument specs and inputs deterministically from a seed.
 
-Most values fit their option or nearly do; the rest are taken from a pool of everything awkward.
+Most values are valid for their option, or nearly so. The rest come from a pool of edge cases.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ NUMBERS = [
     0, 1, -1, 2, 7, 42, 1024, 2**31, 2**63 - 1, 2**64 - 1, -(2**63), 0.0, 1.0, -0.0, 1.5, 0.1, 1e16, 1e15, 1e-5, 1e22, -2.5, 3.0,
     123456789.123, 9007199254740993.0, 1e-4, 1.7976931348623157e308, 5e-324,
 ]  # fmt: skip
-# What random text of a type is made of.
+# The fragments from which random strings for each type are built.
 PIECES = {
     "int": ["0", "1", "7", "00", ".", "e", "E", "+", "-", "_", " ", "\t", "x", "\x1f"],
     "float": ["0", "1", "7", ".", "e", "E", "+", "-", "_", " ", "inf", "nan", "\x1f"],
@@ -71,8 +71,8 @@ PIECES = {
 SECRETS = ["s3cret", "topsecret", "s3c", "42", "0.1", "x", "hello", "yes"]
 
 
-class Maker:
-    """Makes cases out of one random stream."""
+class CaseGenerator:
+    """Generates test cases from a single random stream."""
 
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
@@ -81,11 +81,11 @@ class Maker:
         return self.random.random() < probability
 
     def case(self, table: dict[str, Any] | None = None) -> dict[str, Any]:
-        """A case for a generated spec, or for a module's own, as its `--argspec` prints it."""
+        """Returns a case for a generated spec, or for a real module's spec as printed by `--argspec`."""
         case: dict[str, Any] = dict(table) if table else self.spec()
         options = case["argument_spec"]
         case["params"] = self.params(options)
-        # Left to chance, a condition would hardly ever hold.
+        # With purely random values, a required_if condition would almost never hold.
         for name, value, _, _ in case.get("required_if", []):
             if name in options and self.chance(0.5):
                 case["params"][name] = value
@@ -119,7 +119,8 @@ class Maker:
         if depth < 3 and inner == "dict" and kind in ("dict", "list") and self.chance(0.7):
             option["options"] = self.options(depth + 1)
             if depth > 0:
-                # Row "shared defaults": ansible-core changes the default itself, and the next element sees that.
+                # Row "shared defaults": ansible-core modifies the default in place, which affects the next
+                # element.
                 option.pop("default", None)
         return option
 
@@ -127,10 +128,10 @@ class Maker:
         if self.chance(0.1):
             return self.random.choice(["", 0, 0 if kind == "int" else False])
         if kind == "list":
-            return [self.fitting(inner) for _ in range(self.random.randint(0, 2))]
+            return [self.plausible_value(inner) for _ in range(self.random.randint(0, 2))]
         if kind == "dict":
-            return {"name": self.fitting("str")}
-        return self.fitting(kind)
+            return {"name": self.plausible_value("str")}
+        return self.plausible_value(kind)
 
     def choices(self, kind: str) -> list[Any]:
         if kind == "int":
@@ -170,7 +171,7 @@ class Maker:
                 params[name] = self.value(option, depth)
         if self.chance(0.06):
             for _ in range(self.random.randint(1, 2)):
-                params[self.random.choice(["unknown", "nmae", "peer", "zz"])] = self.anything(0)
+                params[self.random.choice(["unknown", "nmae", "peer", "zz"])] = self.arbitrary_value(0)
         items = list(params.items())
         self.random.shuffle(items)
         return dict(items)
@@ -178,7 +179,7 @@ class Maker:
     def value(self, option: dict[str, Any], depth: int) -> Any:
         roll = self.random.random()
         if roll < 0.12:
-            return self.anything(0)
+            return self.arbitrary_value(0)
         if roll < 0.17:
             return None
         if option.get("no_log") and roll < 0.6:
@@ -197,13 +198,13 @@ class Maker:
                 return self.random.choice(STRINGS)
             inner = option.get("elements", "raw")
             return [
-                self.fitting(inner) if self.chance(0.9) else self.anything(0)
+                self.plausible_value(inner) if self.chance(0.9) else self.arbitrary_value(0)
                 for _ in range(self.random.randint(0, 3))
             ]
-        return self.fitting(option["type"])
+        return self.plausible_value(option["type"])
 
-    def fitting(self, kind: str) -> Any:
-        """A value that fits the type, or is the kind of text that might."""
+    def plausible_value(self, kind: str) -> Any:
+        """Returns a value of the given type, or a string that might convert to it."""
         number = self.random.choice(NUMBERS)
         if kind in PIECES and self.chance(0.3):
             text = "".join(self.random.choices(PIECES[kind], k=self.random.randint(1, 9)))
@@ -222,13 +223,13 @@ class Maker:
             case _:
                 return self.random.choice([*STRINGS, *SECRETS, number])
 
-    def anything(self, depth: int) -> Any:
+    def arbitrary_value(self, depth: int) -> Any:
         roll = self.random.random()
         if depth < 3 and roll < 0.15:
-            return [self.anything(depth + 1) for _ in range(self.random.randint(0, 3))]
+            return [self.arbitrary_value(depth + 1) for _ in range(self.random.randint(0, 3))]
         if depth < 3 and roll < 0.3:
             keys = [*NAMES[:4], "it's", "\u00e9", ""]
             return {
-                self.random.choice(keys): self.anything(depth + 1) for _ in range(self.random.randint(0, 3))
+                self.random.choice(keys): self.arbitrary_value(depth + 1) for _ in range(self.random.randint(0, 3))
             }
         return self.random.choice([None, True, False, *NUMBERS, *STRINGS, *BOOL_WORDS, *SECRETS])

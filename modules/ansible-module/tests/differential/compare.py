@@ -1,13 +1,13 @@
-"""Compares the argument check with ansible-core's, over generated specs and inputs.
+"""Compares our argument validation with ansible-core's, using generated specs and inputs.
 
-Run with a Python that can import ansible-core:
+Run it with a Python interpreter that can import ansible-core:
 
     python compare.py --cases 400              the short run
     python compare.py --cases 20000            the full run
-    python compare.py --cases 1 --seed 4711    one case again, as a failure reports it
-    python compare.py --table FILE ...         a module's own table (its --argspec) instead of generated ones
+    python compare.py --cases 1 --seed 4711    rerun the single case that a failure reports
+    python compare.py --table FILE ...         use a module's spec (its --argspec) instead of generated ones
 
-Deliberate differences are the rows of differences.md; each has its rule here under the row's name.
+Deliberate differences are listed in differences.md. The code that allows for each one cites the row's name.
 """
 
 from __future__ import annotations
@@ -22,35 +22,35 @@ import sys
 from typing import Any
 
 import reference
-from cases import Maker
+from cases import CaseGenerator
 
 Mismatch = tuple[str, Any, Any]
 
 
 def main() -> int:
-    """Runs the cases, reports the mismatches, and fails when there are any or when the cases prove nothing."""
+    """Runs the cases and reports mismatches. Fails if there are any, or if the cases are too one-sided."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--cases", type=int, default=400)
-    parser.add_argument("--seed", type=int, default=1, help="the first case; each case has the next seed")
-    parser.add_argument("--validator", help="the built example `validate`; built with cargo when not given")
+    parser.add_argument("--seed", type=int, default=1, help="seed of the first case; later cases count up from it")
+    parser.add_argument("--validator", help="path of the example binary `validate`; built with cargo by default")
     parser.add_argument("--table", nargs="*", default=[], help="output of a module's --argspec")
-    parser.add_argument("--show", type=int, default=5, help="mismatches to show in full")
+    parser.add_argument("--show", type=int, default=5, help="number of mismatches to show in full")
     arguments = parser.parse_args()
 
     tables = [json.loads(pathlib.Path(name).read_text()) for name in arguments.table] or [None]
     seeds = range(arguments.seed, arguments.seed + arguments.cases)
-    cases = [Maker(seed).case(table) for table in tables for seed in seeds]
+    cases = [CaseGenerator(seed).case(table) for table in tables for seed in seeds]
     lines = "".join(json.dumps(case, ensure_ascii=False) + "\n" for case in cases)
     validator = arguments.validator or build()
     done = subprocess.run([validator], input=lines.encode(), stdout=subprocess.PIPE, check=True)
-    # Bytes, because text would also be split at line separators inside of strings.
+    # Split as bytes, because str.splitlines would also split at Unicode line separators inside strings.
     ours = [json.loads(line) for line in done.stdout.splitlines()]
 
     tally: collections.Counter[str] = collections.Counter()
     failures = 0
-    for at, (case, mine) in enumerate(zip(cases, ours, strict=True)):
+    for index, (case, mine) in enumerate(zip(cases, ours, strict=True)):
         theirs = reference.validate(case)
         tally["accepted" if theirs["ok"] else "refused"] += 1
         mismatches, rule = compare(case, theirs, mine)
@@ -59,7 +59,7 @@ def main() -> int:
         if mismatches:
             failures += 1
             if failures <= arguments.show:
-                report(seeds[at % len(seeds)], case, mismatches)
+                report(seeds[index % len(seeds)], case, mismatches)
     print(
         f"{len(cases)} cases, {failures} mismatches: "
         + ", ".join(f"{n} {what}" for what, n in sorted(tally.items()))
@@ -69,13 +69,13 @@ def main() -> int:
         and len(cases) >= 200
         and min(tally["accepted"], tally["refused"]) < len(cases) // 10
     ):
-        print("the cases are too one-sided to prove anything: mend cases.py")
+        print("the cases are too one-sided to be meaningful: fix cases.py")
         return 1
     return 1 if failures else 0
 
 
 def build() -> str:
-    """Builds the filter and gives its path."""
+    """Builds the example binary `validate` and returns its path."""
     command = [
         "cargo",
         "build",
@@ -96,8 +96,8 @@ def build() -> str:
 def compare(
     case: dict[str, Any], theirs: dict[str, Any], mine: dict[str, Any]
 ) -> tuple[list[Mismatch], str | None]:
-    """What differs, and the row of differences.md that was applied, if one was."""
-    rule = deliberate(case, theirs)
+    """Returns the mismatches, and the row of differences.md that was applied, if any."""
+    rule = deliberate_difference(case, theirs)
     if rule in ("no JSON form", "64 bits", "crash"):
         return ([] if not mine["ok"] else [("ok", False, True)]), rule
     if rule in ("secret structures", "digits of other scripts"):
@@ -107,8 +107,8 @@ def compare(
         found.append(("ok", theirs["ok"], mine["ok"]))
     if not same(theirs["params"], mine["params"]):
         found.append(("params", theirs["params"], mine["params"]))
-    expected = [[name, normal(text)] for name, text in theirs["errors"]]
-    actual = [[name, normal(text)] for name, text in mine["errors"]]
+    expected = [[name, normalise_message(text)] for name, text in theirs["errors"]]
+    actual = [[name, normalise_message(text)] for name, text in mine["errors"]]
     if expected != actual:
         found.append(("errors", theirs["errors"], mine["errors"]))
     found.extend(compare_secrets(case, theirs, mine))
@@ -116,7 +116,7 @@ def compare(
 
 
 def compare_secrets(case: dict[str, Any], theirs: dict[str, Any], mine: dict[str, Any]) -> list[Mismatch]:
-    """Rows "converted secrets" and "every secret": ours may be more, never fewer, and must mask the same way."""
+    """Compares secrets. We may find more (rows "converted secrets" and "every secret") but never fewer, and must mask them identically."""
     secrets = set(mine["secrets"])
     found: list[Mismatch] = []
     # Row "booleans are no secrets".
@@ -124,15 +124,15 @@ def compare_secrets(case: dict[str, Any], theirs: dict[str, Any], mine: dict[str
         found.append(("secrets", missing, secrets))
     converted = reference.secrets_in(case["argument_spec"], mine["params"])
     if theirs["ok"] and (extra := secrets - theirs["secrets"] - converted):
-        found.append(("secrets too many", theirs["secrets"] | converted, extra))
+        found.append(("extra secrets", theirs["secrets"] | converted, extra))
     expected = reference.masked(mine["params"], secrets)
     if not same(expected, mine["masked"]):
         found.append(("masked", expected, mine["masked"]))
     return found
 
 
-def deliberate(case: dict[str, Any], theirs: dict[str, Any]) -> str | None:
-    """The row of differences.md that applies to a whole case."""
+def deliberate_difference(case: dict[str, Any], theirs: dict[str, Any]) -> str | None:
+    """Returns the row of differences.md that applies to the case as a whole, if any."""
     if any(name == "Crash" for name, _ in theirs["errors"]):
         return "secret structures" if "unhashable type" in theirs["errors"][0][1] else "crash"
     if any(
@@ -154,7 +154,7 @@ def deliberate(case: dict[str, Any], theirs: dict[str, Any]) -> str | None:
 
 
 def leaves(value: Any) -> Any:
-    """Every scalar of a structure, keys apart."""
+    """Yields every scalar in a structure, excluding keys."""
     if isinstance(value, dict):
         for item in value.values():
             yield from leaves(item)
@@ -166,7 +166,7 @@ def leaves(value: Any) -> Any:
 
 
 def plain(value: Any) -> Any:
-    """Row "literals": what JSON makes of a structure."""
+    """Returns a structure as JSON would represent it (row "literals")."""
     if isinstance(value, dict):
         return {json_key(key): plain(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
@@ -177,12 +177,12 @@ def plain(value: Any) -> Any:
 
 
 def json_key(key: Any) -> str:
-    """A key as `json.dumps` writes it."""
+    """Returns a key as `json.dumps` writes it."""
     return next(iter(json.loads(json.dumps({key: 0})))) if not isinstance(key, tuple) else repr(key)
 
 
 def same(a: Any, b: Any) -> bool:
-    """Equal, with the types of scalars: 1 is not 1.0, but row "whole booleans" allows True for 1."""
+    """Compares values including their scalar types: 1 differs from 1.0, but True equals 1 (row "whole booleans")."""
     a, b = plain(a), plain(b)
     if isinstance(a, dict) and isinstance(b, dict):
         return a.keys() == b.keys() and all(same(a[key], b[key]) for key in a)
@@ -193,8 +193,8 @@ def same(a: Any, b: Any) -> bool:
     return type(a) is type(b) and a == b
 
 
-def normal(text: str) -> str:
-    """Rows "boolean words" and "supported parameters" (order left to chance), and "whole booleans" in texts."""
+def normalise_message(text: str) -> str:
+    """Normalises an error message for the rows "boolean words", "supported parameters" (random order) and "whole booleans"."""
     for mark in ("got: ", "Got no match for: "):
         head, found, rest = text.partition(mark)
         text = head + found + rest.replace("True", "1").replace("False", "0") if found else text
@@ -206,7 +206,7 @@ def normal(text: str) -> str:
 
 
 def report(seed: int, case: dict[str, Any], mismatches: list[Mismatch]) -> None:
-    """One mismatch, with what is needed to see it again."""
+    """Prints the mismatches of one case, with the seed needed to reproduce them."""
     print(f"seed {seed}: {json.dumps(case)}")
     for field, expected, actual in mismatches:
         print(f"  {field}\n    ansible-core: {expected!r}\n    ours:         {actual!r}")

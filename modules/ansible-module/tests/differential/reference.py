@@ -1,4 +1,4 @@
-"""What ansible-core's own validator says about a case."""
+"""Runs a case through ansible-core's own validator."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ RELATIONS = ("mutually_exclusive", "required_if", "required_by")
 
 
 def secrets_in(spec: dict[str, Any], params: dict[str, Any]) -> set[str]:
-    """The secrets as ansible-core finds them in these arguments; none where it gives up."""
+    """Returns the secrets that ansible-core finds in these arguments, or an empty set if it raises an exception."""
     try:
         return {str(secret) for secret in parameters._list_no_log_values(spec, params)}
     except Exception:  # noqa: BLE001
@@ -21,7 +21,7 @@ def secrets_in(spec: dict[str, Any], params: dict[str, Any]) -> set[str]:
 
 
 def validate(case: dict[str, Any]) -> dict[str, Any]:
-    """The same fields as the filter under test gives. A crash is a refusal with the class `Crash`."""
+    """Returns the same fields as the validator under test. An exception counts as a refusal with the class `Crash`."""
     spec = copy.deepcopy(case["argument_spec"])
     relations = {key: copy.deepcopy(case.get(key)) for key in RELATIONS}
     try:
@@ -44,5 +44,5 @@ def validate(case: dict[str, Any]) -> dict[str, Any]:
 
 
 def masked(params: dict[str, Any], secrets: set[str]) -> Any:
-    """The arguments as a result would show them."""
+    """Returns the arguments with secrets masked, as they would appear in a result."""
     return remove_values(copy.deepcopy(params), secrets)

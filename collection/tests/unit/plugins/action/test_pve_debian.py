@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The new connection after the packages. The run of the binary is replaced by a list of its answers."""
+"""Tests reconnection after a package installation. The binary is replaced by a list of canned results."""
 
 import itertools
 from types import SimpleNamespace
@@ -13,18 +13,18 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryActi
 Result = dict[str, Any]
 LOST: Result = {"lost": True}
 REBOOT: Result = {"changed": True, "reboot": True}
-GOT_IN: Result = {"is_at_work": False}
-WENT_BACK: Result = {"failed": True, "msg": "went back"}
+CONFIRMED: Result = {"is_at_work": False}
+ROLLED_BACK: Result = {"failed": True, "msg": "went back"}
 
 
 def install(monkeypatch: pytest.MonkeyPatch, *answers: Result) -> tuple[Result, str]:
-    """Return the result, and the calls and resets in their order."""
+    """Run the action, and return its result and the sequence of module calls and connection resets."""
     events: list[str] = []
-    left = list(answers)
+    remaining = list(answers)
 
     def answer(action: BinaryAction, _task_vars: Result) -> Result:
         events.append("confirm" if action._task.args.get("confirm") else "install")
-        if (first := left.pop(0) if left else LOST) is LOST:
+        if (first := remaining.pop(0) if remaining else LOST) is LOST:
             raise AnsibleConnectionFailure(str(LOST))
         return first
 
@@ -39,19 +39,21 @@ def install(monkeypatch: pytest.MonkeyPatch, *answers: Result) -> tuple[Result, 
 
 
 @pytest.mark.parametrize("result", [REBOOT, {"failed": True, "msg": "dpkg fails"}])
-def test_packages_are_followed_by_a_new_connection(monkeypatch: pytest.MonkeyPatch, result: Result) -> None:
-    assert install(monkeypatch, result, GOT_IN) == (result, "install reset confirm")
+def test_installation_is_confirmed_over_a_new_connection(
+    monkeypatch: pytest.MonkeyPatch, result: Result
+) -> None:
+    assert install(monkeypatch, result, CONFIRMED) == (result, "install reset confirm")
 
 
-def test_a_lost_connection_waits_for_the_packages_and_goes_on(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_installation_continues_after_a_lost_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     events = "install reset confirm reset confirm install reset confirm"
-    assert install(monkeypatch, LOST, {"is_at_work": True}, GOT_IN, REBOOT, GOT_IN) == (REBOOT, events)
+    assert install(monkeypatch, LOST, {"is_at_work": True}, CONFIRMED, REBOOT, CONFIRMED) == (REBOOT, events)
 
 
 @pytest.mark.parametrize("first", [LOST, REBOOT])
-def test_a_machine_that_went_back_says_so(monkeypatch: pytest.MonkeyPatch, first: Result) -> None:
-    assert install(monkeypatch, first, LOST, WENT_BACK)[0] == WENT_BACK
+def test_rollback_on_the_host_is_reported(monkeypatch: pytest.MonkeyPatch, first: Result) -> None:
+    assert install(monkeypatch, first, LOST, ROLLED_BACK)[0] == ROLLED_BACK
 
 
-def test_a_machine_that_never_answers_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert install(monkeypatch, REBOOT)[0]["msg"].startswith("no new connection got in for 1200 s")
+def test_unreachable_host_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert install(monkeypatch, REBOOT)[0]["msg"].startswith("could not reconnect within 1200 s")

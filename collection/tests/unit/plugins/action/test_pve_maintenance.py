@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is shown while guests move."""
+"""Tests the progress output during guest migration."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The new connection after a change. The run of the binary is replaced by a list of its answers."""
+"""Tests reconnection after a network change. The binary is replaced by a list of canned results."""
 
 import itertools
 from types import SimpleNamespace
@@ -15,7 +15,7 @@ ON_TRIAL = {"changed": True, "on_trial": 45, "msg": "it got vmbr0"}
 
 @pytest.fixture
 def change(monkeypatch):
-    """Return the result, and the attempt of each call and the resets in their order."""
+    """Run the action, and return its result and the sequence of attempt IDs and connection resets."""
 
     def run(*answers):
         events, answers = [], list(answers)
@@ -38,16 +38,16 @@ def change(monkeypatch):
     return run
 
 
-def test_a_change_on_trial_gets_a_new_connection_with_the_same_attempt(change):
+def test_pending_change_is_confirmed_over_a_new_connection_with_the_same_attempt_id(change):
     result, [first, reset, second] = change(ON_TRIAL, {"changed": True, "on_trial": 0, "msg": "it stays"})
     assert result == {**ON_TRIAL, "on_trial": 0}
     assert (reset, second) == ("reset", first)
 
 
-def test_a_node_that_was_cut_off_says_that_it_undid_the_change(change):
+def test_rollback_is_reported_after_the_node_was_unreachable(change):
     undone = {"failed": True, "msg": "restored"}
     assert change(LOST, LOST, undone)[0] == undone
 
 
-def test_a_node_that_never_answers_is_given_up(change):
-    assert change(ON_TRIAL)[0]["msg"].startswith("no new connection got in for 135 s")
+def test_unreachable_node_times_out(change):
+    assert change(ON_TRIAL)[0]["msg"].startswith("could not reconnect within 135 s")

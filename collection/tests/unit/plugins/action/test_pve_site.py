@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the controller brings to a step. The run of the binary is replaced by a list of its answers."""
+"""Tests the data that the controller passes to a step. The binary is replaced by a list of canned results."""
 
 from types import SimpleNamespace
 
@@ -21,7 +21,7 @@ def template(value):
 
 @pytest.fixture
 def step(monkeypatch):
-    """Run a step; return its result, and the arguments of each call and the resets in their order."""
+    """Run a step, and return its result and the sequence of module arguments and connection resets."""
 
     def run(args, answers=({},), **task_vars):
         events, answers = [], list(answers)
@@ -42,7 +42,7 @@ def step(monkeypatch):
     return run
 
 
-def test_variables_are_converted_and_a_secret_stays_here(step):
+def test_variables_are_converted_and_secrets_stay_on_the_controller(step):
     given = {"pve_probe": "no", "pve_ports": "22,8006", "pve_join_password": "hush"}
     _result, [sent] = step({"roles": ["cluster"]}, **given)
     variables = sent["variables"]["cluster"]
@@ -53,7 +53,7 @@ def test_variables_are_converted_and_a_secret_stays_here(step):
 
 
 @pytest.mark.parametrize("wrong", [{"phase": "../../x"}, {"first": "localhost"}, {"primary": ["a"]}])
-def test_a_node_chooses_no_file_and_no_host_of_its_own(step, wrong):
+def test_node_cannot_select_an_arbitrary_file_or_host(step, wrong):
     plan = {"phase": "form", "first": "a", "primary": None}
     assert step({}, [plan], ansible_play_hosts_all=["a"])[0] == plan
     result, _events = step({}, [plan | wrong], ansible_play_hosts_all=["a"])
@@ -61,7 +61,7 @@ def test_a_node_chooses_no_file_and_no_host_of_its_own(step, wrong):
     assert repr(*wrong.values()) in result["msg"]
 
 
-def test_every_wrong_variable_is_named(step):
+def test_every_invalid_variable_is_reported(step):
     _result, [sent] = step(
         {"roles": ["inventory", "cluster"]}, pve_join_method="mail", cluster_name="{{ missing }}"
     )
@@ -70,7 +70,7 @@ def test_every_wrong_variable_is_named(step):
     assert wrong.startswith("value of pve_join_method must be one of: brokered,")
 
 
-def test_only_hosts_of_the_play_share_their_results(step):
+def test_only_results_of_hosts_still_in_the_play_are_sent(step):
     hostvars = {
         "a": {"last": {"share": 1, "info": "large"}},
         "b": {"last": {"msg": "killed"}},
@@ -80,7 +80,7 @@ def test_only_hosts_of_the_play_share_their_results(step):
     assert sent["results"] == {"a": '{"share": 1}', "b": '{"msg": "killed"}'}
 
 
-def test_a_step_that_reads_its_own_result_gets_no_other(step):
+def test_only_own_sends_no_results_of_other_hosts(step):
     hostvars = {host: {"last": {"share": host}} for host in "ab"}
     _result, [sent] = step(
         {"after": "last", "only_own": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars
@@ -88,7 +88,7 @@ def test_a_step_that_reads_its_own_result_gets_no_other(step):
     assert sent["results"] == {"a": '{"share": "a"}'}
 
 
-def test_what_views_have_in_common_is_sent_once(step):
+def test_fields_common_to_all_views_are_sent_once(step):
     views = {"a": {"members": ["a", "b"]}, "b": {"members": ["a", "b"]}, "c": {"members": None}}
     hostvars = {host: {"last": {"view": view, "checks": [{}]}} for host, view in views.items()}
     _result, [sent] = step({"after": "last"}, ansible_play_hosts=[*views], hostvars=hostvars)
@@ -96,13 +96,13 @@ def test_what_views_have_in_common_is_sent_once(step):
     assert [*sent["results"].values()] == ['{"view": {}}', '{"view": {}}', '{"view": {"members": null}}']
 
 
-def test_results_of_several_tasks_become_one(step):
+def test_results_of_several_tasks_are_merged(step):
     hostvars = {"a": {"checked": {"checks": []}, "tried": {"share": 1}}}
     _result, [sent] = step({"after": ["checked", "tried"]}, ansible_play_hosts=["a"], hostvars=hostvars)
     assert sent["results"] == {"a": '{"checks": [], "share": 1}'}
 
 
-def test_the_summary_learns_who_has_left_the_play(step):
+def test_summary_is_told_which_hosts_left_the_play(step):
     hosts = {"ansible_play_hosts": ["a"], "ansible_play_hosts_all": ["a", "b"]}
     hostvars = {"a": {}, "b": {"last": {"share": 2}}}
     _result, [sent] = step({"step": "summarise", "after": "last"}, hostvars=hostvars, **hosts)
@@ -110,7 +110,7 @@ def test_the_summary_learns_who_has_left_the_play(step):
 
 
 @pytest.mark.parametrize(
-    ("of_host", "of_play", "misspelt"),
+    ("host_vars", "play_vars", "misspelt"),
     [
         ({"clustername": "a", "pve_lnk1": "b"}, {}, {"clustername": "cluster_name", "pve_lnk1": "pve_link1"}),
         ({"clustername": "a", "cluster_name": "sddc-cluster", "pve_lnk1": "b", "pve_link1": "b"}, {}, {}),
@@ -118,29 +118,29 @@ def test_the_summary_learns_who_has_left_the_play(step):
         ({"clustername": "a", "pve_lnk1": "b", "pve_spelling_ignore": "clustername,pve_lnk1"}, {}, {}),
     ],
 )
-def test_the_plan_gets_the_near_misses_of_variables_that_are_not_set(step, of_host, of_play, misspelt):
-    variables = {"cluster_name": "sddc-cluster", **of_host, **of_play}
-    _result, [sent] = step({"roles": ["inventory"]}, hostvars={"a": of_host}, **variables)
+def test_plan_receives_misspellings_of_unset_variables(step, host_vars, play_vars, misspelt):
+    variables = {"cluster_name": "sddc-cluster", **host_vars, **play_vars}
+    _result, [sent] = step({"roles": ["inventory"]}, hostvars={"a": host_vars}, **variables)
     assert sent["variables"]["misspelt"] == misspelt
 
 
-def test_a_password_goes_to_the_module_and_is_no_argument_of_the_task(monkeypatch):
+def test_password_reaches_the_module_without_becoming_a_task_argument(monkeypatch):
     monkeypatch.setattr(ActionBase, "_update_module_args", lambda *_: None)
     action = object.__new__(pve_site.ActionModule)
     action._task = SimpleNamespace(module_defaults=None, args={})
     action._templar = SimpleNamespace(template=template)
-    for is_wanted in (True, False):
-        sent = {"logs_in": is_wanted}
+    for logs_in in (True, False):
+        sent = {"logs_in": logs_in}
         action._update_module_args("sddc.pve.pve_site", sent, {"pve_join_password": "hush"})
-        assert ("hush" in sent.values(), action._task.args) == (is_wanted, {})
+        assert ("hush" in sent.values(), action._task.args) == (logs_in, {})
 
 
-def test_a_diff_that_another_host_shows_is_one_line(step, monkeypatch, tmp_path):
+def test_diff_already_shown_by_another_host_is_reduced_to_one_line(step, monkeypatch, tmp_path):
     monkeypatch.setattr(_screen.constants, "DEFAULT_LOCAL_TMP", str(tmp_path))
-    monkeypatch.setattr(_screen, "reader", lambda: _screen.Reader.PERSON)
+    monkeypatch.setattr(_screen, "audience", lambda: _screen.Audience.HUMAN)
 
     def shown_by(host):
-        # The files differ far above the change.
+        # The files also differ well above the changed line.
         start = host + "\n" * 9
         keys = {"before": start, "after": f"{start}keys", "after_header": "/etc/keys"}
         own = {"before": "", "after": host, "after_header": "/etc/hosts"}
@@ -149,27 +149,27 @@ def test_a_diff_that_another_host_shows_is_one_line(step, monkeypatch, tmp_path)
     assert [diff["after_header"] for diff in shown_by("a")] == ["/etc/keys", "/etc/hosts"]
     own, line = shown_by("b")
     assert (own["after"], line) == ("b", {"prepared": "b has the same changes as a in: /etc/keys\n"})
-    monkeypatch.setattr(_screen, "reader", lambda: _screen.Reader.PROGRAM)
+    monkeypatch.setattr(_screen, "audience", lambda: _screen.Audience.PROGRAM)
     assert shown_by("c")[0]["after_header"] == "/etc/keys"
 
 
-def test_a_step_gets_the_new_connection_that_it_asks_for(step):
+def test_step_is_rerun_over_a_new_connection_on_request(step):
     answers = [{"changed": True, "unless_reconnected": "blocked"}, {"changed": False}]
     result, [first, reset, second] = step({}, answers)
     assert result == {"changed": True}
     assert (first.get("connection"), reset, second["connection"]) == (None, "reset", 1)
 
 
-def test_without_that_connection_it_fails_in_its_own_words(step):
+def test_failed_reconnection_reports_the_message_from_the_step(step):
     result, _events = step({}, [{"unless_reconnected": "blocked"}, UNREACHABLE])
     assert result == {"failed": True, "msg": "blocked\n  timed out"}
 
 
-def test_a_step_may_end_its_connection(step):
+def test_step_can_close_its_connection(step):
     assert step({"disconnect": True})[1][-1] == "reset"
 
 
-def test_defaults_of_our_modules_are_passed_on(monkeypatch):
+def test_module_defaults_for_the_collection_are_forwarded(monkeypatch):
     monkeypatch.setattr(ActionBase, "_update_module_args", lambda *_: None)
     action = object.__new__(pve_site.ActionModule)
     defaults = {

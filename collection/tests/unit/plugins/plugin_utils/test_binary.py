@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The action plugin against a real shell: only the connection is replaced, by a host that is a directory."""
+"""Tests the action plugin against a real shell. Only the connection is faked: the host is a directory."""
 
 import json
 import os
@@ -19,7 +19,7 @@ printf '{"changed": false, "by": "%s", "word": "%s", "arguments": ' "$0" "$WORD"
 
 
 class Host:
-    """A user's account on a machine: runs what it is given, with a home of its own."""
+    """A fake user account that runs commands with its own home directory."""
 
     def __init__(self, home):
         self.home = home
@@ -42,15 +42,15 @@ class Host:
 
 @pytest.fixture(autouse=True)
 def shipped(tmp_path, monkeypatch):
-    """Ship a module for this machine instead of the collection's binary."""
+    """Replace the collection's binary with a shell script for the local architecture."""
     binary = tmp_path / "shipped"
     binary.write_bytes(MODULE)
     monkeypatch.setattr(_binary, "shipped_binaries", lambda _: {os.uname().machine: binary})
     monkeypatch.setattr(_binary, "digest", lambda _: "0123456789abcdef")
-    for cached in (_binary.checksums, _binary.whole):
+    for cached in (_binary.checksums, _binary.valid_stat_pattern):
         cached.cache_clear()
     yield binary
-    for cached in (_binary.checksums, _binary.whole):
+    for cached in (_binary.checksums, _binary.valid_stat_pattern):
         cached.cache_clear()
 
 
@@ -103,7 +103,7 @@ def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=Non
     return Action()
 
 
-def test_first_task_sends_the_binary_and_the_second_does_not(host, action):
+def test_binary_is_uploaded_only_for_the_first_task(host, action):
     first = action.run(task_vars={})
     assert first["arguments"] == {"_ansible_module_name": "sddc.pve.pve_x"}
     assert len(host.commands) == 2
@@ -124,7 +124,7 @@ def test_arguments_and_environment_arrive_unchanged(host):
     assert not any("quoted" in command for command in host.commands)
 
 
-def test_a_module_is_told_which_arguments_come_from_defaults_of_its_group(host, monkeypatch):
+def test_module_is_told_which_arguments_come_from_group_defaults(host, monkeypatch):
     monkeypatch.setattr(_binary.ActionBase, "_update_module_args", lambda *_arguments, **_options: None)
     action = make_action(host, arguments={"timeout": 30})
     action._task.module_defaults = [
@@ -132,20 +132,20 @@ def test_a_module_is_told_which_arguments_come_from_defaults_of_its_group(host, 
         {"sddc.pve.pve_x": {"guests": []}},
     ]
     arguments = {}
-    # Core adds this word of its own for a task with `async`.
+    # ansible-core adds this keyword argument for tasks that use `async`.
     _binary.BinaryAction._update_module_args(
         action, "sddc.pve.pve_x", arguments, {}, ignore_unknown_opts=True
     )
     assert arguments == {"_ansible_defaults_of_groups": ["timeout"]}
 
 
-def test_large_arguments_do_not_break_the_pipe_of_a_host_without_the_binary(host):
+def test_large_arguments_do_not_break_the_pipe_when_the_binary_is_missing(host):
     result = make_action(host, arguments={"text": "x" * 1_000_000}).run(task_vars={})
     assert len(result["arguments"]["text"]) == 1_000_000
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can plant another user's directory")
-def test_a_planted_cache_of_another_user_is_never_run(host, action):
+def test_cache_planted_by_another_user_is_never_run(host, action):
     planted = host.home / ".ansible/tmp/sddc.pve-0123456789abcdef"
     planted.mkdir(parents=True)
     (planted / "pve").write_text("#!/bin/sh\necho '{\"planted\": true}'\n")
@@ -156,35 +156,35 @@ def test_a_planted_cache_of_another_user_is_never_run(host, action):
     assert result["by"] == f"{planted}-{os.getuid()}/pve"
 
 
-def test_a_planted_link_is_refused(host, action):
+def test_planted_symlink_is_refused(host, action):
     (host.home / ".ansible/tmp").mkdir(parents=True)
     (host.home / "target").mkdir()
     (host.home / ".ansible/tmp/sddc.pve-0123456789abcdef").symlink_to(host.home / "target")
-    with pytest.raises(AnsibleActionFail, match=r"is not a directory of the user .* remove it"):
+    with pytest.raises(AnsibleActionFail, match=r"is not a directory owned by .* remove it"):
         action.run(task_vars={})
     assert not list((host.home / "target").iterdir())
 
 
-def test_a_binary_that_arrives_short_is_not_kept(host, action, monkeypatch):
-    whole = action._binary_for
-    monkeypatch.setattr(action, "_binary_for", lambda answer: whole(answer)[:-1] + b"\0")
+def test_corrupt_upload_is_not_cached(host, action, monkeypatch):
+    original = action._binary_for
+    monkeypatch.setattr(action, "_binary_for", lambda answer: original(answer)[:-1] + b"\0")
     real = host.execute
 
     def tampering(cmd, in_data=None, **options):
         return real(cmd, in_data=in_data.replace(b"\0", b"\1"), **options)
 
     monkeypatch.setattr(host, "execute", tampering)
-    with pytest.raises(AnsibleActionFail, match="did not arrive whole"):
+    with pytest.raises(AnsibleActionFail, match="is incomplete or corrupt"):
         action.run(task_vars={})
     [cache] = host.caches()
     assert not list(cache.iterdir())
 
 
-def cut_short(copy):
+def truncated(copy):
     os.truncate(copy, 40)
 
 
-def written_over(copy):
+def overwritten(copy):
     copy.write_bytes(b"#!/bin/sh\necho '{\"tampered\": true}'".ljust(len(MODULE), b"\n"))
 
 
@@ -194,19 +194,19 @@ def one_byte_changed(copy):
     copy.write_bytes(content)
 
 
-def no_program(copy):
+def not_a_program(copy):
     copy.write_bytes(b"\x7fELF and nothing more")
 
 
-def for_others_to_write(copy):
+def world_writable(copy):
     copy.chmod(0o777)
 
 
-@pytest.mark.parametrize("harm", [cut_short, written_over, one_byte_changed, no_program, for_others_to_write])
-def test_a_copy_that_is_not_as_it_was_sent_is_sent_anew_and_not_run(host, action, harm):
+@pytest.mark.parametrize("damage", [truncated, overwritten, one_byte_changed, not_a_program, world_writable])
+def test_modified_copy_is_replaced_instead_of_run(host, action, damage):
     action.run(task_vars={})
     [cache] = host.caches()
-    harm(cache / "pve")
+    damage(cache / "pve")
     result = action.run(task_vars={})
     assert result["arguments"]
     assert "tampered" not in result
@@ -216,7 +216,7 @@ def test_a_copy_that_is_not_as_it_was_sent_is_sent_anew_and_not_run(host, action
     assert len(host.commands) == 5
 
 
-def test_only_the_newest_caches_stay(host, action):
+def test_only_the_newest_caches_are_kept(host, action):
     for age in range(8):
         old = host.home / f".ansible/tmp/sddc.pve-{age:016}"
         old.mkdir(parents=True)
@@ -226,7 +226,7 @@ def test_only_the_newest_caches_stay(host, action):
     assert names == ["0000000000000000", "0000000000000001", "0000000000000002", "0123456789abcdef"]
 
 
-def test_an_unsupported_machine_is_told_what_is_supported(host, action):
+def test_error_for_an_unsupported_architecture_lists_the_supported_ones(host, action):
     host.machine = "riscv64"
     with pytest.raises(
         AnsibleActionFail, match=f"Linux riscv64 is not supported.*Linux {os.uname().machine}"
@@ -234,7 +234,7 @@ def test_an_unsupported_machine_is_told_what_is_supported(host, action):
         action.run(task_vars={})
 
 
-def test_it_is_told_so_too_where_core_has_uploaded_the_binary(host, action, monkeypatch):
+def test_unsupported_architecture_is_also_reported_when_core_uploads_the_binary(host, action, monkeypatch):
     host.machine = "riscv64"
     action._connection.has_pipelining = False
     refused = {"failed": True, "module_stdout": "/bin/sh: 1: AnsiballZ_pve_x: Exec format error"}
@@ -243,13 +243,13 @@ def test_it_is_told_so_too_where_core_has_uploaded_the_binary(host, action, monk
         action.run(task_vars={})
 
 
-def test_a_collection_without_binaries_says_how_to_get_one(action, monkeypatch):
+def test_missing_binary_error_suggests_reinstalling(action, monkeypatch):
     monkeypatch.setattr(_binary, "shipped_binaries", lambda _: {})
-    with pytest.raises(AnsibleActionFail, match=r"/_bin has no pve: install the collection again"):
+    with pytest.raises(AnsibleActionFail, match=r"pve is missing from .*/_bin: reinstall the collection"):
         action.run(task_vars={})
 
 
-def test_a_lost_connection_stays_a_connection_failure(host, action, monkeypatch):
+def test_lost_connection_is_reported_as_a_connection_failure(host, action, monkeypatch):
     def lost(*_arguments, **_options):
         raise AnsibleConnectionFailure("Data could not be sent to remote host")
 
@@ -258,7 +258,7 @@ def test_a_lost_connection_stays_a_connection_failure(host, action, monkeypatch)
         action.run(task_vars={})
 
 
-def test_output_that_is_no_json_is_a_failure(shipped, action):
+def test_output_that_is_not_json_is_a_failure(shipped, action):
     shipped.write_text("#!/bin/sh\necho oops; exit 1\n")
     result = action.run(task_vars={})
     assert result["failed"]
@@ -266,16 +266,16 @@ def test_output_that_is_no_json_is_a_failure(shipped, action):
 
 
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
-def test_core_uploads_the_binary_without_a_link_to_it(shipped, action, monkeypatch, machine):
+def test_core_uploads_the_binary_without_needing_a_symlink(shipped, action, monkeypatch, machine):
     shipped.write_bytes(b"\x7fELF\0")
     monkeypatch.setattr(_binary, "shipped_binaries", lambda _: {machine: shipped})
-    core_s_own = action._shared_loader_obj = object()
+    original_loader = action._shared_loader_obj = object()
     action._templar = None
     action._connection.module_implementation_preferences = ("",)
     action._task.delegate_to, action._task.collections = None, []
     built, path = action._configure_module("sddc.pve.pve_x", {}, {})
     assert (built.module_style, path) == ("binary", str(shipped))
-    assert action._shared_loader_obj is core_s_own
+    assert action._shared_loader_obj is original_loader
 
 
 def ssh_connection(**settings):
@@ -284,10 +284,10 @@ def ssh_connection(**settings):
     return connection
 
 
-def test_a_lost_connection_is_noticed_and_made_again():
+def test_keepalive_and_retries_are_configured():
     connection = ssh_connection()
     for _attempt in range(2):
-        _binary.hold_connection(connection)
+        _binary.configure_keepalive(connection)
         arguments = (
             "-C -o ControlMaster=auto -o ControlPersist=60s -o ServerAliveInterval=5 -o ServerAliveCountMax=3"
         )
@@ -295,11 +295,11 @@ def test_a_lost_connection_is_noticed_and_made_again():
         assert connection.get_option("reconnection_retries") == 2
 
 
-def test_the_user_s_settings_of_a_connection_stay():
+def test_connection_settings_of_the_user_are_preserved():
     connection = ssh_connection(
         ssh_common_args="-oServerAliveInterval=60", ssh_args="-4", reconnection_retries=0
     )
-    _binary.hold_connection(connection)
+    _binary.configure_keepalive(connection)
     assert connection.get_option("ssh_args") == "-4"
     assert connection.get_option("reconnection_retries") == 0
 
@@ -327,13 +327,13 @@ def unusual_terminal(action):
 @pytest.mark.parametrize(
     "unusual", [unusual_async, unusual_connection, unusual_become, unusual_shell, unusual_terminal]
 )
-def test_what_the_fast_way_cannot_do_goes_core_s_way(host, action, unusual):
+def test_unsupported_setups_fall_back_to_core(host, action, unusual):
     unusual(action)
     assert "fallback" in action.run(task_vars={})
     assert not host.commands
 
 
-def test_sudo_that_wants_a_terminal_goes_core_s_way(host, action, monkeypatch):
+def test_sudo_that_requires_a_terminal_falls_back_to_core(host, action, monkeypatch):
     refusal = {"rc": 1, "stdout": "", "stderr": "sudo: sorry, you must have a tty to run sudo"}
     monkeypatch.setattr(host, "execute", lambda *_arguments, **_options: refusal)
     assert "fallback" in action.run(task_vars={})
@@ -343,13 +343,13 @@ def test_sudo_that_wants_a_terminal_goes_core_s_way(host, action, monkeypatch):
     ("arguments", "is_forced"),
     [("-tt", True), ("-o RequestTTY=force", True), ("-o RequestTTY=no", False), ("-C", False)],
 )
-def test_a_terminal_in_ssh_arguments_is_seen_as_core_sees_it(arguments, is_forced):
+def test_terminal_request_in_ssh_arguments_is_detected(arguments, is_forced):
     connection = connection_loader.get("ssh", PlayContext())
     connection.set_options(direct={"ssh_extra_args": arguments})
     assert _binary.has_forced_tty(connection) == is_forced
 
 
-def test_a_terminal_that_only_the_host_sees_goes_core_s_way(host, action, monkeypatch):
+def test_terminal_detected_only_on_the_host_falls_back_to_core(host, action, monkeypatch):
     def on_a_terminal(cmd, in_data=None, **_options):
         controller, terminal = pty.openpty()
         try:
@@ -381,11 +381,11 @@ def test_a_terminal_that_only_the_host_sees_goes_core_s_way(host, action, monkey
         ("/", None),
     ],
 )
-def test_remote_tmp_as_a_word_of_the_shell(remote_tmp, word):
+def test_remote_tmp_is_converted_to_a_shell_word(remote_tmp, word):
     assert _binary.shell_path(remote_tmp) == word
 
 
-def test_a_shared_remote_tmp_serves_each_user_from_a_cache_of_their_own(host, tmp_path):
+def test_cache_is_created_in_a_shared_remote_tmp(host, tmp_path):
     shared = tmp_path / "shared"
     result = make_action(host, remote_tmp=str(shared)).run(task_vars={})
     assert json.dumps(result["by"]) == json.dumps(f"{shared}/sddc.pve-0123456789abcdef/pve")
@@ -394,17 +394,17 @@ def test_a_shared_remote_tmp_serves_each_user_from_a_cache_of_their_own(host, tm
 @pytest.mark.parametrize(
     ("before", "has_remedy"), [("", True), ("WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! ", False)]
 )
-def test_an_unknown_host_key_has_a_remedy_and_a_changed_one_has_not(host, action, before, has_remedy):
+def test_remedy_is_added_for_an_unknown_host_key_but_not_a_changed_one(host, action, before, has_remedy):
     def fail(*_arguments, **_options):
         raise AnsibleConnectionFailure(f"{before}Host key verification failed.")
 
     host.execute = fail
     with pytest.raises(AnsibleConnectionFailure) as failure:
         action.run(task_vars={"inventory_hostname": "pve1"})
-    assert ("host key of pve1 yet: log in to it once" in str(failure.value)) == has_remedy
+    assert ("host key of pve1 is not known yet: log in once" in str(failure.value)) == has_remedy
 
 
-def test_a_host_that_cannot_be_reached_is_skipped_where_the_playbook_tells_of_it(host, action):
+def test_unreachable_host_is_skipped_if_the_playbook_reports_it_later(host, action):
     def fail(*_arguments, **_options):
         raise AnsibleConnectionFailure("no route")
 

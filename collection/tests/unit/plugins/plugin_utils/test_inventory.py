@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is said of an inventory before any host is reached."""
+"""Tests the inventory checks that run before any host is contacted."""
 
 import os
 import re
@@ -14,8 +14,8 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import (
     our_variables,
 )
 
-# Of lae.proxmox, of roles that manage guests, and of anybody.
-OF_OTHERS = """
+# Variables of lae.proxmox, of roles that manage guests, and of other unrelated roles.
+UNRELATED_VARIABLES = """
 pve_group pve_groups pve_users pve_roles pve_acls pve_pools pve_storages pve_cluster_enabled
 pve_cluster_clustername pve_cluster_addr0 pve_cluster_addr1 pve_cluster_ha_groups pve_ceph_enabled
 pve_ceph_nodes
@@ -42,24 +42,24 @@ pxe_address pbs_group ve_group cluster cluster_id cluster_nodes cluster_domain k
         ("pve_check_timout", "pve_check_timeout"),
     ],
 )
-def test_a_slip_is_found(written, meant):
+def test_typo_is_detected(written, meant):
     assert near_misses([written], [], None) == {written: meant}
 
 
-def test_no_other_variable_is_taken_for_one():
-    assert near_misses([*OF_OTHERS.split(), *our_variables()], [], None) == {}
+def test_unrelated_variables_are_not_reported_as_typos():
+    assert near_misses([*UNRELATED_VARIABLES.split(), *our_variables()], [], None) == {}
     assert near_misses(["pve_cluster_name"], ["cluster_name"], None) == {}
     assert near_misses(["clustername", "pve_lnk1"], [], ["clustername, pve_lnk1"]) == {}
 
 
 @pytest.fixture
 def begin(tmp_path):
-    """Run the playbook that all others begin with, twice as deploy does, and return all that it prints."""
+    """Run the playbook that all others import first, twice as `deploy` does. Return exit code and output."""
 
     def run(*arguments, **settings):
         (tmp_path / "own.yml").write_text("- import_playbook: sddc.pve.nodes\n" * 2)
         environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "LC_ALL": "C.UTF-8"}
-        # It runs from the collection itself, which stays as it is.
+        # The playbook runs from the collection's own directory, which must not be modified.
         environment["PYTHONDONTWRITEBYTECODE"] = "1"
         settings["collections_path"] = str(COLLECTION.parents[2])
         environment |= {f"ANSIBLE_{name.upper()}": value for name, value in settings.items()}
@@ -73,27 +73,27 @@ def begin(tmp_path):
 
 
 @pytest.mark.parametrize("callback", ["default", "minimal", "oneline"])
-def test_each_near_miss_is_warned_of_once_wherever_it_stands(begin, tmp_path, callback):
-    stranger = "first ansible_connection=not_installed ansible_host='{{ missing }}' pve_vote=1\n"
+def test_each_misspelling_causes_one_warning_wherever_it_is_defined(begin, tmp_path, callback):
+    other_host = "first ansible_connection=not_installed ansible_host='{{ missing }}' pve_vote=1\n"
     nodes = "[proxmox_nodes]\na\nb\n[proxmox_nodes:vars]\nclustername=prod\n"
-    (tmp_path / "hosts.ini").write_text(stranger + nodes)
+    (tmp_path / "hosts.ini").write_text(other_host + nodes)
     (tmp_path / "host_vars").mkdir()
     (tmp_path / "host_vars/b.yml").write_text("pve_lnk1: '{{ never_evaluated }}'\n")
     code, output = begin("-i", "hosts.ini", "-e", "pve_join_metod=api", stdout_callback=callback)
     assert (code, "pve_vote" in output) == (0, False), output
-    for text in ("clustername: did you mean cluster_name?", "pve_lnk1 of b: did", "pve_join_metod: did"):
+    for text in ("clustername: did you mean cluster_name?", "pve_lnk1 on b: did", "pve_join_metod: did"):
         assert " ".join(output.split()).count(text) == 1, output
 
 
 @pytest.mark.parametrize(
     ("arguments", "remedy"),
     [
-        ([], "name your inventory with -i hosts.ini"),
-        (["-i", "missing.ini"], "missing.ini: correct the file"),
-        (["-i", "a,"], "name the group of your nodes with -e pve_group=NAME"),
+        ([], "specify your inventory with -i hosts.ini"),
+        (["-i", "missing.ini"], "missing.ini. Correct the file"),
+        (["-i", "a,"], "Specify the group of your nodes with -e pve_group=NAME"),
     ],
 )
-def test_without_nodes_the_remedy_fits_the_cause(begin, arguments, remedy):
+def test_remedy_for_missing_nodes_matches_the_cause(begin, arguments, remedy):
     code, output = begin(*arguments)
     assert (code, remedy in output) == (2, True), output
 
@@ -108,8 +108,8 @@ def test_without_nodes_the_remedy_fits_the_cause(begin, arguments, remedy):
         ("pve_link1=10.0.0.1, priority=5", "pve_link1"),
     ],
 )
-def test_a_value_that_ansible_cuts_at_a_space_is_found(argument, variable):
-    assert f"value of {variable} " in _inventory.truncated_value([argument, "pve_probe=false"])
+def test_value_truncated_at_a_space_is_detected(argument, variable):
+    assert f"value of {variable} " in _inventory.truncated_value_error([argument, "pve_probe=false"])
 
 
 @pytest.mark.parametrize(
@@ -126,8 +126,8 @@ def test_a_value_that_ansible_cuts_at_a_space_is_found(argument, variable):
         "",
     ],
 )
-def test_complete_values_and_variables_of_others_pass(argument):
-    assert _inventory.truncated_value([argument]) is None
+def test_complete_values_and_unrelated_variables_are_accepted(argument):
+    assert _inventory.truncated_value_error([argument]) is None
 
 
 def test_a_truncated_value_stops_the_run_and_is_not_shown(begin):

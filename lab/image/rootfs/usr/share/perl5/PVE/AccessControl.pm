@@ -1,4 +1,4 @@
-# Stands in for the module of libpve-access-control, as far as a shell uses it: a ticket for a user.
+# Stub for the module from libpve-access-control. It implements only what is called from a shell: creating a ticket for a user.
 package PVE::AccessControl;
 
 use strict;

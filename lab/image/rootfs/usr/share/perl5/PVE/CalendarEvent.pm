@@ -1,4 +1,4 @@
-# Stands in for the module of libpve-common-perl, for schedules that are a time of each day in UTC.
+# Stub for the module from libpve-common-perl. It supports only daily schedules given as a time in UTC.
 package PVE::CalendarEvent;
 
 use strict;

@@ -1,4 +1,4 @@
-# Stands in for the module of pve-manager that /usr/bin/pvesh consists of. Here the arguments do come into a command line.
+# Stub for the pve-manager module that implements /usr/bin/pvesh. Unlike the original, it exposes the arguments on a command line.
 package PVE::CLI::pvesh;
 
 use strict;

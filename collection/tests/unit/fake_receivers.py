@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Mail servers and chats as Alertmanager meets them, in a network namespace that has nothing but loopback.
+"""Fake mail servers and chat services for Alertmanager, run in a loopback-only network namespace.
 
-Reads ``program``, ``config`` and ``alerts`` (a list of rounds) as JSON, runs Alertmanager until the first
-message arrives, and writes ``arrived`` and ``receivers``: the receiver of each group of alerts.
+Reads ``program``, ``config`` and ``alerts`` (a list of batches) as JSON and runs Alertmanager until the first
+message arrives. Then writes ``arrived`` (the messages) and ``receivers`` (the receiver of each alert group).
 """
 
 import email
@@ -27,22 +27,22 @@ NAMES = (
     "x.westeurope.logic.azure.com",
     "api.telegram.org",
 )
-# What a chat wants of a message.
-WANTED = {
+# The field that each chat service requires in a message.
+REQUIRED_FIELD = {
     "hooks.slack.com": "attachments",
     "discord.com": "embeds",
     "x.westeurope.logic.azure.com": "attachments",
 }
-# Seconds; only a failing test waits that long.
-PATIENCE = 120
+# Timeout in seconds. Only a failing test waits this long.
+TIMEOUT = 120
 API = "http://127.0.0.1:9093/api/v2"
 arrived = []
 
 
 class Mail(socketserver.StreamRequestHandler):
-    """Port 465 speaks TLS from the start, 587 wants STARTTLS, and 25 offers it."""
+    """An SMTP server. Port 465 uses implicit TLS, port 587 requires STARTTLS, and port 25 offers it."""
 
-    def say(self, line):
+    def reply(self, line):
         self.wfile.write(line.encode() + b"\r\n")
 
     def encrypt(self):
@@ -54,27 +54,27 @@ class Mail(socketserver.StreamRequestHandler):
         is_encrypted, login = port == 465, None
         if is_encrypted:
             self.encrypt()
-        self.say("220 smtp.example.org")
+        self.reply("220 smtp.example.org")
         while line := self.rfile.readline():
-            word = line.split()[0].upper() if line.split() else b""
-            if word in {b"EHLO", b"HELO"} and line.split()[1] == b"localhost":
-                self.say("504 5.5.2 <localhost>: Helo command rejected: need fully-qualified hostname")
-            elif word == b"EHLO":
-                self.say("250-smtp.example.org")
+            verb = line.split()[0].upper() if line.split() else b""
+            if verb in {b"EHLO", b"HELO"} and line.split()[1] == b"localhost":
+                self.reply("504 5.5.2 <localhost>: Helo command rejected: need fully-qualified hostname")
+            elif verb == b"EHLO":
+                self.reply("250-smtp.example.org")
                 if not is_encrypted:
-                    self.say("250-STARTTLS")
-                self.say("250 AUTH PLAIN" if is_encrypted else "250 8BITMIME")
-            elif word == b"STARTTLS":
-                self.say("220 go")
+                    self.reply("250-STARTTLS")
+                self.reply("250 AUTH PLAIN" if is_encrypted else "250 8BITMIME")
+            elif verb == b"STARTTLS":
+                self.reply("220 go")
                 self.encrypt()
                 is_encrypted = True
-            elif word == b"AUTH":
+            elif verb == b"AUTH":
                 login = line.split()[2].decode()
-                self.say("235 ok")
-            elif word == b"MAIL" and port == 587 and not is_encrypted:
-                self.say("530 5.7.0 Must issue a STARTTLS command first")
-            elif word == b"DATA":
-                self.say("354 go on")
+                self.reply("235 ok")
+            elif verb == b"MAIL" and port == 587 and not is_encrypted:
+                self.reply("530 5.7.0 Must issue a STARTTLS command first")
+            elif verb == b"DATA":
+                self.reply("354 go on")
                 text = b""
                 while (line := self.rfile.readline()) not in (b".\r\n", b""):
                     text += line
@@ -82,12 +82,12 @@ class Mail(socketserver.StreamRequestHandler):
                 found = {"port": port, "encrypted": is_encrypted, "login": login}
                 found |= {name: str(message[name]) for name in ("From", "To", "Subject")}
                 arrived.append(found | {"text": message.get_body(("plain",)).get_content()})
-                self.say("250 ok")
-            elif word == b"QUIT":
-                self.say("221 bye")
+                self.reply("250 ok")
+            elif verb == b"QUIT":
+                self.reply("221 bye")
                 return
             else:
-                self.say("250 ok")
+                self.reply("250 ok")
 
 
 class Chat(http.server.BaseHTTPRequestHandler):
@@ -97,13 +97,13 @@ class Chat(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         host = self.headers["Host"].split(":")[0]
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        is_right = WANTED.get(host, "") in {"", *message}
-        if is_right:
+        is_valid = REQUIRED_FIELD.get(host, "") in {"", *message}
+        if is_valid:
             arrived.append({"host": host, "path": self.path, "message": message})
-        answer = b"ok" if is_right else b"no_text"
+        answer = b"ok" if is_valid else b"no_text"
         if host == "api.telegram.org":
             answer = b'{"ok": true, "result": {"message_id": 1, "chat": {"id": 1}}}'
-        self.send_response(200 if is_right else 400)
+        self.send_response(200 if is_valid else 400)
         self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
         self.wfile.write(answer)
@@ -116,43 +116,43 @@ def serve(server):
 def post(alerts):
     body = json.dumps(alerts).encode()
     request = urllib.request.Request(f"{API}/alerts", body, {"Content-Type": "application/json"})
-    urllib.request.urlopen(request, timeout=PATIENCE).close()
+    urllib.request.urlopen(request, timeout=TIMEOUT).close()
 
 
-def tell(wanted):
-    """Run Alertmanager and give it the alerts. Return the receiver of each group that it makes of them."""
-    Path("am.yml").write_text(wanted["config"])
-    command = [wanted["program"], "--config.file=am.yml", "--storage.path=data"]
+def run_alertmanager(options):
+    """Run Alertmanager, post the alerts, and return the receiver of each resulting alert group."""
+    Path("am.yml").write_text(options["config"])
+    command = [options["program"], "--config.file=am.yml", "--storage.path=data"]
     command += ["--web.listen-address=127.0.0.1:9093", "--cluster.listen-address="]
     with Path("am.log").open("w") as log:
-        running = subprocess.Popen(
+        process = subprocess.Popen(
             command, stdout=log, stderr=log, env={**os.environ, "SSL_CERT_FILE": "cert.pem"}
         )
-    end = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     try:
-        for alerts in wanted["alerts"]:
-            while time.monotonic() < end:
+        for alerts in options["alerts"]:
+            while time.monotonic() < deadline:
                 try:
                     post(alerts)
                     break
                 except urllib.error.URLError:
                     time.sleep(0.02)
-        while time.monotonic() < end and not arrived:
+        while time.monotonic() < deadline and not arrived:
             time.sleep(0.02)
-        with urllib.request.urlopen(f"{API}/alerts/groups?inhibited=false", timeout=PATIENCE) as answer:
+        with urllib.request.urlopen(f"{API}/alerts/groups?inhibited=false", timeout=TIMEOUT) as answer:
             return [group["receiver"]["name"] for group in json.load(answer)]
     finally:
-        running.terminate()
-        running.wait()
+        process.terminate()
+        process.wait()
 
 
 if __name__ == "__main__":
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     Path("hosts").write_text("127.0.0.1 localhost " + " ".join(NAMES) + "\n")
     subprocess.run(["mount", "--bind", "hosts", "/etc/hosts"], check=True)
-    wanted = json.load(sys.stdin)
-    # Its templates, where the package was only unpacked.
-    share = Path(wanted["program"]).resolve().parents[1] / "share"
+    options = json.load(sys.stdin)
+    # If the package was only unpacked, make Alertmanager's templates available under /usr/share.
+    share = Path(options["program"]).resolve().parents[1] / "share"
     if share != Path("/usr/share"):
         over = ["mount", "-t", "overlay", "-o", f"lowerdir={share}:/usr/share", "overlay", "/usr/share"]
         subprocess.run(over, check=True)
@@ -187,5 +187,5 @@ if __name__ == "__main__":
     chats = http.server.ThreadingHTTPServer(("127.0.0.1", 443), Chat)
     chats.socket = CONTEXT.wrap_socket(chats.socket, server_side=True)
     serve(chats)
-    receivers = tell(wanted)
+    receivers = run_alertmanager(options)
     json.dump({"arrived": arrived, "receivers": receivers}, sys.stdout)
