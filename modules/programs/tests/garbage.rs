@@ -145,10 +145,10 @@ fn look(fake: &Fake, wanted: &Wanted) {
     validate::look(&node, &expected, TIMEOUT);
     drop((
         issue::list(&node),
-        issue::faults(&node, &issue::Order::default()),
-        registry::standing(&node, "0123456789ab"),
+        issue::problems(&node, &issue::TokenOptions::default()),
+        registry::state(&node, "0123456789ab"),
     ));
-    drop((password::listed(&node), password::faults(&node), ticket::second_factors(&node)));
+    drop((password::current(&node), password::problems(&node), ticket::second_factors(&node)));
     drop((Journal::all(&node), audit::trail::read(&node), sshd::settings(&node, "10.88.0.12", "10.88.0.11")));
 }
 

@@ -118,7 +118,7 @@ fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
         ("firewall", |node| failure(tools::pve_firewall::edit(node, str::to_owned))),
         ("maintenance", |node| failure(maintenance::in_maintenance(node))),
         ("its record", |node| failure(maintenance::Record::load(node, "pve1"))),
-        ("keys", |node| failure(membership::credential::authorized_keys::listed(node))),
+        ("keys", |node| failure(membership::credential::authorized_keys::token_ids(node))),
         ("settings", |node| failure(membership::belongings::settings(node))),
         ("datacenter", |node| failure(datacenter::Config::read(node))),
         ("users", |node| failure(datacenter::access::Config::read(node))),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{LOCK, Newcomer, RELOAD_TIME, Request, Standing, decide, newcomer_faults, outgrown, turn};
 use crate::credential::is_same_secret;
-use crate::credential::seal::{AuthKey, Material};
+use crate::credential::seal::{AuthKey, JoinData};
 use crate::reload;
 
 /// Keeps PVE's tools on this node from the same change (PVE/API2/ClusterConfig.pm, `local_cluster_lock`).
@@ -149,5 +149,5 @@ pub fn sealed_material_among(
     let key = node.read_bytes(AUTHKEY)?.with_context(|| format!("{AUTHKEY:?} is missing on this member"))?;
     let version = conf.config_version().context("corosync.conf has no config_version")?;
     let cluster = conf.cluster_name().unwrap_or_default();
-    Material::new(node, cluster, name, &text, version, AuthKey::new(key)?).seal(public_key)
+    JoinData::new(node, cluster, name, &text, version, AuthKey::new(key)?).seal(public_key)
 }

@@ -3,7 +3,7 @@
 use formats::votequorum::Options;
 
 use super::*;
-use crate::credential::seal::Material;
+use crate::credential::seal::JoinData;
 
 fn node(number: u8) -> ConfNode {
     ConfNode {
@@ -148,7 +148,7 @@ fn what_is_sealed_is_the_list_that_every_corosync_runs_with() {
     let joiner = fake::Fake::standalone("pve3", "10.88.0.13");
     let asked = crate::credential::seal::request(&joiner.node(), "pve3").unwrap();
     let sealed = sealed_material(&member.node(), "pve3", &asked.public_key).unwrap();
-    let opened = Material::open(&joiner.node(), "pve3", &sealed).unwrap();
+    let opened = JoinData::open(&joiner.node(), "pve3", &sealed).unwrap();
     assert_eq!(opened.config_version, 4);
 }
 

@@ -19,8 +19,8 @@ use tools::names;
 use crate::admission::turn::once_settled;
 use crate::admission::{self, Decision, Newcomer};
 use crate::credential::question::{Action, Question, Reply};
-use crate::credential::registry::{self, Registered, Standing};
-use crate::credential::seconds;
+use crate::credential::registry::{self, Registered, TokenState};
+use crate::credential::unix_time;
 use crate::leave::withdrawal;
 
 /// The program's word for answering who is let in by sudo, which is all that it may run.
@@ -107,7 +107,7 @@ struct Busy(String);
 fn reply(node: &Node, id: &str, question: &Question) -> anyhow::Result<Reply> {
     let token = known(node, id)?;
     check(node, &token, question)?;
-    if let Standing::Spent(_) | Standing::HalfSpent = registry::standing(node, id)? {
+    if let TokenState::Spent(_) | TokenState::HalfSpent = registry::state(node, id)? {
         registry::ensure_spent_by(node, id, &question.node, spender(&token, question))?;
     } else if question.action == Action::Withdraw {
         // Its node has given up waiting for its turn.
@@ -183,7 +183,7 @@ fn check(node: &Node, token: &Registered, question: &Question) -> anyhow::Result
 
 pub(super) fn ensure_in_time(node: &Node, token: &Registered) -> anyhow::Result<()> {
     let (id, ended) = (&token.id, audit::utc(token.expires));
-    ensure!(seconds(node) < token.expires, "token {id} expired at {ended}: issue another");
+    ensure!(unix_time(node) < token.expires, "token {id} expired at {ended}: issue another");
     Ok(())
 }
 
@@ -266,7 +266,7 @@ fn admit_alone(
         // No key binds who asks by sudo: each time is one to be written down.
         None => true,
         Some((token, key)) => {
-            let is_unspent = registry::standing(node, &token.id)? == Standing::Unspent;
+            let is_unspent = registry::state(node, &token.id)? == TokenState::Unspent;
             if !is_unspent {
                 // Also where it was spent since it was looked at first: who did so is the only one it serves.
                 registry::ensure_spent_by(node, &token.id, &name, key)?;
@@ -285,7 +285,7 @@ fn admit_alone(
     let recorded = match spender {
         Some((token, key)) if is_first => {
             registry::spend(node, &token.id, &name, key)?;
-            record(node, cluster_name, "spend_token", token.kind().word(), Some(token.id.clone()), &name)
+            record(node, cluster_name, "spend_token", token.kind().as_str(), Some(token.id.clone()), &name)
         }
         None if is_first => record(node, cluster_name, "admit_by_sudo", "ssh", None, &name),
         _ => Ok(()),

@@ -9,7 +9,7 @@ use formats::corosync_conf::{AUTHKEY, SHARED_CONF};
 use host::{Cmd, Node};
 
 use crate::admission::Newcomer;
-use crate::credential::registry::{self, Standing};
+use crate::credential::registry::{self, TokenState};
 
 /// Where sshd reports what was asked of a key that may do one thing only (sshd(8)).
 const ASKED: &str = "SSH_ORIGINAL_COMMAND";
@@ -63,7 +63,7 @@ fn serve_line(node: &Node, id: &str, asked: &str) -> anyhow::Result<Served> {
         }
         Demand::Files(flags) => {
             ensure!(
-                matches!(registry::standing(node, id)?, Standing::Spent(_)),
+                matches!(registry::state(node, id)?, TokenState::Spent(_)),
                 "node {bound:?} was not admitted with this key"
             );
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;

@@ -1,5 +1,6 @@
-//! A look at the host key of a member that is known by a fingerprint only, since ssh compares whole keys. Nothing is sent
-//! but what every client of ssh says first; that the member has the private half is proved to ssh afterwards.
+//! Fetches a member's host key when only its fingerprint is pinned, because `ssh` can only compare complete keys.
+//!
+//! Nothing is sent beyond the initial SSH handshake. `ssh` later verifies that the member holds the private key.
 
 use std::time::Duration;
 
@@ -10,46 +11,46 @@ use tools::ssh_keys;
 use super::token::Member;
 use super::token::pin::Pin;
 
-/// Seconds for the connection.
-const PATIENCE: u64 = 10;
+/// Connection timeout, in seconds.
+const SCAN_TIMEOUT_SECS: u64 = 10;
 
-/// The pinned keys of a member as ssh compares them, `<algorithm> <base64>`.
-pub(super) fn known(node: &Node, member: &Member) -> anyhow::Result<Vec<String>> {
-    let whole = |pin: &Pin| match pin {
+/// Returns a member's pinned keys in the form that `ssh` compares: `<algorithm> <base64>`.
+pub(super) fn pinned_keys(node: &Node, member: &Member) -> anyhow::Result<Vec<String>> {
+    let complete_key = |pin: &Pin| match pin {
         Pin::Key(key) => Some(key.clone()),
         Pin::Fingerprint(..) => None,
     };
-    let keys: Vec<String> = member.pins.iter().filter_map(whole).collect();
-    if keys.is_empty() { look(node, member).map(|key| vec![key]) } else { Ok(keys) }
+    let keys: Vec<String> = member.pins.iter().filter_map(complete_key).collect();
+    if keys.is_empty() { scan(node, member).map(|key| vec![key]) } else { Ok(keys) }
 }
 
-/// Asks for one type of key after the other, since each is a connection that sshd may hold against this node
-/// (sshd_config(5), PerSourcePenalties).
-fn look(node: &Node, member: &Member) -> anyhow::Result<String> {
-    let mut reason = String::from("the token has no host key of it");
+/// Fetches the host key that matches a pinned fingerprint. Key types are tried one at a time, because each needs a
+/// connection for which sshd may penalise this node (sshd_config(5), PerSourcePenalties).
+fn scan(node: &Node, member: &Member) -> anyhow::Result<String> {
+    let mut reason = String::from("the token contains no host key for it");
     for pin in &member.pins {
         let Pin::Fingerprint(family, _) = pin else { continue };
         let port = member.port.unwrap_or(22).to_string();
-        let (patience, address) = (PATIENCE.to_string(), member.address.to_string());
-        let args = ["-T", &patience, "-p", &port, "-t", family.word(), &address];
-        let output = node.run(&Cmd::new("ssh-keyscan", args, Duration::from_secs(PATIENCE + 5)))?;
+        let (timeout, address) = (SCAN_TIMEOUT_SECS.to_string(), member.address.to_string());
+        let args = ["-T", &timeout, "-p", &port, "-t", family.as_str(), &address];
+        let output = node.run(&Cmd::new("ssh-keyscan", args, Duration::from_secs(SCAN_TIMEOUT_SECS + 5)))?;
         // `<host> <algorithm> <base64>`
         let keys = output.stdout.lines().filter(|line| !line.starts_with('#'));
         let keys = keys.filter_map(|line| ssh_keys::parse(line.split_once(' ')?.1));
-        let mut is_other = false;
+        let mut has_mismatch = false;
         for key in keys {
-            if pin.is_of(&key) {
+            if pin.matches(&key) {
                 return Ok(format!("{} {}", key.algorithm, key.key));
             }
-            is_other = true;
+            has_mismatch = true;
         }
-        reason = match (is_other, output.stderr.trim()) {
+        reason = match (has_mismatch, output.stderr.trim()) {
             (true, _) => {
-                "it shows another host key than the pinned one, so nothing was sent to it".to_owned()
+                "it presented another host key instead of the pinned one, so nothing was sent to it".to_owned()
             }
-            (false, "") => format!("its sshd shows no host key on port {port}"),
+            (false, "") => format!("its sshd presented no host key on port {port}"),
             (false, message) => {
-                format!("its sshd shows no host key on port {port}: {}", message.replace('\n', " | "))
+                format!("its sshd presented no host key on port {port}: {}", message.replace('\n', " | "))
             }
         };
     }
@@ -75,8 +76,8 @@ mod tests {
         Pin::of(&ssh_keys::parse(key).unwrap()).unwrap()
     }
 
-    /// A member that shows these keys, one of each type, to who asks at port 2222.
-    fn shows(keys: &[String]) -> Fake {
+    /// Returns a fake node on which a scan of port 2222 finds these host keys, one of each type.
+    fn offering(keys: &[String]) -> Fake {
         let (fake, keys) = (Fake::standalone("pve4", "10.88.0.14"), keys.to_vec());
         fake.on(move |_, cmd| {
             let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
@@ -93,21 +94,21 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_known_by_its_fingerprint_and_no_other_is_taken() {
+    fn only_a_key_that_matches_a_pinned_fingerprint_is_accepted() {
         let [rsa, ecdsa, other] = [("ssh-rsa", 1), ("ecdsa-sha2-nistp256", 2), ("ssh-rsa", 3)]
             .map(|(algorithm, letter)| blob(algorithm, letter));
         let member = |pins: Vec<Pin>| Member { address: "fd00::11".parse().unwrap(), port: Some(2222), pins };
         let both = member(vec![pin(&ecdsa), pin(&rsa)]);
         let known = |fake: &Fake, member: &Member| {
-            known(&fake.node(), member).map(|keys| keys.concat()).map_err(|error| error.to_string())
+            pinned_keys(&fake.node(), member).map(|keys| keys.concat()).map_err(|error| error.to_string())
         };
-        assert_eq!(known(&shows(&[rsa.clone(), ecdsa.clone()]), &both), Ok(ecdsa.clone()));
-        // A type that its sshd no longer shows.
-        assert_eq!(known(&shows(std::slice::from_ref(&rsa)), &both), Ok(rsa.clone()));
-        let error = "it shows another host key than the pinned one, so nothing was sent to it";
-        assert_eq!(known(&shows(&[other, ecdsa]), &member(vec![pin(&rsa)])), Err(error.to_owned()));
-        assert_eq!(known(&shows(&[]), &both), Err("its sshd shows no host key on port 2222".to_owned()));
-        // Whole keys are not asked for.
-        assert_eq!(known(&shows(&[]), &member(vec![Pin::Key(rsa.clone())])), Ok(rsa));
+        assert_eq!(known(&offering(&[rsa.clone(), ecdsa.clone()]), &both), Ok(ecdsa.clone()));
+        // sshd no longer offers one of the pinned key types.
+        assert_eq!(known(&offering(std::slice::from_ref(&rsa)), &both), Ok(rsa.clone()));
+        let error = "it presented another host key instead of the pinned one, so nothing was sent to it";
+        assert_eq!(known(&offering(&[other, ecdsa]), &member(vec![pin(&rsa)])), Err(error.to_owned()));
+        assert_eq!(known(&offering(&[]), &both), Err("its sshd presented no host key on port 2222".to_owned()));
+        // No scan is needed when a complete key is pinned.
+        assert_eq!(known(&offering(&[]), &member(vec![Pin::Key(rsa.clone())])), Ok(rsa));
     }
 }

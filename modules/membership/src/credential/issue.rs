@@ -1,4 +1,4 @@
-//! Issuing, listing, revoking and pruning tokens, on a member with quorum.
+//! Issues, lists, revokes and prunes tokens. Runs on a member with quorum.
 
 use std::time::Duration;
 
@@ -10,187 +10,188 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::Serialize;
 use tools::{names, ssh_keys, sshd};
 
-use super::issuing::{self, Issuing};
-use super::registry::{self, Registered, Spender, Standing};
+use super::issuing::{self, PendingToken};
+use super::registry::{self, Registered, Spender, TokenState};
 use super::token::pin::Pin;
 use super::token::{Context, Member, Token};
-use super::{authorized_keys, seconds};
+use super::{authorized_keys, unix_time};
 
-/// The first sshd that reads an expiry in UTC (release notes of OpenSSH 9.1).
-const OLDEST_SSHD: (u32, u32) = (9, 1);
-/// What a terminal takes as one line, with room for a label (termios(3), canonical mode: 4095). A token for more members names the
-/// first of them.
-const LONGEST: usize = 4000;
-/// Where the host keys of all nodes may be, of every type (the role `node_prepare`).
+/// The first OpenSSH version that accepts an expiry time in UTC (OpenSSH 9.1 release notes).
+const MIN_OPENSSH_VERSION: (u32, u32) = (9, 1);
+/// Maximum length of a token. With a label, it must fit on one line of terminal input (termios(3), canonical mode: 4095
+/// characters). If the token would be longer, members are dropped from the end of its list.
+const MAX_TOKEN_LENGTH: usize = 4000;
+/// The file in which the `node_prepare` role may have stored the host keys of all nodes, of every key type.
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts2";
 
-/// What a new token must be.
+/// The parameters of a new token.
 #[derive(Clone, Debug, Default)]
-pub struct Order {
-    /// Cluster name.
+pub struct TokenOptions {
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// The only node that may use it.
+    /// The only node that may use the token, if it is restricted to one.
     pub node: Option<String>,
-    /// Seconds that it is good for.
+    /// The lifetime of the token, in seconds.
     pub ttl: u64,
-    /// The only addresses that sshd takes its key from; any where none is given.
+    /// The source addresses from which sshd accepts the token's key. If empty, any address is accepted.
     pub from: Vec<String>,
-    /// For `pvecm add --use_ssh`.
+    /// Whether the key is intended for `pvecm add --use_ssh`.
     pub for_pvecm: bool,
-    /// An audit trail that can't be written keeps nobody from using it.
+    /// Whether the token may be used even if the audit log cannot be written.
     pub is_audit_optional: bool,
 }
 
-/// A token that was issued, and is whoever's it was issued for as soon as that is said.
+/// A newly issued token. It counts as undelivered until [`Issued::hand_over`] is called.
 pub struct Issued<'a> {
-    /// Its name.
+    /// The token ID.
     pub id: String,
-    /// The whole of it.
+    /// The complete token, including its secret.
     pub text: SecretString,
-    /// Seconds since 1970.
+    /// The expiry time, as a Unix timestamp.
     pub expires: u64,
-    issuing: Issuing<'a>,
+    pending: PendingToken<'a>,
 }
 
 impl Issued<'_> {
-    /// Its text is handed over.
+    /// Marks the token as delivered to the caller, so that a later run does not revoke it as a leftover.
     pub fn hand_over(self) -> anyhow::Result<()> {
-        self.issuing.end()
+        self.pending.finish()
     }
 
-    /// What came after its issue failed: it goes again, since nobody gets its text. Returns whether it went, and the error
-    /// with what became of it.
+    /// Revokes the token because a later step failed and the caller will never receive it. Returns whether it was
+    /// revoked, and `error` with that outcome added as context.
     pub fn revoke(self, node: &Node, error: anyhow::Error) -> (bool, anyhow::Error) {
-        revoked(node, self.issuing, error)
+        revoke_undelivered(node, self.pending, error)
     }
 }
 
-/// A token as it is shown to people.
+/// A token as it appears in listings, without its secret.
 #[derive(Clone, Debug, Serialize)]
-pub struct Listed {
-    /// Its name.
+pub struct TokenInfo {
+    /// The token ID.
     pub id: String,
-    /// The only node that may use it.
+    /// The only node that may use the token, if it is restricted to one.
     pub node: Option<String>,
-    /// When it was issued, in UTC.
+    /// When the token was issued, in UTC.
     pub issued: String,
-    /// When it ends, in UTC.
+    /// When the token expires, in UTC.
     pub expires: String,
-    /// Member that issued it.
+    /// The member that issued the token.
     pub issued_on: String,
     /// `unspent`, `spent`, `half_spent` or `expired`.
     pub state: &'static str,
-    /// Node that used it.
+    /// The node that used the token.
     pub spent_by: Option<String>,
-    /// Its key is among those that let root in.
+    /// Whether the token's key is in the cluster-wide `authorized_keys` file.
     pub is_authorised: bool,
 }
 
-/// What keeps this token from working here; empty when nothing does.
-pub fn faults(node: &Node, order: &Order) -> anyhow::Result<Vec<String>> {
-    let mut faults = Vec::new();
+/// Returns the problems that would prevent the token from working on this member.
+pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<String>> {
+    let mut problems = Vec::new();
     let own = sshd::own_address(node);
     let mut refused = Vec::new();
-    let origins = origins(node, order, &own)?;
+    let origins = source_addresses(node, options, &own)?;
     for from in &origins {
         match sshd::settings(node, from, &own)? {
             None => {
-                return Ok(vec!["there is no sshd on this member, and a token needs ssh".to_owned()]);
+                return Ok(vec!["sshd is not installed on this member, but a token requires SSH".to_owned()]);
             }
             Some(settings) if settings.root_login == "no" => refused.push(from.as_str()),
             Some(_) => {}
         }
     }
-    // It may come from any of them.
+    // The joining node may connect from any of the addresses, so one permitted address is enough.
     if refused.len() == origins.len() {
-        faults.push(format!(
-            "sshd of this member does not let root in from {} (PermitRootLogin no), and a token is a key of root: set it to \
-             forced-commands-only or prohibit-password, if only for the nodes (Match Address)",
+        problems.push(format!(
+            "sshd on this member refuses root login from {} (PermitRootLogin no), which a token requires: set the \
+             option to forced-commands-only or prohibit-password, at least for the nodes (Match Address)",
             refused.join(", ")
         ));
     }
     let output = node.run(&Cmd::new("ssh", ["-V"], Duration::from_secs(10)))?;
     if let Some(version) = sshd_version(&output.stderr)
-        && version < OLDEST_SSHD
+        && version < MIN_OPENSSH_VERSION
     {
-        faults.push(format!(
-            "OpenSSH {}.{} of this member knows no expiry in UTC, which came with 9.1: use method brokered",
+        problems.push(format!(
+            "OpenSSH {}.{} on this member does not support expiry times in UTC (added in 9.1): use method brokered",
             version.0, version.1
         ));
     }
-    Ok(faults)
+    Ok(problems)
 }
 
-/// Where the token will be used from, as far as that can be known: the addresses it is bound to, its node's, else one in the
-/// network of this member.
-fn origins(node: &Node, order: &Order, own: &str) -> anyhow::Result<Vec<String>> {
-    if !order.from.is_empty() {
-        return Ok(order.from.clone());
+/// Returns the addresses from which the token is likely to be used: the addresses it is restricted to, otherwise those
+/// of its node, otherwise this member's own address as a representative of its network.
+fn source_addresses(node: &Node, options: &TokenOptions, own: &str) -> anyhow::Result<Vec<String>> {
+    if !options.from.is_empty() {
+        return Ok(options.from.clone());
     }
-    let named = order.node.as_ref().map(|name| names::resolve(node, name, Duration::from_secs(10)));
-    Ok(named.transpose()?.filter(|found| !found.is_empty()).unwrap_or_else(|| vec![own.to_owned()]))
+    let resolved = options.node.as_ref().map(|name| names::resolve(node, name, Duration::from_secs(10)));
+    Ok(resolved.transpose()?.filter(|found| !found.is_empty()).unwrap_or_else(|| vec![own.to_owned()]))
 }
 
-/// Issues a token.
-pub fn token<'a>(node: &'a Node, order: &Order) -> anyhow::Result<Issued<'a>> {
+/// Creates a token, registers it in the cluster and authorises its key.
+pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issued<'a>> {
     let own = names::own_name(node)?;
     let program = operation::install(node)?;
-    let issued = seconds(node);
-    let expires = issued + order.ttl;
+    let issued = unix_time(node);
+    let expires = issued + options.ttl;
     let mut token = Token::new(Context {
-        cluster: order.cluster_name.clone(),
+        cluster: options.cluster_name.clone(),
         expires,
-        node: order.node.clone(),
+        node: options.node.clone(),
         members: members(node, &own)?,
     });
     let mut text = token.render()?;
-    while text.expose_secret().len() > LONGEST && token.context.members.len() > 1 {
+    while text.expose_secret().len() > MAX_TOKEN_LENGTH && token.context.members.len() > 1 {
         token.context.members.pop();
         text = token.render()?;
     }
     let registered = Registered {
         id: token.id.clone(),
-        cluster_name: order.cluster_name.clone(),
+        cluster_name: options.cluster_name.clone(),
         public_key: token.public_key(),
-        node: order.node.clone(),
-        from: order.from.clone(),
+        node: options.node.clone(),
+        from: options.from.clone(),
         issued,
         expires,
         issued_on: own,
-        for_pvecm: order.for_pvecm,
-        is_audit_optional: order.is_audit_optional,
+        for_pvecm: options.for_pvecm,
+        is_audit_optional: options.is_audit_optional,
     };
-    let issuing = Issuing::begin(node, &token.id)?;
-    // The key comes last: what it asks for is there.
+    let pending = PendingToken::begin(node, &token.id)?;
+    // The key is authorised last, so that the registration exists by the time the key can be used.
     let issued = registry::register(node, &registered)
         .and_then(|()| authorized_keys::add(node, &registered, &program));
     match issued {
-        Ok(()) => Ok(Issued { id: token.id, text, expires, issuing }),
-        Err(error) => Err(revoked(node, issuing, error).1),
+        Ok(()) => Ok(Issued { id: token.id, text, expires, pending }),
+        Err(error) => Err(revoke_undelivered(node, pending, error).1),
     }
 }
 
-fn revoked(node: &Node, issuing: Issuing<'_>, error: anyhow::Error) -> (bool, anyhow::Error) {
-    let id = issuing.id().to_owned();
-    match revoke(node, std::slice::from_ref(&id)).and_then(|_| issuing.end()) {
-        Ok(()) => (true, error.context(format!("token {id} was revoked, since nobody has it"))),
-        Err(kept) => {
-            let what = format!(
-                "token {id}, which nobody has, could not be revoked ({kept:#}): the next run of pve_join_credential \
-                 on this member does so, and it expires by itself"
+fn revoke_undelivered(node: &Node, pending: PendingToken<'_>, error: anyhow::Error) -> (bool, anyhow::Error) {
+    let id = pending.id().to_owned();
+    match revoke(node, std::slice::from_ref(&id)).and_then(|_| pending.finish()) {
+        Ok(()) => (true, error.context(format!("token {id} was revoked because it was never delivered"))),
+        Err(revoke_error) => {
+            let message = format!(
+                "token {id} was never delivered and could not be revoked ({revoke_error:#}): the next run of \
+                 pve_join_credential on this member will revoke it, and it expires automatically"
             );
-            (false, error.context(what))
+            (false, error.context(message))
         }
     }
 }
 
-/// Takes away what was being issued by processes that were killed, and calls for each what was there.
-pub fn revoke_left_over(node: &Node, mut on_revoked: impl FnMut(Registered)) -> anyhow::Result<()> {
-    for issuing in issuing::left_over(node)? {
-        let id = issuing.id().to_owned();
+/// Revokes tokens whose issuing process was killed, and calls `on_revoked` for each one that had been registered or
+/// authorised.
+pub fn revoke_leftovers(node: &Node, mut on_revoked: impl FnMut(Registered)) -> anyhow::Result<()> {
+    for pending in issuing::leftovers(node)? {
+        let id = pending.id().to_owned();
         let known = registry::find(node, &id)?;
         let revoked = revoke(node, std::slice::from_ref(&id))?;
-        issuing.end()?;
+        pending.finish()?;
         if !revoked.is_empty() {
             on_revoked(known.unwrap_or(Registered { id, ..Registered::default() }));
         }
@@ -198,24 +199,24 @@ pub fn revoke_left_over(node: &Node, mut on_revoked: impl FnMut(Registered)) -> 
     Ok(())
 }
 
-/// All tokens that are registered or authorised.
-pub fn list(node: &Node) -> anyhow::Result<Vec<Listed>> {
-    let authorised = authorized_keys::listed(node)?;
+/// Lists all tokens that are registered or authorised.
+pub fn list(node: &Node) -> anyhow::Result<Vec<TokenInfo>> {
+    let authorised = authorized_keys::token_ids(node)?;
     let mut ids = registry::ids(node)?;
     ids.extend(authorised.iter().filter(|id| !ids.contains(id)).cloned().collect::<Vec<_>>());
-    let now = seconds(node);
+    let now = unix_time(node);
     let mut tokens = Vec::new();
     for id in ids {
         let known = registry::find(node, &id)?.unwrap_or_default();
-        let (mut state, spender) = match registry::standing(node, &id)? {
-            Standing::Unspent => ("unspent", None),
-            Standing::HalfSpent => ("half_spent", None),
-            Standing::Spent(Spender { node, .. }) => ("spent", Some(node)),
+        let (mut state, spender) = match registry::state(node, &id)? {
+            TokenState::Unspent => ("unspent", None),
+            TokenState::HalfSpent => ("half_spent", None),
+            TokenState::Spent(Spender { node, .. }) => ("spent", Some(node)),
         };
         if known.expires <= now {
             state = "expired";
         }
-        tokens.push(Listed {
+        tokens.push(TokenInfo {
             is_authorised: authorised.contains(&id),
             id,
             node: known.node,
@@ -229,37 +230,40 @@ pub fn list(node: &Node) -> anyhow::Result<Vec<Listed>> {
     Ok(tokens)
 }
 
-/// Revokes tokens: sshd refuses their keys first, then they are forgotten. Returns which there were.
+/// Revokes tokens by removing first their keys and then their registrations. Returns the IDs of the tokens that
+/// existed.
 pub fn revoke(node: &Node, ids: &[String]) -> anyhow::Result<Vec<String>> {
-    let authorised = authorized_keys::listed(node)?;
+    let authorised = authorized_keys::token_ids(node)?;
     authorized_keys::remove(node, ids)?;
-    forget(node, ids, &authorised)
+    unregister(node, ids, &authorised)
 }
 
-/// The same in an operation, so that a lock which it is killed with is given back.
+/// Like [`revoke`], but within an operation, so that the lock is released even if the operation is killed while holding
+/// it.
 pub fn revoke_in(run: &mut Run<'_>, ids: &[String]) -> anyhow::Result<Vec<String>> {
-    let authorised = authorized_keys::listed(run.node)?;
+    let authorised = authorized_keys::token_ids(run.node)?;
     authorized_keys::remove_in(run, ids)?;
-    forget(run.node, ids, &authorised)
+    unregister(run.node, ids, &authorised)
 }
 
-fn forget(node: &Node, ids: &[String], authorised: &[String]) -> anyhow::Result<Vec<String>> {
+fn unregister(node: &Node, ids: &[String], authorised: &[String]) -> anyhow::Result<Vec<String>> {
     let mut revoked = Vec::new();
     for id in ids {
-        if registry::forget(node, id)? || authorised.contains(id) {
+        if registry::unregister(node, id)? || authorised.contains(id) {
             revoked.push(id.clone());
         }
     }
     Ok(revoked)
 }
 
-/// The members that a token names, this one first, with the host keys that they show.
+/// Returns the members to list in a token, with their host keys. This member comes first.
 fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
     let address = sshd::own_address(node);
     let settings = sshd::settings(node, &address, &address)?.unwrap_or_default();
     let pins = pins(&ssh_keys::served(node, &settings)?);
-    ensure!(!pins.is_empty(), "this node has no public host key in /etc/ssh, so nothing can be pinned");
-    // Members are set up alike: what is not known of the others is taken for what it is here.
+    ensure!(!pins.is_empty(), "this node has no public host key in /etc/ssh to pin in the token");
+    // The SSH port of the other members is unknown. Members are configured alike, so this member's port is assumed for
+    // all.
     let port = settings.ports.first().copied().filter(|_| !settings.ports.contains(&22));
     let listed = tools::pmxcfs::members(node)?;
     let address_of =
@@ -271,11 +275,12 @@ fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
     let mut members = vec![Member { address: own_address, port, pins }];
     let known = node.read(KNOWN_HOSTS)?.unwrap_or_default();
     for name in listed.online().iter().filter(|name| *name != own) {
-        // pmxcfs has one host key of each node, as `<name> <algorithm> <key>` (updatecerts).
+        // pmxcfs stores one host key per node, as `<name> <algorithm> <key>` (updatecerts).
         let published = node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default();
         let mut keys = keys_of(&published, name);
         let all = keys_of(&known, name);
-        // A file that has the published key is not of an earlier installation.
+        // If the file contains the published key, its entries are not left over from an earlier installation of that
+        // node.
         if all.iter().any(|key| keys.contains(key)) {
             keys = all;
         }
@@ -289,23 +294,24 @@ fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
     Ok(members)
 }
 
-/// The keys of a host in a text as known_hosts has it.
+/// Extracts the keys of one host from text in known_hosts format.
 fn keys_of(text: &str, name: &str) -> Vec<HostKey> {
     let lines = text.lines().filter_map(|line| line.trim().split_once(' '));
     let own = lines.filter(|(hosts, _)| hosts.split(',').any(|host| host == name));
     own.filter_map(|(_, key)| ssh_keys::parse(key)).collect()
 }
 
-/// What a token says of host keys: an ed25519 key alone where there is one, since it is the shortest and ssh needs nothing else.
+/// Selects the host keys to pin in a token. If there is an ed25519 key, only that key is pinned: it is the shortest,
+/// and `ssh` needs no other.
 fn pins(keys: &[HostKey]) -> Vec<Pin> {
-    let mut pins: Vec<Pin> = keys.iter().filter_map(Pin::whole).collect();
+    let mut pins: Vec<Pin> = keys.iter().filter_map(Pin::complete).collect();
     match pins.iter().position(Pin::is_short) {
         Some(at) => vec![pins.swap_remove(at)],
         None => pins,
     }
 }
 
-/// `OpenSSH_10.0p2 Debian-7, OpenSSL 3.5.1 1 Jul 2025`.
+/// Parses the major and minor version from output such as `OpenSSH_10.0p2 Debian-7, OpenSSL 3.5.1 1 Jul 2025`.
 fn sshd_version(text: &str) -> Option<(u32, u32)> {
     let numbers = text.trim().strip_prefix("OpenSSH_")?;
     let (major, rest) = numbers.split_once('.')?;
@@ -316,7 +322,7 @@ fn sshd_version(text: &str) -> Option<(u32, u32)> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_version_of_ssh_is_read() {
+    fn openssh_version_is_parsed() {
         let version = super::sshd_version;
         assert_eq!(version("OpenSSH_10.0p2 Debian-7, OpenSSL 3.5.1 1 Jul 2025\n"), Some((10, 0)));
         assert_eq!(version("OpenSSH_8.4p1 Debian-5+deb11u3, OpenSSL 1.1.1w"), Some((8, 4)));

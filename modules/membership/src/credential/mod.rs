@@ -1,7 +1,9 @@
-//! Credentials that let a node join and that expire by themselves: what they have in common is how they are
-//! handed over, sealed to the key that the joiner made. What each is, is its own file's business.
+//! Self-expiring credentials that allow a node to join a cluster.
+//!
+//! This file implements what all kinds have in common: the handover, in which a credential is encrypted for the joining
+//! node's public key. The individual kinds are implemented in the submodules.
 
-pub mod ask;
+pub mod client;
 pub mod authorized_keys;
 mod host_key;
 pub mod issue;
@@ -22,23 +24,23 @@ use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-/// What a credential is.
+/// The kind of a join credential.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// An ssh key that can do nothing but ask for one join.
+    /// An SSH key that can only request a single join.
     Token,
-    /// An ssh key that can do what one `pvecm add --use_ssh` of one node asks for.
+    /// An SSH key that can only run the commands that `pvecm add --use_ssh` needs to join one specific node.
     SshKey,
-    /// A login of root at the API that PVE itself ends after two hours.
+    /// An API ticket for root. Proxmox VE lets it expire after two hours.
     Ticket,
-    /// A password of root that is in place for one join.
+    /// A root password that is set for the duration of one join.
     TemporaryPassword,
 }
 
 impl Kind {
-    /// Its word in options and messages.
-    pub fn word(self) -> &'static str {
+    /// Returns the name used for this kind in options and messages.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Token => "token",
             Self::SshKey => "ssh_key",
@@ -48,7 +50,7 @@ impl Kind {
     }
 }
 
-/// A credential on its way to the node that it is for.
+/// A credential and its metadata, in the form in which it is encrypted and sent to the joining node.
 #[derive(Deserialize, Serialize)]
 pub struct Handover {
     version: u32,
@@ -61,16 +63,16 @@ pub struct Handover {
     expires: u64,
 }
 
-/// A credential that was opened.
-pub struct Opened {
-    /// Its name in records.
+/// A credential that has been decrypted and validated.
+pub struct Decrypted {
+    /// The ID that identifies the credential in the audit log.
     pub id: String,
-    /// What it is.
+    /// The token, key, ticket or password itself.
     pub secret: SecretString,
 }
 
 impl Handover {
-    /// A credential of this moment, known by an id.
+    /// Creates a handover for the node `name`, with the current time as its creation time.
     pub fn new(
         node: &Node,
         id: &str,
@@ -87,52 +89,53 @@ impl Handover {
             cluster_name: cluster_name.to_owned(),
             node: name.to_owned(),
             secret: Zeroizing::new(secret.expose_secret().to_owned()),
-            created: seconds(node),
+            created: unix_time(node),
             expires,
         }
     }
 
-    /// Seals it to the joiner's key.
+    /// Encrypts the handover for the joining node's public key.
     pub fn seal(&self, public_key: &str) -> anyhow::Result<String> {
-        let plain = Zeroizing::new(serde_json::to_vec(self).context("a credential can't be written")?);
+        let plain = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the credential")?);
         seal::seal_bytes(public_key, &plain)
     }
 }
 
-/// Opens a credential that was sealed to this node's key; checks what it is, whom it is for, that it is not stale.
-pub fn open(node: &Node, kind: Kind, cluster_name: &str, name: &str, sealed: &str) -> anyhow::Result<Opened> {
-    let word = kind.word();
+/// Decrypts a credential with this node's join key. Fails if it is of the wrong kind, was issued for a different node
+/// or cluster, or has expired.
+pub fn open(node: &Node, kind: Kind, cluster_name: &str, name: &str, sealed: &str) -> anyhow::Result<Decrypted> {
+    let kind_name = kind.as_str();
     let remedy = format!(
-        "issue another {word} with pve_join_credential for a new join request of this node (pve_cluster_join \
-         state=requested)"
+        "create a new join request on this node (pve_cluster_join state=requested) and issue another {kind_name} for it \
+         with pve_join_credential"
     );
     let plain = seal::open_bytes(node, "the credential", sealed)
         .map_err(|error| anyhow::anyhow!("{error:#}: {remedy}"))?;
-    let read: Option<Handover> =
+    let handover: Option<Handover> =
         std::str::from_utf8(&plain).ok().and_then(|text| serde_json::from_str(text).ok());
-    let read = read.filter(|read| read.version == 1);
-    let read = read
-        .with_context(|| format!("the credential has a format that this program does not know: {remedy}"))?;
-    ensure!(read.kind == kind, "the credential is a {}, not a {word}: {remedy}", read.kind.word());
-    ensure!(read.node == name, "the credential is for node {:?} and this is {name:?}: {remedy}", read.node);
+    let handover = handover.filter(|handover| handover.version == 1);
+    let handover = handover
+        .with_context(|| format!("the credential has an unsupported format: {remedy}"))?;
+    ensure!(handover.kind == kind, "the credential is a {}, not a {kind_name}: {remedy}", handover.kind.as_str());
+    ensure!(handover.node == name, "the credential is for node {:?}, but this is {name:?}: {remedy}", handover.node);
     ensure!(
-        read.cluster_name == cluster_name,
+        handover.cluster_name == cluster_name,
         "the credential is for cluster {:?}, not {cluster_name:?}: {remedy}",
-        read.cluster_name
+        handover.cluster_name
     );
     ensure!(
-        seal::is_fresh(node, read.created, read.expires),
-        "the credential expired, or the clocks of the nodes differ: {remedy}, and check that time is synchronised"
+        seal::is_fresh(node, handover.created, handover.expires),
+        "the credential expired, or the nodes' clocks differ: {remedy}, and check that the clocks are synchronised"
     );
-    Ok(Opened { id: read.id, secret: SecretString::from(read.secret.as_str()) })
+    Ok(Decrypted { id: handover.id, secret: SecretString::from(handover.secret.as_str()) })
 }
 
-/// Seconds since 1970 on the node's clock.
-pub fn seconds(node: &Node) -> u64 {
+/// Returns the node's current time as a Unix timestamp.
+pub fn unix_time(node: &Node) -> u64 {
     node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// Whether two texts are the same, in a time that reveals nothing of where they differ.
+/// Compares two secrets in constant time.
 pub(crate) fn is_same_secret(a: &[u8], b: &[u8]) -> bool {
     a.ct_eq(b).into()
 }

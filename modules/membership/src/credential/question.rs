@@ -1,66 +1,67 @@
-//! What a joiner asks of a member, and what it is answered. Both ends know it, so it is neither's.
+//! The request that a joining node sends to a member, and the member's reply. Both sides use these types.
 
 use std::collections::BTreeMap;
 
 use formats::corosync_conf::LinkAddress;
 use serde::{Deserialize, Serialize};
 
-/// The program's word for answering a token's key, followed by the token's id.
+/// The `pve` subcommand that handles requests made with a token's key. Its argument is the token ID.
 pub const COMMAND: &str = "__token";
 
-/// What a joiner asks.
+/// A request from a joining node to a member.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Question {
-    /// What is wanted.
+    /// The requested action.
     pub action: Action,
-    /// Cluster that the joiner takes this for.
+    /// The cluster that the joining node expects the member to belong to.
     pub cluster_name: String,
-    /// Its node name.
+    /// The name of the joining node.
     pub node: String,
-    /// The key that material must be sealed to.
+    /// The public key for which the join data must be encrypted.
     pub public_key: String,
-    /// Its links.
+    /// The joining node's corosync links.
     pub links: Vec<LinkAddress>,
-    /// Wanted node id.
+    /// The requested node ID.
     pub nodeid: Option<u32>,
-    /// Wanted votes.
+    /// The requested number of votes.
     pub votes: Option<u32>,
-    /// For a withdrawal: its corosync is stopped and its configuration gone.
+    /// For a withdrawal: whether the node has stopped corosync and removed its configuration.
     pub is_stopped: bool,
-    /// For a look with a key for `pvecm add`: the node is listed, too. A member of 1.0.0 only looks, and lists it when pvecm asks.
+    /// For [`Action::Look`] with a key for `pvecm add`: whether to add the node to corosync.conf as well. A member
+    /// running 1.0.0 only performs the check, and adds the node when pvecm requests it.
     pub lists_for_pvecm: bool,
 }
 
-/// What can be asked.
+/// The actions that a joining node can request.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Whether a join would be let in; changes nothing.
+    /// Check whether the node would be admitted, without changing anything.
     #[default]
     Look,
-    /// Admission and material.
+    /// Admit the node and return the join data.
     Join,
-    /// Undo an admission whose join failed.
+    /// Roll back an admission after the join has failed.
     Withdraw,
 }
 
-/// The answer.
+/// A member's reply to a [`Question`].
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Reply {
-    /// It was done.
+    /// Whether the request succeeded.
     pub ok: bool,
-    /// Why not.
+    /// The reason why the request failed.
     pub error: Option<String>,
-    /// The same question may be answered in a moment.
+    /// Whether the failure is temporary, so that the request may succeed if it is retried shortly.
     pub is_busy: bool,
-    /// Sealed join material.
+    /// The encrypted join data.
     pub material: Option<String>,
-    /// Nodes that the cluster has.
+    /// The number of nodes in the cluster.
     pub nodes: usize,
-    /// The member's own links, where it refuses a look.
+    /// The member's own links, if it refuses an [`Action::Look`] request.
     pub links: BTreeMap<u8, String>,
-    /// What else is to be known.
+    /// Warnings to pass on to the administrator.
     pub warnings: Vec<String>,
 }

@@ -1,7 +1,7 @@
-//! The tokens that a cluster has issued, in a directory of pmxcfs that only root reads: what each may do, until
-//! when, and who spent it. Never the secret: only the public half of its key.
+//! The registry of the tokens that a cluster has issued, stored in a pmxcfs directory that only root can read.
 //!
-//! Spending is a `mkdir`, of which pmxcfs lets exactly one node be the maker.
+//! It records what each token may do, when it expires and which node spent it. Only a token's public key is stored,
+//! never its secret. A token is spent by a `mkdir`, which pmxcfs allows to succeed on exactly one node.
 
 use std::{fs, io};
 
@@ -11,105 +11,105 @@ use host::paths::TOKENS;
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, is_same_secret, seconds};
+use super::{Kind, is_same_secret, unix_time};
 
-/// A token as the cluster knows it.
+/// A token's entry in the registry.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Registered {
-    /// Its name.
+    /// The token ID.
     pub id: String,
-    /// Cluster name.
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// Public half of its key, as authorized_keys has it.
+    /// The token's public key, in authorized_keys format.
     pub public_key: String,
-    /// The only node that may use it.
+    /// The only node that may use the token, if it is restricted to one.
     pub node: Option<String>,
-    /// The only addresses that sshd takes its key from; any where none is given.
+    /// The source addresses from which sshd accepts the token's key. If empty, any address is accepted.
     pub from: Vec<String>,
-    /// Seconds since 1970.
+    /// The time of issue, as a Unix timestamp.
     pub issued: u64,
-    /// Seconds since 1970.
+    /// The expiry time, as a Unix timestamp.
     pub expires: u64,
-    /// Member that issued it.
+    /// The member that issued the token.
     pub issued_on: String,
-    /// Its key serves `pvecm add --use_ssh` of its node, and no question for material.
+    /// Whether the key is intended for `pvecm add --use_ssh` on its node. Such a key cannot request join data.
     pub for_pvecm: bool,
-    /// Who issued it goes on where the member that admits can't write its audit trail.
+    /// Whether the issuer allows the join to proceed if the admitting member cannot write its audit log.
     pub is_audit_optional: bool,
 }
 
 impl Registered {
-    /// What it is called in options and records.
+    /// Returns the kind of credential, as it appears in options and in the audit log.
     pub fn kind(&self) -> Kind {
         if self.for_pvecm { Kind::SshKey } else { Kind::Token }
     }
 }
 
-/// Who spent a token.
+/// The node that spent a token.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Spender {
-    /// Node name.
+    /// The name of the node.
     pub node: String,
-    /// The key that the join material is sealed to.
+    /// The public key for which the join data is encrypted.
     pub public_key: String,
-    /// Seconds since 1970.
+    /// When the token was spent, as a Unix timestamp.
     pub time: u64,
 }
 
-/// How a token stands.
+/// Whether a token has been spent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// Nobody used it.
+pub enum TokenState {
+    /// The token has not been used.
     Unspent,
-    /// Somebody did.
+    /// The token has been used by the given node.
     Spent(Spender),
-    /// Somebody is about to, or was cut off in doing so.
+    /// The token is being spent right now, or the attempt was interrupted before the node was recorded.
     HalfSpent,
 }
 
-/// Registers a token.
+/// Adds a token to the registry.
 pub fn register(node: &Node, token: &Registered) -> anyhow::Result<()> {
     node.create_private_dir(&dir(&token.id)?)?;
-    let text = serde_json::to_vec(token).context("a token can't be saved")?;
+    let text = serde_json::to_vec(token).context("cannot serialise the token")?;
     node.write(&format!("{}/token.json", dir(&token.id)?), &text, FileMode::Private).map(|_| ())
 }
 
-/// The token of an id; `None` when it is not registered, or no more.
+/// Looks up a token by ID. Returns `None` if it is not registered.
 pub fn find(node: &Node, id: &str) -> anyhow::Result<Option<Registered>> {
     let text = node.pmxcfs().read(&format!("{}/token.json", dir(id)?))?;
     Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
 }
 
-/// Ids of all that is registered, also of what can't be read.
+/// Returns the IDs of all registered tokens, including those whose entry is unreadable.
 pub fn ids(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut ids = node.pmxcfs().list(TOKENS)?;
     ids.retain(|id| root_keys::is_token_id(id));
     Ok(ids)
 }
 
-/// How a token stands.
-pub fn standing(node: &Node, id: &str) -> anyhow::Result<Standing> {
+/// Returns whether a token has been spent, and by which node.
+pub fn state(node: &Node, id: &str) -> anyhow::Result<TokenState> {
     let spent = format!("{}/spent", dir(id)?);
     if !node.exists(&spent) {
-        return Ok(Standing::Unspent);
+        return Ok(TokenState::Unspent);
     }
     let text = node.read(&format!("{spent}/by.json"))?;
     Ok(match text.and_then(|text| serde_json::from_str(&text).ok()) {
-        Some(spender) => Standing::Spent(spender),
-        None => Standing::HalfSpent,
+        Some(spender) => TokenState::Spent(spender),
+        None => TokenState::HalfSpent,
     })
 }
 
-/// Spends a token for a node and the key that it made; the node that did so before gets it again.
+/// Spends a token for a node and its public key. Repeating the call with the same node and key succeeds.
 pub fn spend(node: &Node, id: &str, name: &str, public_key: &str) -> anyhow::Result<()> {
     let spent = format!("{}/spent", dir(id)?);
     match fs::create_dir(node.path(&spent)) {
         Ok(()) => {
             let spender =
-                Spender { node: name.to_owned(), public_key: public_key.to_owned(), time: seconds(node) };
-            let text = serde_json::to_vec(&spender).context("a spender can't be saved")?;
+                Spender { node: name.to_owned(), public_key: public_key.to_owned(), time: unix_time(node) };
+            let text = serde_json::to_vec(&spender).context("cannot serialise the record of the token's use")?;
             node.write(&format!("{spent}/by.json"), &text, FileMode::Private).map(|_| ())
         }
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -117,22 +117,22 @@ pub fn spend(node: &Node, id: &str, name: &str, public_key: &str) -> anyhow::Res
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => bail!("token {id} was revoked"),
         Err(error) => Err(error).with_context(|| {
-            format!("token {id} can't be spent: /etc/pve is not writable here, as without quorum")
+            format!("cannot mark token {id} as used: /etc/pve is not writable on this member, which may have lost quorum")
         }),
     }
 }
 
-/// An error unless the token was spent by this very node with this very key.
+/// Fails unless the token was spent by this node with this public key.
 pub fn ensure_spent_by(node: &Node, id: &str, name: &str, public_key: &str) -> anyhow::Result<()> {
-    match standing(node, id)? {
-        Standing::Unspent => bail!("token {id} has not been used"),
-        Standing::HalfSpent => bail!(
-            "token {id} is being used by another node at this moment, or was by one that was interrupted: issue another"
+    match state(node, id)? {
+        TokenState::Unspent => bail!("token {id} has not been used"),
+        TokenState::HalfSpent => bail!(
+            "token {id} is being used by another node right now, or its use was interrupted: issue another"
         ),
-        Standing::Spent(spender) => {
+        TokenState::Spent(spender) => {
             ensure!(
                 spender.node == name && is_same_secret(spender.public_key.as_bytes(), public_key.as_bytes()),
-                "token {id} was used already, by node {:?}: a token is valid for one node; issue another",
+                "token {id} was already used by node {:?} and is valid for one node only: issue another",
                 spender.node
             );
             Ok(())
@@ -140,13 +140,13 @@ pub fn ensure_spent_by(node: &Node, id: &str, name: &str, public_key: &str) -> a
     }
 }
 
-/// Forgets a token; returns whether there was one.
-pub fn forget(node: &Node, id: &str) -> anyhow::Result<bool> {
+/// Removes a token from the registry. Returns whether it was registered.
+pub fn unregister(node: &Node, id: &str) -> anyhow::Result<bool> {
     let dir = dir(id)?;
     node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))
 }
 
 fn dir(id: &str) -> anyhow::Result<String> {
-    ensure!(root_keys::is_token_id(id), "{id:?} is not the id of a token: see pve_join_credential_info");
+    ensure!(root_keys::is_token_id(id), "{id:?} is not a valid token ID: list the tokens with pve_join_credential_info");
     Ok(format!("{TOKENS}/{id}"))
 }

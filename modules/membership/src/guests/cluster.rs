@@ -1,5 +1,5 @@
-//! The resources of a cluster that a joining node's guests could conflict with, and their state after an import. The plan and the join
-//! itself decide by the same function.
+//! The cluster resources that a joining node's guests could conflict with, and their state after an import. The plan
+//! and the join itself use the same function to detect conflicts.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +12,23 @@ use super::properties::{self, Properties};
 use super::secrets::{self, Scope};
 use super::{CRON, GuestImport, JOBS, STORAGES, definitions, jobs, read, storages};
 
-/// Of a cluster, or of the node that will create it.
+/// The resources of a cluster, or of the node that will create the cluster.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct ClusterResources {
-    /// The node of each guest.
+    /// The node that owns each guest, by guest ID.
     pub(super) guests: BTreeMap<u32, String>,
-    /// HA resources, replication jobs and firewall files for IDs that no guest has. They would act on a new guest with that ID.
+    /// HA resources, replication jobs and firewall files that refer to unused guest IDs. They would apply to a new
+    /// guest with that ID.
     pub(super) orphans: BTreeMap<u32, Vec<String>>,
-    /// Permissions and pool memberships for such IDs.
+    /// Permissions and pool memberships that refer to unused guest IDs.
     pub(super) grants: BTreeMap<u32, Vec<String>>,
-    /// `storage.cfg`.
+    /// The content of `storage.cfg`.
     pub(super) storages: String,
     /// The digests of the storages' secret files, by path.
     pub(super) secrets: BTreeMap<String, String>,
-    /// `jobs.cfg`.
+    /// The content of `jobs.cfg`.
     pub(super) jobs: String,
-    /// `vzdump.cron`.
+    /// The content of `vzdump.cron`.
     pub(super) cron: String,
     /// The state of SDN's built-in IPAM.
     pub(super) ipam: String,
@@ -42,14 +43,14 @@ pub struct ClusterResources {
 pub struct Assessment {
     /// Reasons to refuse the join, each with its remedy.
     pub conflicts: Vec<String>,
-    /// Consequences that don't prevent it.
+    /// Consequences of the import that do not prevent the join.
     pub warnings: Vec<String>,
     /// Jobs that were added disabled because of a conflict.
     pub(super) disabled_jobs: Vec<String>,
 }
 
 impl ClusterResources {
-    /// Reads this node's `/etc/pve`.
+    /// Reads the resources from this node's `/etc/pve`.
     pub fn read(node: &Node, scope: Scope<'_>) -> anyhow::Result<Self> {
         let mut guests = BTreeMap::new();
         for (name, own) in observe::all_guests(node)? {
@@ -70,25 +71,27 @@ impl ClusterResources {
         })
     }
 
-    /// Adds what a node carries over, except for what conflicts or is present already.
+    /// Adds a node's import to the resources, skipping anything that conflicts or is already present.
     pub fn add(&mut self, import: &GuestImport) -> Assessment {
         let name = &import.node;
         let (mut conflicts, mut warnings) = (import.faults.clone(), Vec::from_iter(import.warnings.clone()));
         for vmid in import.guests.keys() {
             conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|other| {
-                format!("the id of its guest {vmid} is in use on {other}: restore a backup of one of the two under a free id")
+                format!("the ID of its guest {vmid} is in use on {other}: back up one of the two guests and restore it \
+                     under a free ID")
             }));
             conflicts.extend(self.orphans.get(vmid).into_iter().flatten().map(|orphan| {
-                format!("the cluster still has {orphan} of a former guest, which would apply to its guest {vmid}: remove it there")
+                format!("the cluster still has {orphan} from a former guest, which would apply to this node's guest \
+                     {vmid}: remove it from the cluster")
             }));
             let grants = self.grants.get(vmid).into_iter().flatten();
             warnings
-                .extend(grants.map(|grant| format!("the cluster's {grant} will apply to its guest {vmid}")));
+                .extend(grants.map(|grant| format!("the cluster's {grant} will apply to this node's guest {vmid}")));
         }
         let mut conflicting = Vec::new();
         for (id, storage) in &import.storages {
             match storages::add(self, import, storage) {
-                Ok(more) => warnings.extend(more),
+                Ok(storage_warnings) => warnings.extend(storage_warnings),
                 Err(conflict) => {
                     conflicts.push(conflict);
                     conflicting.push(id.as_str());
@@ -111,17 +114,18 @@ impl ClusterResources {
         Assessment { conflicts, warnings, disabled_jobs: jobs::add(self, import, &conflicting) }
     }
 
-    /// The files that differ in `after`, each with its path and both texts, for a diff. They contain no secret.
+    /// Returns the files that differ in `after`, each as its path, old content and new content, for use in a diff.
+    /// Secrets are redacted.
     pub fn changes(&self, after: &Self) -> Vec<(&'static str, String, String)> {
-        let shown = |path: &str, text: &str| match path {
+        let redact = |path: &str, text: &str| match path {
             STORAGES => storages::redacted(text),
             _ => text.to_owned(),
         };
         let changed = self.files().into_iter().zip(after.files()).filter(|(before, after)| before != after);
-        changed.map(|((path, before), (_, after))| (path, shown(path, before), shown(path, after))).collect()
+        changed.map(|((path, before), (_, after))| (path, redact(path, before), redact(path, after))).collect()
     }
 
-    /// The files that an import edits, with their paths.
+    /// Returns the path and content of each file that an import edits.
     pub(super) fn files(&self) -> [(&'static str, &str); 5] {
         [
             (STORAGES, &self.storages),
@@ -133,7 +137,8 @@ impl ClusterResources {
     }
 }
 
-/// Settings outside a guest's configuration that belong to a guest ID, each as that ID and a description.
+/// Returns the settings that refer to a guest ID but are stored outside the guest's configuration, as pairs of ID and
+/// description.
 fn guest_settings(node: &Node) -> anyhow::Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     for resource in formats::ha_config::parse(read(node, "/etc/pve/ha/resources.cfg")?.as_bytes()) {
@@ -150,12 +155,12 @@ fn guest_settings(node: &Node) -> anyhow::Result<Vec<(String, String)>> {
     Ok(found)
 }
 
-/// The same for `user.cfg`.
+/// Returns the permissions and pool memberships in `user.cfg`, as pairs of guest ID and description.
 fn grants(users: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for line in users.lines() {
         let (ids, description) = match Vec::from_iter(line.split(':'))[..] {
-            ["acl", _, paths, who, ..] => (paths, format!("permission for {who}")),
+            ["acl", _, paths, grantee, ..] => (paths, format!("permission for {grantee}")),
             ["pool", pool, _, ids, ..] => (ids, format!("pool {pool}")),
             _ => continue,
         };

@@ -1,5 +1,5 @@
-//! Cluster-wide objects that guests refer to by name: resource mappings, CPU models, firewall objects and SDN. They are not carried
-//! over, so the cluster must define each in the same way as the joining node.
+//! Cluster-wide objects that guests refer to by name: resource mappings, CPU models, firewall objects and SDN objects.
+//! They are not imported, so the cluster must define each one in the same way as the joining node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,14 @@ use super::properties::{self, Difference, Properties};
 use super::secrets::Scope;
 use super::{firewall, read};
 
-/// The key in a guest's configuration, the kind of mapping, and its file.
+/// For each kind of mapping: its key in a guest's configuration, its name in messages, and its file.
 const MAPPINGS: [(&str, &str, &str); 3] = [
     ("hostpci", "the PCI mapping", "/etc/pve/mapping/pci.cfg"),
     ("usb", "the USB mapping", "/etc/pve/mapping/usb.cfg"),
     ("virtiofs", "the directory mapping", "/etc/pve/mapping/directory.cfg"),
 ];
-/// The file of each kind of SDN object, its name in messages, and the properties by which others refer to it. A subnet is part of
-/// its VNet.
+/// For each kind of SDN object: its file, its name in messages, and the properties through which other objects refer to
+/// it. A subnet is treated as part of its VNet.
 const SDN: [(&str, &str, &[&str]); 7] = [
     ("vnets", "the VNet", &[]),
     ("subnets", "the VNet", &[]),
@@ -32,9 +32,9 @@ const SDN: [(&str, &str, &[&str]); 7] = [
 ];
 /// Suffix of the properties that come from SDN's running configuration.
 const APPLIED: &str = " (applied)";
-/// Properties that only describe an object.
+/// Purely descriptive properties, which are not compared.
 const DESCRIPTIONS: [&str; 4] = ["alias", "comment", "description", "digest"];
-/// Properties with their defaults.
+/// The default values of properties. A property that is set to its default is treated as unset.
 const DEFAULTS: [(&str, &str); 13] = [
     ("advertise-subnets", "0"),
     ("bridge-disable-mac-learning", "0"),
@@ -51,29 +51,30 @@ const DEFAULTS: [(&str, &str); 13] = [
     ("vxlan-port", "4789"),
 ];
 
-/// Objects by their name in messages, as in `the VNet lan`.
+/// Object definitions, keyed by the name used in messages, such as `the VNet lan`.
 pub(super) type Definitions = BTreeMap<String, Definition>;
 
 #[derive(Default)]
 pub(super) struct Definition {
     pub properties: Properties,
-    /// The names of the objects that it refers to.
+    /// The names of the objects that this object refers to.
     pub references: BTreeSet<String>,
 }
 
-/// An object that a guest refers to, directly or through another one.
+/// An object that a guest refers to, directly or through another object.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Dependency {
-    /// Who refers to it, as in `its guest 100`.
+    /// A description of what refers to the object, such as `its guest 100`.
     pub user: String,
-    /// Its definition on the joining node. A name without one, such as that of a plain bridge, must be undefined in the cluster too.
+    /// The object's definition on the joining node. A name that has no definition there, such as that of a plain
+    /// bridge, must be undefined in the cluster too.
     pub definition: Option<Properties>,
-    /// Whether a difference is only reported.
+    /// Whether a difference causes only a warning rather than a conflict.
     pub is_advisory: bool,
 }
 
-/// All objects of this node, or of its cluster.
+/// Reads all objects that are defined on this node or in its cluster.
 pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definitions> {
     let mut all = firewall::definitions(&read(node, pve_firewall::PATH)?);
     for (_, kind, path) in MAPPINGS {
@@ -87,7 +88,7 @@ pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definiti
     Ok(all)
 }
 
-/// The names that one section of a guest's configuration refers to.
+/// Returns the names of the objects that one section of a guest's configuration refers to.
 pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>) -> BTreeSet<String> {
     let name = |(key, value): (&str, &str)| {
         let option = |name: &str| properties::option(value, name);
@@ -106,7 +107,8 @@ pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>)
     settings.filter_map(name).collect()
 }
 
-/// Why the cluster's object of this name does not serve the guest of node `node` as its own did.
+/// Describes why the cluster's object `name` cannot replace the one that the guest used on `node`. Returns `None` if
+/// the two are equivalent.
 pub(super) fn mismatch(
     name: &str,
     dependency: &Dependency,
@@ -122,7 +124,7 @@ pub(super) fn mismatch(
     Some(format!("{} depends on {name}, {problem}, or change the guest", dependency.user))
 }
 
-/// Whether the cluster has an object under the name that 1.1.0 stored for it.
+/// Returns whether the cluster has an object that matches a name in the format stored by 1.1.0.
 pub(super) fn has_legacy_name(cluster: &BTreeMap<String, Properties>, name: &str) -> bool {
     if let Some(id) = name.strip_prefix("the mapping ") {
         return MAPPINGS.iter().any(|(_, kind, _)| cluster.contains_key(&format!("{kind} {id}")));
@@ -141,35 +143,37 @@ fn difference(name: &str, own: &Properties, cluster: &Properties, node: &str) ->
     {
         let lines = Vec::from_iter(entries.lines().map(|entry| format!("\"map {entry}\""))).join(" and ");
         return Some(format!(
-            "which has no entry for {node} in the cluster: add {lines}, indented, below its name in {path} there"
+            "which has no entry for {node} in the cluster: add {lines}, indented, below the mapping's name in the \
+             cluster's {path}"
         ));
     }
     let is_node_list = |key: &str| key.trim_end_matches(APPLIED) == "nodes";
     let mut differences = properties::differences(own, cluster);
     differences
-        .retain(|one| !is_node_list(one.key) && (!one.key.starts_with("map ") || one.key == own_entry));
+        .retain(|difference| !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_entry));
     if !differences.is_empty() {
         let describe =
-            |one: &Difference<'_>| if is_secret(one.key) { one.describe_key() } else { one.describe() };
+            |difference: &Difference<'_>| if is_secret(difference.key) { difference.describe_key() } else { difference.describe() };
         let summary =
             properties::summary(&Vec::from_iter(differences.iter().map(describe))).replace('\n', " ");
-        let is_applied = differences.iter().any(|one| one.key.ends_with(APPLIED));
+        let is_applied = differences.iter().any(|difference| difference.key.ends_with(APPLIED));
         let apply = if is_applied { " and apply the SDN configuration" } else { "" };
         return Some(format!(
-            "which is defined differently in the cluster ({summary}): make the two equal{apply}"
+            "which is defined differently in the cluster ({summary}): make the two definitions match{apply}"
         ));
     }
     // A guest does not start in a zone that excludes its node (PVE/Network/SDN/Zones.pm, `tap_plug`).
     let mut lists = cluster.iter().filter(|(key, _)| is_node_list(key));
-    lists.any(|(_, nodes)| !properties::items(nodes).any(|one| one == node)).then(|| {
+    lists.any(|(_, nodes)| !properties::items(nodes).any(|difference| difference == node)).then(|| {
         format!(
-            "which the cluster restricts to other nodes: add {node} to its nodes in /etc/pve/sdn/zones.cfg there and apply the \
-             SDN configuration"
+            "which the cluster restricts to other nodes: add {node} to the zone's nodes in the cluster's \
+             /etc/pve/sdn/zones.cfg and apply the SDN configuration"
         )
     })
 }
 
-/// The heading of a mapping is its bare name. Each node's entries become the property `map NODE`.
+/// Adds the mappings defined in one file. A mapping's heading is its bare name. Each node's entries become the property
+/// `map NODE`.
 fn add_mappings(all: &mut Definitions, kind: &str, file: &str) {
     let mut name = String::new();
     for line in file.lines() {
@@ -195,7 +199,8 @@ fn add_mappings(all: &mut Definitions, kind: &str, file: &str) {
     }
 }
 
-/// Guests use the running configuration, and the pending one after the next apply. So both are compared.
+/// Adds the SDN objects. Guests use the running configuration now and the pending one after the next apply, so both are
+/// compared.
 fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Result<()> {
     let running: Value =
         serde_json::from_str(&read(node, "/etc/pve/sdn/.running-config")?).unwrap_or_default();
@@ -228,7 +233,7 @@ fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Resu
             }
         }
     }
-    // The built-in IPAM exists whether or not its file has it (PVE/Network/SDN/Ipams.pm, `config`).
+    // The built-in IPAM exists even if it is missing from the file (PVE/Network/SDN/Ipams.pm, `config`).
     all.entry("the IPAM pve".to_owned()).or_default().properties =
         Properties::from([("type".to_owned(), "pve".to_owned())]);
     for file in node.pmxcfs().list("/etc/pve/sdn/firewall")? {
@@ -243,7 +248,7 @@ fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Resu
     Ok(())
 }
 
-/// A value of the running configuration as text. Lists of nodes are objects there.
+/// Converts a value from the running configuration to text. Node lists are stored there as JSON objects.
 fn text_of(key: &str, value: &Value) -> String {
     let parts: Vec<String> = match value {
         Value::String(text) => return text.clone(),
@@ -257,7 +262,8 @@ fn text_of(key: &str, value: &Value) -> String {
     parts.join(",")
 }
 
-/// Without descriptions and defaults, with sorted lists, and with digests in place of secrets.
+/// Normalises properties for comparison: removes descriptions and defaults, sorts lists, and replaces secrets with
+/// digests.
 fn canonical(mut settings: Properties, scope: Scope<'_>) -> Properties {
     settings.retain(|key, value| is_compared(key, value));
     for (key, value) in &mut settings {

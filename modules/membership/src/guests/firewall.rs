@@ -1,4 +1,5 @@
-//! Security groups, IP sets and aliases of firewall files, and the references to them (PVE/Firewall.pm). Pure.
+//! Parses the security groups, IP sets and aliases in firewall files, and the references to them (PVE/Firewall.pm).
+//! Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +8,15 @@ use tools::pve_firewall;
 use super::definitions::{Definition, Definitions};
 use super::properties::Properties;
 
-/// Whether the datacenter's firewall is enabled. A guest's rules apply only if it is.
+/// The name of the object that records whether the datacenter firewall is enabled. A guest's rules apply only if it is.
 pub(super) const DATACENTER: &str = "the datacenter firewall";
-/// Objects that apply to every guest with a firewall, without a reference in its rules.
+/// Objects that apply to every guest with a firewall, even if its rules do not refer to them.
 pub(super) const IMPLICIT: [&str; 2] = ["the IP set blacklist", FORWARDING];
 const FORWARDING: &str = "the datacenter's filtering of forwarded traffic";
 /// SDN generates IP sets with these suffixes for each VNet.
 const VNET_SETS: [&str; 4] = ["-all", "-no-gateway", "-gateway", "-dhcp"];
 
-/// The objects that `cluster.fw` defines.
+/// Returns the objects that `cluster.fw` defines.
 pub(super) fn definitions(file: &str) -> Definitions {
     let mut all = objects(file);
     let enable = if is_enabled(file) { "1" } else { "0" };
@@ -28,11 +29,11 @@ pub(super) fn definitions(file: &str) -> Definitions {
     all
 }
 
-/// The datacenter's objects that the file of a guest, a host or a VNet refers to.
+/// Returns the datacenter-level objects that the firewall file of a guest, host or VNet refers to.
 pub(crate) fn references(file: &str) -> BTreeSet<String> {
     let own = objects(file);
     let mut names = BTreeSet::new();
-    for (heading, lines) in parts(file) {
+    for (heading, lines) in sections(file) {
         for line in &lines {
             names.extend(references_in(&heading, line.trim_start_matches('|'), &own));
         }
@@ -40,7 +41,7 @@ pub(crate) fn references(file: &str) -> BTreeSet<String> {
     names
 }
 
-/// The options and rules of a VNet's file.
+/// Returns the options and rules in a VNet's firewall file.
 pub(super) fn properties(file: &str) -> Properties {
     let options = ["enable", "policy_forward"].into_iter();
     let options =
@@ -52,8 +53,8 @@ pub(super) fn is_enabled(file: &str) -> bool {
     pve_firewall::option(file, "enable").is_some_and(|value| value != "0")
 }
 
-/// The lines below each heading, in lower case and without comments.
-fn parts(file: &str) -> BTreeMap<String, Vec<String>> {
+/// Groups the lines of a file by section heading, in lower case and without comments.
+fn sections(file: &str) -> BTreeMap<String, Vec<String>> {
     let (mut parts, mut heading) = (BTreeMap::<String, Vec<String>>::new(), String::new());
     for line in file.lines() {
         let words = line.split('#').next().unwrap_or_default().split_whitespace();
@@ -70,7 +71,7 @@ fn parts(file: &str) -> BTreeMap<String, Vec<String>> {
 
 fn objects(file: &str) -> Definitions {
     let mut all = Definitions::new();
-    for (heading, lines) in parts(file) {
+    for (heading, lines) in sections(file) {
         let enabled = || lines.iter().filter(|line| !line.starts_with('|'));
         let (name, properties) = match heading.split_once(' ') {
             Some(("group", id)) => {
@@ -98,7 +99,7 @@ fn objects(file: &str) -> Definitions {
 }
 
 fn rules(file: &str) -> Vec<String> {
-    let all = parts(file).remove("rules").unwrap_or_default();
+    let all = sections(file).remove("rules").unwrap_or_default();
     all.iter().filter(|rule| !rule.starts_with('|')).map(|rule| canonical(rule)).collect()
 }
 
@@ -106,7 +107,7 @@ fn numbered(rules: impl IntoIterator<Item = String>) -> Properties {
     rules.into_iter().enumerate().map(|(index, rule)| (format!("rule {}", index + 1), rule)).collect()
 }
 
-/// A rule with its options sorted, in one spelling, and without the default log level.
+/// Normalises a rule: sorts its options, unifies their spelling, and removes the default log level.
 fn canonical(rule: &str) -> String {
     let rule =
         rule.replace(" --", " -").replace(" -proto ", " -p ").replace(" -log nolog", "").replace("dc/", "");
@@ -115,7 +116,8 @@ fn canonical(rule: &str) -> String {
     parts.join(" -")
 }
 
-/// A name without a scope means the file's own object if it has one.
+/// Returns the objects that one line refers to. An unscoped name resolves to the file's own object if there is one, and
+/// is then omitted.
 fn references_in(heading: &str, line: &str, own: &Definitions) -> Vec<String> {
     let words = Vec::from_iter(line.split_whitespace());
     let (mut names, mut addresses) = (Vec::new(), Vec::new());

@@ -1,4 +1,5 @@
-//! The list of everything that a standalone node takes into a cluster for its guests, and of what they expect there.
+//! Collects everything that a standalone node imports into a cluster for its guests, and everything that the guests
+//! require of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +17,12 @@ use super::secrets::{self, Scope};
 use super::{STORAGES, firewall, jobs, obstacles, read, storages};
 use crate::belongings::{self, Settings};
 
-/// What is carried over. It names files and does not contain them.
+/// The guests, storages and backup jobs that a node imports into the cluster. Files are listed by path, without their
+/// content.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct GuestImport {
-    /// The joining node.
+    /// The name of the joining node.
     pub node: String,
     /// The files of each guest: its firewall rules, then its configuration, which includes its snapshots.
     pub guests: BTreeMap<u32, Vec<String>>,
@@ -32,20 +34,20 @@ pub struct GuestImport {
     pub(super) jobs: BTreeMap<String, String>,
     /// Lines for the cluster's `vzdump.cron`.
     pub(super) cron: Vec<String>,
-    /// Their positions in the node's own file.
+    /// The line numbers of the `cron` entries in the node's own file.
     pub(super) cron_line_numbers: Vec<usize>,
     pub(super) vzdump_defaults: Properties,
     /// The cluster-wide objects that guests refer to, by name.
     pub(super) dependencies: BTreeMap<String, Dependency>,
-    /// What 1.1.0 stored instead: only the names, each with a guest.
+    /// The form in which 1.1.0 stored the dependencies: only their names, each with the ID of a guest that uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) names: BTreeMap<String, u32>,
     pub(super) leases: Vec<Lease>,
     /// The guests' entries in SDN's MAC address cache.
     pub(super) cached_macs: BTreeMap<String, Value>,
-    /// Why the node can't take its guests into any cluster.
+    /// Problems that prevent the node from importing its guests into any cluster.
     pub faults: Vec<String>,
-    /// Consequences of a join into any cluster.
+    /// Warnings that apply regardless of which cluster the node joins.
     pub warnings: BTreeSet<String>,
 }
 
@@ -53,15 +55,15 @@ pub struct GuestImport {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct RequiredStorage {
-    /// Its section of `storage.cfg`.
+    /// The storage's section in `storage.cfg`.
     pub section: String,
     /// The content types that are used, such as `images`.
     pub contents: BTreeSet<String>,
-    /// The paths of its passwords and keys.
+    /// The paths of the storage's password and key files.
     pub secrets: Vec<String>,
 }
 
-/// The state of one read of a node.
+/// The working state while an import is collected from a node.
 struct Reader {
     import: GuestImport,
     storage_list: String,
@@ -71,7 +73,7 @@ struct Reader {
 }
 
 impl GuestImport {
-    /// Reads a node that is in no cluster.
+    /// Collects the import from a standalone node.
     pub fn read(node: &Node, name: &str, scope: Scope<'_>) -> anyhow::Result<Self> {
         let tasks = obstacles::tasks(node)?;
         let defaults =
@@ -96,7 +98,7 @@ impl GuestImport {
         Ok(reader.import)
     }
 
-    /// A summary for messages.
+    /// Returns a summary of the import for use in messages.
     pub fn describe(&self) -> String {
         let cron = self.cron.first().map(|_| "vzdump.cron".to_owned());
         let lists = [
@@ -109,19 +111,19 @@ impl GuestImport {
         Vec::from_iter(lists.map(|(kind, names)| format!("{kind} {}", names.join(", ")))).join("; ")
     }
 
-    /// The paths of all files that are carried over unchanged.
+    /// Returns the paths of all files that are imported unchanged.
     pub(super) fn files(&self) -> impl Iterator<Item = &String> {
         self.guests.values().flatten().chain(self.storages.values().flat_map(|storage| &storage.secrets))
     }
 
-    /// The settings that are not carried over.
+    /// Returns the subset of `settings` that is not imported.
     pub fn left_behind(&self, settings: &Settings) -> Settings {
-        let mut carried = BTreeSet::from_iter(self.files().map(|path| format!("file {path}")));
-        carried.extend(self.storages.keys().map(|id| format!("storage {id}")));
-        carried.extend(self.jobs.keys().map(|id| format!("job {id}")));
-        carried.extend(self.cron_line_numbers.iter().copied().map(belongings::cron_job));
+        let mut imported = BTreeSet::from_iter(self.files().map(|path| format!("file {path}")));
+        imported.extend(self.storages.keys().map(|id| format!("storage {id}")));
+        imported.extend(self.jobs.keys().map(|id| format!("job {id}")));
+        imported.extend(self.cron_line_numbers.iter().copied().map(belongings::cron_job));
         let mut left = settings.clone();
-        left.retain(|name, _| !carried.contains(name));
+        left.retain(|name, _| !imported.contains(name));
         left
     }
 }
@@ -143,7 +145,7 @@ impl Reader {
             match heading {
                 "" | "PENDING" | "pve:pending" => self.depend_on(names, &user, false),
                 special if special.starts_with("special:") => continue,
-                // It matters only after a rollback, and can't be edited.
+                // A snapshot cannot be edited and matters only after a rollback, so a mismatch is only a warning.
                 snapshot => self.depend_on(names, &format!("the snapshot {snapshot} of {user}"), true),
             }
             self.add_volumes(kind, section);
@@ -161,7 +163,7 @@ impl Reader {
         Ok(())
     }
 
-    /// The storages and MAC addresses of one section of a guest's configuration.
+    /// Adds the storages and MAC addresses that one section of a guest's configuration uses.
     fn add_volumes(&mut self, kind: Kind, section: &str) {
         let config = guest_config::parse(section);
         let disks = if kind == Kind::Lxc { "rootdir" } else { "images" };
@@ -183,8 +185,8 @@ impl Reader {
             (jobs::collect(node, &mut self.import)?, self.import.vzdump_defaults.clone());
         if !all.is_empty() && !read(node, "/etc/pve/notifications.cfg")?.trim().is_empty() {
             self.import.warnings.insert(
-                "its backup jobs will notify through the cluster's targets and matchers, not its own: check them under \
-                 Datacenter, Notifications"
+                "its backup jobs will use the cluster's notification targets and matchers instead of this node's: \
+                 check them under Datacenter, Notifications"
                     .to_owned(),
             );
         }
@@ -200,7 +202,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Paths in a configuration, as of a bind mount: they may lie on a storage that Proxmox VE mounts, or in `/etc/pve`.
+    /// Checks the paths in a configuration, such as bind mounts. A path on a storage that Proxmox VE mounts makes that
+    /// storage required, and a path in `/etc/pve` causes a warning.
     fn add_paths(&mut self, text: &str, user: &str) {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=', ':', '"', '\'']));
@@ -208,7 +211,8 @@ impl Reader {
             if path.starts_with("/etc/pve") {
                 let path = path.display();
                 self.import.warnings.insert(format!(
-                    "{user} refers to {path}, which the join replaces with the cluster's: copy what it needs there afterwards"
+                    "{user} refers to {path}, but the join replaces /etc/pve with the cluster's: copy the required \
+                     files there afterwards"
                 ));
             }
             let ids = sections(&self.storage_list).map(|storage| storage.id.to_owned());
@@ -222,7 +226,7 @@ impl Reader {
         }
     }
 
-    /// Adds a storage, and those that it lies on.
+    /// Adds a storage to the import, along with any storages that it is based on.
     fn require(&mut self, id: &str, content: Option<&str>) {
         if !self.import.storages.contains_key(id) {
             // A guest may still refer to an image on a storage that has been removed.
@@ -247,18 +251,18 @@ impl Reader {
         }
     }
 
-    /// Adds objects, and those that they refer to.
+    /// Adds objects as dependencies, along with the objects that they refer to.
     fn depend_on(&mut self, names: impl IntoIterator<Item = String>, user: &str, is_advisory: bool) {
-        let mut open = Vec::from_iter(names);
-        while let Some(name) = open.pop() {
+        let mut pending = Vec::from_iter(names);
+        while let Some(name) = pending.pop() {
             if self.import.dependencies.get(&name).is_some_and(|known| is_advisory || !known.is_advisory) {
                 continue;
             }
             let found = self.definitions.get(&name);
-            open.extend(found.into_iter().flat_map(|definition| definition.references.clone()));
+            pending.extend(found.into_iter().flat_map(|definition| definition.references.clone()));
             let definition = found.map(|definition| definition.properties.clone());
-            // The path of a directory mapping.
-            let entry = definition.as_ref().and_then(|of| of.get(&format!("map {}", self.import.node)));
+            // The entry of a directory mapping contains a path, which may require a storage.
+            let entry = definition.as_ref().and_then(|properties| properties.get(&format!("map {}", self.import.node)));
             self.add_paths(entry.map_or("", String::as_str), &name);
             self.import
                 .dependencies
@@ -267,7 +271,8 @@ impl Reader {
     }
 }
 
-/// Each section of a guest's configuration with its heading: the current settings without one, pending changes, and snapshots.
+/// Splits a guest's configuration into pairs of heading and section: the current settings (with an empty heading),
+/// pending changes, and snapshots.
 fn config_sections(text: &str) -> Vec<(&str, &str)> {
     let (mut found, mut heading, mut start, mut end) = (Vec::new(), "", 0, 0);
     for line in text.split_inclusive('\n') {

@@ -1,4 +1,5 @@
-//! Backup jobs in `jobs.cfg` and `vzdump.cron`: those of the joining node keep covering exactly the same guests in the cluster.
+//! Imports backup jobs from `jobs.cfg` and `vzdump.cron`, so that the joining node's jobs cover exactly the same guests
+//! in the cluster as before.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +10,12 @@ use host::Node;
 use super::properties::{self, Properties};
 use super::{CRON, ClusterResources, GuestImport, JOBS, read, storages};
 
-/// The node's defaults for all jobs. It is not in `/etc/pve`, and stays.
+/// The node's defaults for all backup jobs. The file is outside `/etc/pve`, so the join does not replace it.
 pub(super) const DEFAULTS: &str = "/etc/vzdump.conf";
 const KEEP_ALL: &str = "keep-all=1";
 
-/// The defaults that decide where backups go and how long they stay (PVE/VZDump.pm, `read_vzdump_defaults`).
+/// Parses the defaults that determine where backups are stored and how long they are kept (PVE/VZDump.pm,
+/// `read_vzdump_defaults`).
 pub(super) fn defaults(text: &str) -> Properties {
     let keys = ["storage", "dumpdir", "fleecing", "prune-backups", "maxfiles", "remove"];
     let all = text.lines().filter_map(|line| line.split_once(':'));
@@ -21,18 +23,18 @@ pub(super) fn defaults(text: &str) -> Properties {
     relevant.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
 }
 
-/// The retention of the first of job, storage and defaults that sets one, in a canonical form.
+/// Returns the retention in canonical form, taken from the first source (job, storage, defaults) that sets one.
 pub(super) fn retention(sources: &[&Properties]) -> String {
-    let of = |source: &&Properties| {
+    let retention_of = |source: &&Properties| {
         let legacy = || source.get("maxfiles").map(|count| format!("keep-last={count}"));
         source.get("prune-backups").cloned().or_else(legacy)
     };
-    let sorted = properties::sorted(&sources.iter().find_map(of).unwrap_or_default());
+    let sorted = properties::sorted(&sources.iter().find_map(retention_of).unwrap_or_default());
     let rules = sorted.split(',').filter(|rule| !rule.ends_with("=0") && !rule.starts_with("keep-all"));
     Some(Vec::from_iter(rules).join(",")).filter(|rules| !rules.is_empty()).unwrap_or(KEEP_ALL.to_owned())
 }
 
-/// The storages that a job uses, each with the content type.
+/// Returns the storages that a job uses, each with the content type it needs.
 pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(String, &'static str)> {
     let fleecing = job.get("fleecing").or(defaults.get("fleecing"));
     let fleecing = fleecing.and_then(|value| properties::option(value, "storage"));
@@ -40,11 +42,13 @@ pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(Strin
     all.into_iter().filter_map(|(id, content)| Some((id?.to_owned(), content))).collect()
 }
 
-/// Puts the node's jobs into the import, and returns their properties. A job that covers none of its guests is left behind.
+/// Adds the node's jobs to the import and returns their properties. A job that covers none of the node's guests is not
+/// imported.
 pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<Vec<Properties>> {
     let pools = UserConfig::parse(&read(node, "/etc/pve/user.cfg")?).pools;
     let own = BTreeSet::from_iter(import.guests.keys().map(u32::to_string));
-    // Pools are left behind. An ID that is unused here may be that of another guest in the cluster.
+    // Pools are not imported, so they are expanded to guest IDs. IDs that are unused on this node are dropped, because
+    // they may belong to other guests in the cluster.
     let selection = |job: &Properties| {
         let ids = match job.get("pool") {
             _ if is_for_all(job) => return None,
@@ -72,7 +76,7 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
         found.push(job);
     }
     for (index, line) in read(node, CRON)?.lines().enumerate() {
-        let Some(job) = of_cron_line(line).filter(runs_here) else { continue };
+        let Some(job) = parse_cron_line(line).filter(runs_here) else { continue };
         let mut line = line.to_owned();
         if let (Some(pool), Some(ids)) = (job.get("pool"), selection(&job)) {
             let spellings = [' ', '='].into_iter().flat_map(|separator| {
@@ -89,8 +93,8 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
     Ok(found)
 }
 
-/// Adds the node's jobs to the cluster's, unless they are there already. Those that use a storage in `conflicting` are disabled, since
-/// they could prune or encrypt differently. Returns the names of the disabled ones.
+/// Adds the node's jobs to the cluster's, unless they are already present. Jobs that use a storage in `conflicting` are
+/// disabled, because they could prune or encrypt differently. Returns the names of the disabled jobs.
 pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflicting: &[&str]) -> Vec<String> {
     let must_disable = |job: &Properties| {
         storages_of(job, &import.vzdump_defaults).iter().any(|(id, _)| conflicting.contains(&id.as_str()))
@@ -104,7 +108,7 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
         let is_usable = |id: &String| {
             find(&cluster.jobs, id).is_none_or(|other| is_same(&properties::of_section(other.text), &job))
         };
-        let new_id = ids.find(is_usable).expect("a finite file leaves an ID free");
+        let new_id = ids.find(is_usable).expect("a finite file cannot contain every candidate ID");
         let text = text.replacen(&format!("vzdump: {id}"), &format!("vzdump: {new_id}"), 1);
         if must_disable(&job) {
             cluster.jobs = put(&cluster.jobs, &with_value(&text, "enabled", Some("0")));
@@ -117,7 +121,7 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
         if cluster.cron.lines().any(|other| other.trim_start_matches('#') == line) {
             continue;
         }
-        let is_disabled = of_cron_line(line).is_some_and(|job| must_disable(&job));
+        let is_disabled = parse_cron_line(line).is_some_and(|job| must_disable(&job));
         disabled.extend(is_disabled.then(|| "in vzdump.cron".to_owned()));
         let prefix = if is_disabled { "#" } else { "" };
         cluster.cron = format!("{}\n{prefix}{line}\n", cluster.cron.trim_end());
@@ -125,13 +129,13 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
     disabled
 }
 
-/// A warning for each job of the cluster that will cover the node's guests too, and prune their backups.
+/// Returns a warning for each cluster job that will also cover the node's guests and prune their backups.
 pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport) -> Vec<String> {
     let own = Vec::from_iter(import.jobs.values().map(|text| properties::of_section(text)));
     let listed = sections(&cluster.jobs).filter(|section| section.kind == "vzdump");
     let listed = listed.map(|section| (section.id, properties::of_section(section.text)));
     let cron = cluster.cron.lines().filter(|line| !import.cron.iter().any(|own| own == line));
-    let jobs = listed.chain(cron.filter_map(|line| Some(("in vzdump.cron", of_cron_line(line)?))));
+    let jobs = listed.chain(cron.filter_map(|line| Some(("in vzdump.cron", parse_cron_line(line)?))));
     let warning = |(name, job): (&str, Properties)| {
         let defaults = &import.vzdump_defaults;
         let is_off =
@@ -149,16 +153,16 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
         let retention = retention(&[&job, &storage, defaults]);
         (applies && !is_off("enabled") && !is_off("remove") && retention != KEEP_ALL).then(|| {
             format!(
-                "the cluster's backup job {name} will cover its guests too, and prune their backups on {} to {retention}: \
-                 exclude them from that job if older backups there must stay",
-                id.unwrap_or("its dump directory")
+                "the cluster's backup job {name} will cover its guests too, and prune their backups on {} to \
+                 {retention}: exclude the guests from that job if their older backups must be kept",
+                id.unwrap_or("the job's dump directory")
             )
         })
     };
     jobs.filter_map(warning).collect()
 }
 
-/// The storage that a job writes to, unless it writes to a directory (PVE/VZDump.pm, `new`).
+/// Returns the storage that a job writes to, or `None` if it writes to a directory (PVE/VZDump.pm, `new`).
 fn target<'p>(job: &'p Properties, defaults: &'p Properties) -> Option<&'p str> {
     match [job, defaults].into_iter().find(|one| one.contains_key("storage") || one.contains_key("dumpdir")) {
         Some(source) => source.get("storage").map(String::as_str),
@@ -175,8 +179,8 @@ fn is_same(one: &Properties, other: &Properties) -> bool {
     properties::differences(one, other).iter().all(|difference| difference.key == "enabled")
 }
 
-/// The options of an enabled job in `vzdump.cron`.
-fn of_cron_line(line: &str) -> Option<Properties> {
+/// Parses the options of a job in `vzdump.cron`. Returns `None` if the line is not an enabled job.
+fn parse_cron_line(line: &str) -> Option<Properties> {
     let words = line.split_whitespace().map(|word| word.trim_matches(['\'', '"']));
     let mut words = words.skip_while(|word| *word != "vzdump").peekable();
     words.next().filter(|_| !line.trim_start().starts_with('#'))?;

@@ -1,5 +1,5 @@
-//! The addresses that SDN's IPAM has assigned to guests. Without its lease, a guest gets the next free address at its next start
-//! (PVE/Network/SDN/Vnets.pm, `add_dhcp_mapping`).
+//! Imports the addresses that SDN's IPAM has assigned to guests. Without its lease, a guest would get the next free
+//! address the next time it starts (PVE/Network/SDN/Vnets.pm, `add_dhcp_mapping`).
 
 use std::collections::BTreeSet;
 
@@ -19,19 +19,19 @@ pub(super) struct Lease {
     zone: String,
     subnet: String,
     pub(super) address: String,
-    /// With `mac`, `vmid` and `hostname`.
+    /// The IPAM record, with the fields `mac`, `vmid` and `hostname`.
     entry: Value,
 }
 
-/// Puts into the import the leases of these MAC addresses, given in lower case, in the zones that its guests use.
+/// Adds to the import the leases for `macs` (in lower case) in the zones that the node's guests use.
 pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<String>) -> anyhow::Result<()> {
     let state: Value = serde_json::from_str(&read(node, IPAM)?).unwrap_or_default();
-    for (zone, subnets) in members(&state["zones"]) {
+    for (zone, subnets) in entries(&state["zones"]) {
         if !import.dependencies.contains_key(&format!("the SDN zone {zone}")) {
             continue;
         }
-        for (subnet, leases) in members(&subnets["subnets"]) {
-            let own = members(&leases["ips"]).filter(|(_, entry)| macs.contains(&mac_of(entry)));
+        for (subnet, leases) in entries(&subnets["subnets"]) {
+            let own = entries(&leases["ips"]).filter(|(_, entry)| macs.contains(&mac_of(entry)));
             import.leases.extend(own.map(|(address, entry)| Lease {
                 zone: zone.clone(),
                 subnet: subnet.clone(),
@@ -40,9 +40,9 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<Str
             }));
         }
     }
-    // An external IPAM has only this cache in /etc/pve.
+    // With an external IPAM, this cache is the only state stored in /etc/pve.
     let cache: Value = serde_json::from_str(&read(node, MAC_CACHE)?).unwrap_or_default();
-    let own = members(&cache["macs"]).filter(|(mac, _)| macs.contains(&mac.to_lowercase()));
+    let own = entries(&cache["macs"]).filter(|(mac, _)| macs.contains(&mac.to_lowercase()));
     import.cached_macs = own.map(|(mac, addresses)| (mac.clone(), addresses.clone())).collect();
     Ok(())
 }
@@ -54,8 +54,8 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport) -> Vec<S
         match insert(&mut cluster.ipam, &["zones", zone, "subnets", subnet, "ips", address], entry) {
             Some(present) if mac_of(&present) == mac_of(entry) => continue,
             Some(_) => conflicts.push(format!(
-                "the address {address} of its guest with the MAC address {} is taken in the cluster's SDN zone {zone}: change \
-                 one of the two under Datacenter, SDN, IPAM",
+                "the address {address} of its guest with MAC address {} is already assigned in the cluster's SDN \
+                 zone {zone}: change one of the two addresses under Datacenter, SDN, IPAM",
                 mac_of(entry)
             )),
             None => conflicts.push(format!("the cluster's {IPAM} is damaged: repair it")),
@@ -77,7 +77,8 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport) -> Vec<S
     conflicts
 }
 
-/// Sets a value in a JSON file unless it has one there. Returns the value that it has afterwards, or `None` if the file is damaged.
+/// Inserts a value at `path` in a JSON document, unless a value is already present. Returns the resulting value, or
+/// `None` if the document is damaged.
 fn insert(file: &mut String, path: &[&str], value: &Value) -> Option<Value> {
     let mut root: Value = if file.trim().is_empty() { json!({}) } else { serde_json::from_str(file).ok()? };
     let (last, parents) = path.split_last()?;
@@ -93,7 +94,7 @@ fn insert(file: &mut String, path: &[&str], value: &Value) -> Option<Value> {
     Some(value.clone())
 }
 
-fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flatten()
 }
 

@@ -1,5 +1,7 @@
-//! The join of a node with its guests. They keep running: a join replaces only `/etc/pve`, so their configurations and everything that
-//! those need are saved before, and written to the cluster afterwards. No disk is touched.
+//! Imports a joining node's guests into the cluster.
+//!
+//! The guests keep running. A join replaces only `/etc/pve`, so the guest configurations and everything they depend on
+//! are saved beforehand and written to the cluster afterwards. No disks are modified.
 
 mod cluster;
 mod definitions;
@@ -21,10 +23,10 @@ pub(crate) use storages::is_public;
 
 const STORAGES: &str = "/etc/pve/storage.cfg";
 const JOBS: &str = "/etc/pve/jobs.cfg";
-/// Backup jobs of Proxmox VE 6 and before.
+/// The file that holds backup jobs in Proxmox VE 6 and earlier.
 const CRON: &str = "/etc/pve/vzdump.cron";
 
-/// A file of `/etc/pve`; empty if it does not exist.
+/// Reads a file in `/etc/pve`. Returns an empty string if the file does not exist.
 fn read(node: &host::Node, path: &str) -> anyhow::Result<String> {
     Ok(node.pmxcfs().read(path)?.unwrap_or_default())
 }

@@ -1,5 +1,7 @@
-//! Guests after a reboot in the middle of a join. Proxmox VE starts guests only once, at boot, and then the node had no configuration
-//! for them. So the run that finishes or rolls back the join starts them.
+//! Restarts guests after a reboot in the middle of a join.
+//!
+//! Proxmox VE autostarts guests only once, at boot, and at that point the node had no configuration for them. The run
+//! that finishes or rolls back the join therefore starts them.
 
 use std::time::Duration;
 
@@ -10,29 +12,29 @@ use tools::guests::{self, Kind};
 
 use super::GuestImport;
 
-/// Journal mark with the guests that a reboot has stopped.
+/// The journal mark that lists the guests stopped by a reboot.
 const MARK: &str = "stopped_guests";
-const LIST_TIME: Duration = Duration::from_secs(30);
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize, Serialize)]
 struct Guest {
     vmid: u32,
     kind: Kind,
-    /// False if it is not known whether it ran: then it is only reported.
+    /// False if it is unknown whether the guest was running. Such a guest is reported but not started.
     was_running: bool,
 }
 
-/// The node's running guests, unless `qm` or `pct` fails.
+/// Returns the IDs of the node's running guests, or `None` if `qm` or `pct` fails.
 pub(super) fn running(node: &Node, kinds: &[Kind]) -> Option<Vec<u32>> {
     let mut all = Vec::new();
     for kind in [Kind::Qemu, Kind::Lxc].into_iter().filter(|kind| kinds.contains(kind)) {
-        all.extend(guests::running(node, kind, LIST_TIME).ok()?);
+        all.extend(guests::running(node, kind, LIST_TIMEOUT).ok()?);
     }
     Some(all)
 }
 
-/// Notes in the journal that the node has rebooted since these guests were running.
-pub(super) fn note_reboot(
+/// Records in the journal which guests a reboot has stopped. If `running` is `None`, all imported guests are recorded.
+pub(super) fn record_reboot(
     run: &mut Run<'_>,
     import: &GuestImport,
     running: Option<&[u32]>,
@@ -50,28 +52,29 @@ pub(super) fn note_reboot(
     run.mark(MARK, &serde_json::to_string(&Vec::from_iter(stopped))?)
 }
 
-/// Starts the noted guests that have `onboot`, in their startup order, and reports all that stay stopped. The join does not depend on it.
+/// Starts the recorded guests that have `onboot` set, in their startup order, and reports those that remain stopped. A
+/// failure here does not fail the join.
 pub(crate) fn after_reboot(run: &mut Run<'_>) {
-    let Some(noted) = run.marked(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok()) else {
+    let Some(recorded) = run.marked(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok()) else {
         return;
     };
     let started = run.step("start the guests", |run| {
-        let report = start(run, &noted)?;
+        let report = start(run, &recorded)?;
         Ok((report.clone(), report))
     });
     let report =
-        started.unwrap_or_else(|error| format!("its guests may be stopped, so check them ({error:#})"));
+        started.unwrap_or_else(|error| format!("its guests may be stopped and should be checked ({error:#})"));
     if !report.is_empty() {
-        run.warn(format!("this node has rebooted during its join: {report}"));
+        run.warn(format!("this node rebooted during the join: {report}"));
     }
 }
 
-fn start(run: &Run<'_>, noted: &[Guest]) -> anyhow::Result<String> {
+fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let (node, name) = (run.node, tools::names::own_name(run.node)?);
-    let kinds = Vec::from_iter(noted.iter().map(|guest| guest.kind));
-    let list = || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("the running guests can't be listed"));
+    let kinds = Vec::from_iter(recorded.iter().map(|guest| guest.kind));
+    let list = || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
     let (before, mut stopped) = (list()?, Vec::new());
-    for guest in noted.iter().filter(|guest| !before.contains(&guest.vmid)) {
+    for guest in recorded.iter().filter(|guest| !before.contains(&guest.vmid)) {
         let config = guests::config(node, &name, guest.kind, guest.vmid)?;
         if guest.was_running || config.is_on_boot {
             stopped.push((guest, config));
@@ -83,14 +86,14 @@ fn start(run: &Run<'_>, noted: &[Guest]) -> anyhow::Result<String> {
     stopped.sort_by_key(|(guest, config)| config.startup.rank(guest.vmid));
     let mut delay = Deadline::after(node, Duration::ZERO);
     for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.is_on_boot) {
-        // The time that is left must suffice to report the rest.
-        if run.deadline.left(node) < delay.left(node) + LIST_TIME {
+        // Leave enough time to report the remaining guests.
+        if run.deadline.left(node) < delay.left(node) + LIST_TIMEOUT {
             break;
         }
         delay.wait(node, "the startup delay of the previous guest", Duration::from_secs(1), || {
             Ok(if delay.is_over(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
         })?;
-        // A failure shows in the list below.
+        // A failed start is detected when the running guests are listed below.
         let _ = guests::start(node, guest.kind, guest.vmid, run.deadline.left(node));
         delay = Deadline::after(node, Duration::from_secs(config.startup.up));
     }
@@ -102,7 +105,7 @@ fn start(run: &Run<'_>, noted: &[Guest]) -> anyhow::Result<String> {
     };
     let parts = [
         ids(true).map(|ids| format!("guests {ids} were started")),
-        ids(false).map(|ids| format!("guests {ids} are stopped, so start those that should run")),
+        ids(false).map(|ids| format!("guests {ids} are stopped: start those that should be running")),
     ];
     Ok(Vec::from_iter(parts.into_iter().flatten()).join("; "))
 }

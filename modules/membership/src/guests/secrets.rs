@@ -1,4 +1,4 @@
-//! Comparison of secrets between nodes without disclosing them: only keyed digests leave a node.
+//! Compares secrets between nodes without disclosing them. Only keyed digests leave a node.
 
 use std::collections::BTreeMap;
 
@@ -10,39 +10,40 @@ use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 
 const PRIVATE: &str = "/etc/pve/priv/";
-/// The folders in which storage plugins keep passwords and keys (PVE/Storage, PVE/CephConfig.pm).
-const FOLDERS: [&str; 4] = ["", "storage/", "ceph/", "zfs/"];
+/// The directories in which storage plugins keep passwords and keys (PVE/Storage, PVE/CephConfig.pm).
+const DIRECTORIES: [&str; 4] = ["", "storage/", "ceph/", "zfs/"];
 
-/// Where the result of a read is used.
+/// Where the collected data will be used, which determines how secrets are digested.
 #[derive(Clone, Copy)]
 pub enum Scope<'k> {
     /// On this node only.
     Local,
-    /// In a plan, which passes through the controller and may be logged. All nodes get the same random key for one run. Without
-    /// that key, a digest is of no use for guessing a password.
+    /// In a plan, which passes through the controller and may be logged. All nodes receive the same random key for one
+    /// run. Without that key, a digest cannot be used to guess a password.
     Shared(&'k SecretString),
 }
 
 impl Scope<'_> {
-    /// The same for equal secrets. Proxmox VE ignores a final newline.
+    /// Returns the keyed digest of a secret. Trailing whitespace is removed first, because Proxmox VE ignores a final
+    /// newline.
     pub(super) fn digest(self, secret: &[u8]) -> String {
         let key = match self {
             Self::Local => "",
             Self::Shared(key) => key.expose_secret(),
         };
-        let mac = Hmac::<Sha256>::new_from_slice(key.as_bytes()).expect("HMAC takes a key of any length");
+        let mac = Hmac::<Sha256>::new_from_slice(key.as_bytes()).expect("HMAC accepts a key of any length");
         let mac = mac.chain_update(b"sddc.pve secret\0").chain_update(secret.trim_ascii_end());
         base64::encode(&mac.finalize().into_bytes())
     }
 }
 
-/// The digest of each file that may be the secret of a storage, by path.
+/// Returns the digest of each file that may hold a storage secret, by path.
 pub(super) fn digests(node: &Node, scope: Scope<'_>) -> anyhow::Result<BTreeMap<String, String>> {
     let mut digests = BTreeMap::new();
-    for folder in FOLDERS {
-        for name in node.pmxcfs().list(&format!("{PRIVATE}{folder}"))? {
-            let path = format!("{PRIVATE}{folder}{name}");
-            if (!folder.is_empty() || name.ends_with(".cred"))
+    for directory in DIRECTORIES {
+        for name in node.pmxcfs().list(&format!("{PRIVATE}{directory}"))? {
+            let path = format!("{PRIVATE}{directory}{name}");
+            if (!directory.is_empty() || name.ends_with(".cred"))
                 && node.path(&path).is_file()
                 && let Some(content) = node.pmxcfs().read_bytes(&path)?.map(zeroize::Zeroizing::new)
             {
@@ -53,7 +54,8 @@ pub(super) fn digests(node: &Node, scope: Scope<'_>) -> anyhow::Result<BTreeMap<
     Ok(digests)
 }
 
-/// Whether a file is a secret of this storage. Any extension counts, since third-party plugins have their own. An ID may contain dots.
+/// Returns whether a file holds a secret for this storage. Any extension is accepted, because third-party plugins use
+/// their own. A storage ID may contain dots.
 pub(super) fn belongs_to(path: &str, storage: Section<'_>) -> bool {
     let file = path.strip_prefix(PRIVATE).unwrap_or(path);
     if let Some(key) = file.strip_prefix("zfs/") {

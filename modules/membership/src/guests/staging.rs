@@ -1,5 +1,8 @@
-//! A guest import with the contents of its files, kept on the node's own disk from before its database is removed until everything is in
-//! the cluster or the join is rolled back. It outlives the join's journal: while it exists, the member is incomplete.
+//! Stages a guest import, including the content of its files, on the node's local disk.
+//!
+//! The staging file is written before the node's pmxcfs database is removed, and is kept until everything is in the
+//! cluster or the join is rolled back. It outlives the join's journal. As long as it exists, the node's join is
+//! incomplete.
 
 use std::collections::BTreeMap;
 
@@ -15,27 +18,28 @@ use super::{CRON, ClusterResources, GuestImport, JOBS, Scope, restart};
 use crate::belongings::{self, COPIES, References, Settings};
 
 const PATH: &str = "/var/lib/sddc-pve/guests.json";
-/// Disappears with a reboot.
-const SAME_BOOT: &str = "/run/sddc-pve/guests-staged";
-/// Proxmox VE's locks of the other files that an import edits (PVE/Cluster.pm, `cfs_lock_file`).
+/// A marker under /run. Its absence shows that the node has rebooted since the import was staged.
+const BOOT_MARKER: &str = "/run/sddc-pve/guests-staged";
+/// The Proxmox VE locks for the files other than `storage.cfg` that an import edits (PVE/Cluster.pm, `cfs_lock_file`).
 const LOCKS: [&str; 4] =
     ["file-jobs_cfg", "file-vzdump_cron", "file-sdn_pve-ipam-state_json", "file-sdn_mac-cache_json"];
-/// Journal mark of a join that has begun to write its guests to the cluster. A rollback would now leave them in two places.
-pub(crate) const ARRIVING: &str = "guests";
+/// The journal mark of a join that has started to write its guests to the cluster. From then on, a rollback would leave
+/// the guests in two places.
+pub(crate) const IMPORT_STARTED: &str = "guests";
 
 #[derive(Deserialize, Serialize)]
 struct Staged {
     version: u32,
     #[serde(rename = "luggage")]
     import: GuestImport,
-    /// Base64, by path.
+    /// The content of each file in base64, by path.
     files: BTreeMap<String, String>,
-    /// Part of it may be in the cluster.
+    /// Whether part of the import may already have been written to the cluster.
     is_arriving: bool,
     /// The guests that were running, if that is known.
     #[serde(default)]
     running: Option<Vec<u32>>,
-    /// For the report at the end, which a later run may have to make.
+    /// The settings that are not imported. They are stored for the final report, which a later run may have to produce.
     #[serde(default)]
     left_behind: Settings,
     #[serde(default)]
@@ -47,7 +51,7 @@ impl Staged {
         let Some(bytes) = node.read_bytes(PATH)? else { return Ok(None) };
         let mut staged: Self =
             serde_json::from_slice(&bytes).with_context(|| format!("cannot read {PATH:?}"))?;
-        // 1.1.0 stored no digests.
+        // Files written by 1.1.0 contain no digests.
         for path in staged.import.storages.values().flat_map(|storage| &storage.secrets) {
             let digest = Scope::Local.digest(&staged.content(path)?);
             staged.import.secrets.insert(path.clone(), digest);
@@ -61,18 +65,19 @@ impl Staged {
 
     fn content(&self, path: &str) -> anyhow::Result<Vec<u8>> {
         let content = self.files.get(path).and_then(|text| base64::decode(text));
-        content.with_context(|| format!("{PATH:?} lacks {path:?}"))
+        content.with_context(|| format!("{PATH:?} does not contain {path:?}"))
     }
 
     fn restore(&self, node: &Node, path: &str) -> anyhow::Result<()> {
         write(node, path, &self.content(path)?)
     }
 
-    /// The cluster's resources after the import. A conflict is an error until something has been written, and a warning afterwards.
+    /// Returns the cluster's resources as they will be after the import. A conflict is an error if nothing has been
+    /// written yet, and a warning otherwise.
     fn merge(&mut self, run: &mut Run<'_>, before: &ClusterResources) -> anyhow::Result<ClusterResources> {
         let (mut after, name) = (before.clone(), self.import.node.clone());
         if self.is_arriving {
-            // The earlier attempt may have written these itself.
+            // These guests and firewall files may have been written by the previous attempt.
             after.guests.clear();
             after.orphans.values_mut().for_each(|orphans| orphans.retain(|orphan| !orphan.ends_with(".fw")));
         }
@@ -80,17 +85,18 @@ impl Staged {
         if !self.is_arriving {
             ensure!(assessment.conflicts.is_empty(), "{}", assessment.conflicts.join("; "));
         }
-        run.mark(ARRIVING, "arriving")?;
+        run.mark(IMPORT_STARTED, "arriving")?;
         self.is_arriving = true;
         self.save(run.node)?;
         for conflict in assessment.conflicts {
             run.warn(format!(
-                "the cluster has changed since {name} began to join: {conflict}. The node's former settings are in {COPIES}"
+                "the cluster has changed since {name} started to join: {conflict}. The node's previous settings are \
+                 in {COPIES}"
             ));
         }
         for job in assessment.disabled_jobs {
             run.warn(format!(
-                "the backup job {job} of {name} is disabled: enable it once its storage is correct"
+                "backup job {job} from {name} was disabled: enable it once its storage is configured correctly"
             ));
         }
         assessment.warnings.into_iter().for_each(|warning| run.warn(format!("{name}: {warning}")));
@@ -98,64 +104,66 @@ impl Staged {
     }
 }
 
-/// Whether an import is unfinished.
+/// Returns whether an unfinished import is staged on this node.
 pub fn is_pending(node: &Node) -> bool {
     node.exists(PATH)
 }
 
-/// The IDs of its guests.
+/// Returns the IDs of the staged guests.
 pub(crate) fn guests(node: &Node) -> anyhow::Result<Vec<u32>> {
     Ok(Staged::read(node)?.into_iter().flat_map(|staged| staged.import.guests.into_keys()).collect())
 }
 
-/// Removes it: it contains the passwords of storages.
+/// Removes the staged import, which contains storage passwords.
 pub(crate) fn discard(node: &Node) -> anyhow::Result<()> {
     node.remove_wholly(PATH)?;
-    node.remove(SAME_BOOT).map(drop)
+    node.remove(BOOT_MARKER).map(drop)
 }
 
-/// Notes a reboot since the export for [`restart::after_reboot`].
-pub(crate) fn note_reboot(run: &mut Run<'_>) -> anyhow::Result<()> {
-    match Staged::read(run.node)?.filter(|_| !run.node.exists(SAME_BOOT)) {
-        Some(staged) => restart::note_reboot(run, &staged.import, staged.running.as_deref()),
+/// If the node has rebooted since the export, records that for [`restart::after_reboot`].
+pub(crate) fn record_reboot(run: &mut Run<'_>) -> anyhow::Result<()> {
+    match Staged::read(run.node)?.filter(|_| !run.node.exists(BOOT_MARKER)) {
+        Some(staged) => restart::record_reboot(run, &staged.import, staged.running.as_deref()),
         None => Ok(()),
     }
 }
 
-/// Saves the import. This is the last step before pmxcfs stops.
+/// Stages the import on disk. This is the last step before pmxcfs is stopped.
 pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
     run.step("pack the guests' configurations", |run| {
         let node = run.node;
-        // First, because it takes seconds.
+        // The running guests are listed first because that takes several seconds.
         let own = observe::all_guests(node)?.remove(name).unwrap_or_default();
         let running = restart::running(node, &Vec::from_iter(own.iter().map(|guest| Kind::of(&guest.kind))));
-        let left = belongings::settings_with_digests(node)?;
+        let settings = belongings::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
         ensure!(import.faults.is_empty(), "{}", import.faults.join("; "));
-        // The snapshot has the node's own files too, but is discarded if the join fails after the import has begun.
+        // The snapshot also contains the node's own files, but it is discarded if the join fails after the import has
+        // started.
         let own_files = belongings::own_files(name);
         for path in import.files().chain(own_files.iter().filter(|path| node.exists(path))) {
             let content =
-                node.read_bytes(path)?.with_context(|| format!("{path:?} is gone: run this again"))?;
+                node.read_bytes(path)?.with_context(|| format!("{path:?} no longer exists: run this again"))?;
             files.insert(path.clone(), base64::encode(&content));
         }
-        let (detail, left_behind) = (import.describe(), import.left_behind(&left));
+        let (detail, left_behind) = (import.describe(), import.left_behind(&settings));
         let references = belongings::references(node)?;
         node.create_private_dir(host::paths::RUNTIME_DIR)?;
-        node.write(SAME_BOOT, b"", FileMode::Private)?;
+        node.write(BOOT_MARKER, b"", FileMode::Private)?;
         Staged { version: 1, import, files, is_arriving: false, running, left_behind, references }
             .save(node)?;
         Ok(((), detail))
     })
 }
 
-/// Writes the saved import to the cluster, if there is one. It can be repeated after an interruption at any point.
+/// Writes the staged import to the cluster, if there is one. This can safely be repeated after an interruption at any
+/// point.
 pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
     let Some(mut staged) = Staged::read(run.node)? else { return Ok(()) };
     run.step("bring the guests into the cluster", |run| {
         let (node, deadline, name) = (run.node, run.deadline, staged.import.node.clone());
         observe::wait_until_writable(node, deadline)?;
-        // This lock also serialises the nodes of a wave.
+        // This lock also serialises the imports of nodes that join in the same batch.
         let _lock = ClusterLock::take_for(run, "file-storage_cfg", deadline)?;
         let has_leases = !staged.import.leases.is_empty() || !staged.import.cached_macs.is_empty();
         let locks = LOCKS.iter().filter(|lock| has_leases || !lock.contains("sdn"));
@@ -167,7 +175,7 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         for path in after.secrets.keys().filter(|path| !before.secrets.contains_key(*path)) {
             staged.restore(node, path)?;
         }
-        // Storages and leases come before the guests that need them, and jobs last.
+        // Storages and leases are written before the guests that need them, and jobs are written last.
         let changed = after.files().into_iter().filter(|file| !before.files().contains(file));
         let (jobs, others): (Vec<_>, Vec<_>) = changed.partition(|(path, _)| [JOBS, CRON].contains(path));
         others.iter().try_for_each(|(path, text)| write(node, path, text.as_bytes()))?;
@@ -176,7 +184,8 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
                 None => files.iter().try_for_each(|path| staged.restore(node, path))?,
                 Some(owner) if *owner == name => {}
                 Some(owner) => run.warn(format!(
-                    "guest {vmid} is on {owner} by now. If that is another guest, this node's configuration of it is in {COPIES}"
+                    "guest {vmid} is now on {owner}. If that is a different guest, the configuration of this node's \
+                     guest is in {COPIES}"
                 )),
             }
         }
@@ -187,14 +196,14 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         for warning in belongings::report(node, &name, &staged.left_behind, &staged.references) {
             run.warn(warning);
         }
-        note_reboot(run)?;
+        record_reboot(run)?;
         discard(node)?;
         Ok(((), staged.import.describe()))
     })
 }
 
 fn write(node: &Node, path: &str, content: &[u8]) -> anyhow::Result<()> {
-    node.create_private_dir(path.rsplit_once('/').map_or(path, |(folder, _)| folder))?;
+    node.create_private_dir(path.rsplit_once('/').map_or(path, |(directory, _)| directory))?;
     // pmxcfs sets the mode.
     node.write(path, content, FileMode::Private).map(drop)
 }

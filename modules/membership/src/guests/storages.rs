@@ -1,7 +1,8 @@
-//! Whether a storage of the joining node is the same as the cluster's storage with its ID, and how it is added. Pure.
+//! Compares a joining node's storage with the cluster's storage of the same ID, and adds it to the cluster. Performs no
+//! I/O.
 //!
-//! Every property and every secret file must be equal. The only exceptions are `nodes` and `content`, which are extended, the
-//! properties in [`TUNING`], which are reported, and different spellings of one value.
+//! All properties and secret files must match, with these exceptions: `nodes` and `content` are extended, differences
+//! in the [`TUNING`] properties are only reported, and different spellings of the same value count as equal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,15 +13,16 @@ use super::properties::{self, Difference, Properties};
 use super::secrets::{self, Scope};
 use super::{ClusterResources, GuestImport, jobs};
 
-/// What Proxmox VE assumes if `storage.cfg` lacks it (PVE/Storage/Plugin.pm, `parse_config`).
+/// The definition of `local` that Proxmox VE assumes if `storage.cfg` has none (PVE/Storage/Plugin.pm, `parse_config`).
 const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso,rootdir,snippets,vztmpl\n\tprune-backups keep-all=1";
 /// Properties that affect only speed, limits or the layout of new volumes.
 const TUNING: &str = "blocksize bwlimit format max-protected-backups nocow preallocation saferemove-stepsize \
                       saferemove_throughput sparse";
-/// Properties with which a node logs in or encrypts.
+/// Properties that a node uses for authentication or encryption.
 const CREDENTIALS: &str = "domain encryption-key master-pubkey username";
-/// The remaining properties of Proxmox VE's own plugins that hold no secret. Any other may: third-party plugins store passwords here.
-const OTHERS: [&str; 4] = [
+/// The remaining non-secret properties of Proxmox VE's own plugins. Any unlisted property may be secret, because
+/// third-party plugins store passwords in `storage.cfg`.
+const OTHER_PUBLIC: [&str; 4] = [
     "authsupported base comstar_hg comstar_tg content content-dirs data-pool datastore export fingerprint",
     "fs-name iscsiprovider lio_tpg maxfiles monhost mountpoint namespace nodes options path pool port portal",
     "prune-backups server server2 share smbversion subdir target thinpool transport type vgname volume",
@@ -32,12 +34,12 @@ const OFF_BY_DEFAULT: &str = "disable fuse is_mountpoint krbd nocow nowritecache
 const ON_BY_DEFAULT: &str = "create-base-path create-subdirs mkdir";
 const RETENTION: &str = "prune-backups";
 
-/// The section of a storage, including the implicit `local`.
+/// Finds the section for a storage, including the implicit `local`.
 pub(super) fn section<'t>(list: &'t str, id: &str) -> Option<Section<'t>> {
     find(list, id).or(Section::read(LOCAL).filter(|local| local.id == id))
 }
 
-/// `storage.cfg` as it may be used in this scope: in a plan, digests stand for the values that may be secret.
+/// Prepares `storage.cfg` for use in `scope`. For a plan, values that may be secret are replaced with digests.
 pub(super) fn for_scope(list: &str, scope: Scope<'_>) -> String {
     match scope {
         Scope::Local => list.to_owned(),
@@ -47,12 +49,13 @@ pub(super) fn for_scope(list: &str, scope: Scope<'_>) -> String {
     }
 }
 
-/// `storage.cfg` for a diff.
+/// Returns `storage.cfg` with possible secrets hidden, for use in a diff.
 pub(super) fn redacted(list: &str) -> String {
     replace_secrets(list, |_| "(hidden)".to_owned())
 }
 
-/// Adds a storage to the cluster, or makes the cluster's available to the node. Returns warnings; the error is the conflict.
+/// Adds a storage to the cluster, or makes the cluster's existing storage available to the node. Returns warnings on
+/// success, or a description of the conflict.
 pub(super) fn add(
     cluster: &mut ClusterResources,
     import: &GuestImport,
@@ -67,11 +70,12 @@ pub(super) fn add(
     let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
     let secrets = properties::differences(&own_secrets, &cluster_secrets);
     let Some(existing) = section(&cluster.storages, id) else {
-        // Proxmox VE uses a key file whenever it exists, whatever the section says (PVE/Storage/PBSPlugin.pm).
+        // Proxmox VE uses a key file whenever it exists, regardless of the storage's settings
+        // (PVE/Storage/PBSPlugin.pm).
         if let Some(file) = secrets.iter().find(|file| file.cluster.is_some()) {
             return Err(format!(
-                "storage {id} would use the cluster's file {}, which this node does not have with that content: move the file \
-                 away if no storage of the cluster needs it, or else use it on this node too",
+                "storage {id} would use the cluster's file {}, which is missing or different on this node: move the \
+                 file away if no cluster storage needs it, or use the same file on this node",
                 file.key
             ));
         }
@@ -94,7 +98,7 @@ pub(super) fn add(
     let mut warnings = Vec::new();
     if !tuning.is_empty() {
         warnings.push(format!(
-            "the cluster's settings of storage {id} will apply to new volumes and transfers ({})",
+            "the cluster's settings for storage {id} will apply to new volumes and transfers ({})",
             Vec::from_iter(tuning.iter().map(describe)).join("; ")
         ));
     }
@@ -102,8 +106,8 @@ pub(super) fn add(
         let missing = Vec::from_iter(before.difference(&after).copied()).join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
             format!(
-                "the cluster's storage {id} lacks the content types {missing}: such files stay on it, and are listed again once \
-                 you add the types"
+                "the cluster's storage {id} lacks the content types {missing}: existing files of these types are \
+                 kept, but are not listed until you add the types"
             )
         }));
     }
@@ -116,19 +120,20 @@ pub(super) fn add(
 fn conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
     let all =
         Vec::from_iter(settings.iter().map(describe).chain(secrets.iter().map(Difference::describe_key)));
-    let is_same_place = settings.iter().all(|one| one.key == RETENTION || is_among(CREDENTIALS, one.key));
-    let remedy = if !is_same_place {
-        "make the two equal, or add this node's storage under a new ID, and move its disks and backup jobs there"
+    let is_same_location = settings.iter().all(|one| one.key == RETENTION || is_among(CREDENTIALS, one.key));
+    let remedy = if !is_same_location {
+        "make the two definitions match, or add this node's storage under a new ID and move its disks and backup \
+         jobs there"
     } else if secrets.is_empty() && settings.iter().all(|one| one.key == RETENTION) {
         "the cluster's backup retention would apply to this node's backups, so set the same retention on both"
     } else {
-        "this node would lose its login or encryption key, so add its storage again under a new ID with the same login and key \
-         file, and use that ID in its guests and backup jobs"
+        "this node would lose its credentials or encryption key, so add its storage again under a new ID with the \
+         same credentials and key file, and use that ID in its guests and backup jobs"
     };
     format!("storage {id} is defined differently in the cluster ({}): {remedy}", properties::summary(&all))
 }
 
-/// The cluster's section with the node and the content types that its guests and jobs need.
+/// Returns the cluster's section, extended with the joining node and the content types that its guests and jobs need.
 fn extended(existing: Section<'_>, own: Section<'_>, name: &str, required: &BTreeSet<String>) -> String {
     let mut text = existing.text.to_owned();
     if let Some(nodes) = existing.nodes().map(Vec::from_iter).filter(|nodes| !nodes.contains(&name)) {
@@ -144,7 +149,8 @@ fn extended(existing: Section<'_>, own: Section<'_>, name: &str, required: &BTre
     text
 }
 
-/// The content types, or the default of the storage type (`plugindata` of each plugin). Unknown for third-party plugins.
+/// Returns the configured content types, or the default for the storage type (`plugindata` in each plugin). Returns
+/// `None` for a third-party plugin, whose default is unknown.
 fn contents(storage: Section<'_>) -> Option<BTreeSet<&str>> {
     let default = match storage.kind {
         "dir" | "btrfs" | "lvmthin" | "zfspool" => Some("images,rootdir"),
@@ -156,7 +162,7 @@ fn contents(storage: Section<'_>) -> Option<BTreeSet<&str>> {
     Some(properties::items(list).filter(|content| *content != "none").collect())
 }
 
-/// The properties that are compared, each in one spelling and without defaults.
+/// Returns the properties to compare, with normalised values and without defaults.
 fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
     let mut all = properties::of_section(storage.text);
     if storage.id == "local" {
@@ -183,7 +189,7 @@ fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
 
 fn is_default(storage: Section<'_>, key: &str, value: &str) -> bool {
     match (storage.kind, key) {
-        // These types are shared in any case.
+        // Some storage types are always shared, which makes the flag redundant.
         (_, "shared") => value == "0" || Section { text: "", ..storage }.is_shared(),
         (_, key) if is_among(OFF_BY_DEFAULT, key) => value == "0",
         (_, key) if is_among(ON_BY_DEFAULT, key) => value == "1",
@@ -208,11 +214,11 @@ fn describe(difference: &Difference<'_>) -> String {
     }
 }
 
-/// Whether a property of a storage is known to hold no secret.
+/// Returns whether a storage property is known not to contain a secret.
 pub(crate) fn is_public(key: &str, value: &str) -> bool {
     // Mount options can include a password.
     let has_secret = key == "options" && (value.contains("pass") || value.contains("secret"));
-    let mut known = [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT].into_iter().chain(OTHERS);
+    let mut known = [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT].into_iter().chain(OTHER_PUBLIC);
     !has_secret && known.any(|keys| is_among(keys, key))
 }
 

@@ -1,4 +1,4 @@
-//! What is carried over, and what conflicts.
+//! Tests for what a guest import contains and which conflicts it detects.
 
 use fake::Fake;
 use serde_json::json;
@@ -24,19 +24,19 @@ fn imported(cluster: &[(&str, &str)], config: &str, files: &[(&str, &str)]) -> (
         ClusterResources::read(&node("pve1", &[(100, "")], cluster).node(), Scope::Local).unwrap();
     let import =
         GuestImport::read(&node("pve2", &[(200, config)], files).node(), "pve2", Scope::Local).unwrap();
-    let faults = resources.add(&import).conflicts.join("\n");
-    (resources, faults)
+    let conflicts = resources.add(&import).conflicts.join("\n");
+    (resources, conflicts)
 }
 
 #[test]
-fn storages_that_are_needed_come_for_this_node_and_the_same_ones_are_widened() {
+fn required_storages_are_added_for_the_node_and_matching_ones_are_extended() {
     let own = format!(
         "{LOCAL}lvmthin: fast\n\tvgname a\n\nzfspool: tank\n\tpool tank\n\ndir: states\n\tpath /s\n\ndir: idle\n\tpath /i\n"
     );
     let cluster = format!("{LOCAL}zfspool: tank\n\tpool tank\n\tnodes pve1\n\tmountpoint /tank\n");
     let config = "scsi0: local:200/a.qcow2\nscsi1: fast:vm-200-disk-0\nunused0: tank:vm-200-disk-1\n[old]\nvmstate: states:200/b\n";
-    let (resources, faults) = imported(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own)]);
-    assert_eq!(faults, "");
+    let (resources, conflicts) = imported(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own)]);
+    assert_eq!(conflicts, "");
     assert_eq!(
         resources.storages,
         "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso\n\nzfspool: tank\n\tpool tank\n\tmountpoint /tank\n\tnodes \
@@ -46,7 +46,7 @@ fn storages_that_are_needed_come_for_this_node_and_the_same_ones_are_widened() {
 }
 
 #[test]
-fn backup_jobs_go_on_covering_the_same_guests() {
+fn backup_jobs_keep_covering_the_same_guests() {
     let files = [
         (
             "jobs.cfg",
@@ -74,7 +74,7 @@ fn backup_jobs_go_on_covering_the_same_guests() {
 }
 
 #[test]
-fn what_collides_or_is_missing_is_named() {
+fn conflicts_and_missing_objects_are_reported() {
     const ON: (&str, &str) = ("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n");
     const FILTERED: (&str, &str) =
         ("firewall/200.fw", "[OPTIONS]\nenable: 1\n[RULES]\nGROUP Web\nIN ACCEPT -source dc/office\n");
@@ -105,7 +105,7 @@ fn what_collides_or_is_missing_is_named() {
         ),
         (&[], "lock: backup", &[], &["guest 200 is locked (backup)"]),
         (&[], "lock: suspended", &[], &[]),
-        (&[], "", &[("ha/resources.cfg", "vm: 200\n")], &["it has high availability"]),
+        (&[], "", &[("ha/resources.cfg", "vm: 200\n")], &["it uses HA"]),
         (&[], "", &[ON, FILTERED], &["enable: 0 in the cluster"]),
         (&[ON], "", &[FILTERED], &["enable: 1 in the cluster"]),
         (&[], "", &[defined, FILTERED], &["the alias office", "the security group web"]),
@@ -117,20 +117,20 @@ fn what_collides_or_is_missing_is_named() {
         ),
     ];
     for (cluster, config, files, expected) in cases {
-        let (_, faults) = imported(cluster, config, files);
-        assert_eq!(faults.lines().count(), expected.len(), "{faults}");
-        assert!(expected.iter().all(|words| faults.contains(words)), "{faults}");
+        let (_, conflicts) = imported(cluster, config, files);
+        assert_eq!(conflicts.lines().count(), expected.len(), "{conflicts}");
+        assert!(expected.iter().all(|words| conflicts.contains(words)), "{conflicts}");
     }
     let mut resources =
         ClusterResources::read(&node("pve1", &[(100, "")], &[]).node(), Scope::Local).unwrap();
-    let faults = resources
+    let conflicts = resources
         .add(&GuestImport::read(&node("pve2", &[(100, "")], &[]).node(), "pve2", Scope::Local).unwrap())
         .conflicts;
-    assert!(faults[0].starts_with("the id of its guest 100 is in use on pve1"), "{faults:?}");
+    assert!(conflicts[0].starts_with("the ID of its guest 100 is in use on pve1"), "{conflicts:?}");
 }
 
 #[test]
-fn a_plan_compares_secrets_without_containing_them() {
+fn plan_compares_secrets_without_containing_them() {
     let files = |password: &'static str| {
         let list =
             format!("custom: nas\n\tapi_login {password}\n\ncifs: smb\n\toptions password={password}\n");
@@ -162,7 +162,7 @@ fn a_plan_compares_secrets_without_containing_them() {
 }
 
 #[test]
-fn a_second_node_is_compared_with_the_storages_of_the_first() {
+fn second_node_is_compared_with_the_storages_of_the_first() {
     let import = |name: &str, vmid, key| {
         let files = [
             ("storage.cfg", "pbs: pbs\n"),
@@ -178,7 +178,7 @@ fn a_second_node_is_compared_with_the_storages_of_the_first() {
 }
 
 #[test]
-fn retention_falls_back_to_the_node_s_defaults_and_tuning_is_only_reported() {
+fn retention_falls_back_to_node_defaults_and_tuning_only_causes_a_warning() {
     let local = |line: &str| {
         format!("{LOCAL}zfspool: tank\n\tpool tank\n").replace("backup\n", &format!("backup\n{line}"))
     };

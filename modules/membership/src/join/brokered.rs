@@ -12,13 +12,13 @@ use tools::services;
 
 use super::finish::{self, Api};
 use super::{DATABASE, Request, backup, check, ensure_no_guests, watch};
-use crate::credential::seal::Material;
+use crate::credential::seal::JoinData;
 use crate::guests::staging;
 
 const SERVICE_TIME: Duration = Duration::from_secs(60);
 
 pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) -> anyhow::Result<()> {
-    let material = Material::open(run.node, &request.node, sealed)?;
+    let material = JoinData::open(run.node, &request.node, sealed)?;
     check::material_faults(&material, &request.cluster_name, &request.links)?;
     // knet needs two seconds to find the others, and pmxcfs nearly as long to end. One that runs without a cluster never speaks to
     // corosync. The database of a node with guests may outlive a join that is cut off, and must not boot beside the cluster's files.
@@ -48,7 +48,7 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) 
 }
 
 /// And has corosync begin to start.
-fn place_configuration(run: &mut Run<'_>, material: Material) -> anyhow::Result<()> {
+fn place_configuration(run: &mut Run<'_>, material: JoinData) -> anyhow::Result<()> {
     run.step("place corosync's configuration", |run| {
         run.mark("pmxcfs", "stopped")?;
         run.node.create_public_dir("/etc/corosync")?;

@@ -14,7 +14,7 @@ use observe::standing::Standing;
 use tools::api::{Peer, PeerCluster};
 
 use crate::admission::{self, Newcomer};
-use crate::credential::seal::Material;
+use crate::credential::seal::JoinData;
 
 /// Every reason why this node can't join a cluster or be made into one; empty when it may.
 /// `ignores_guests`: it is the first node of a cluster, or takes its guests along.
@@ -92,7 +92,7 @@ pub fn link_faults(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
 }
 
 /// What rules out the material for this node.
-pub fn material_faults(material: &Material, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
+pub fn material_faults(material: &JoinData, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
     let conf = CorosyncConf::parse(&material.corosync_conf).context("corosync.conf in the join material")?;
     ensure!(
         material.cluster_name == cluster_name && conf.cluster_name() == Some(cluster_name),

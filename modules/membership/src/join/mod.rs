@@ -288,7 +288,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
         Ok((result, detail))
     })?;
     // The key has served its one join, and the snapshot holds keys of a node that is no more.
-    seal::forget_key(run.node)?;
+    seal::remove_keys(run.node)?;
     ssh::forget(run.node)?;
     ssh::forget_files(run.node)?;
     snapshot::discard(run.node, run.id())?;

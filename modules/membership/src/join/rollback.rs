@@ -23,7 +23,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
         // A node that was to be finished is a member still.
         return Ok(run.marked("api").is_none() && !staging::is_pending(run.node));
     }
-    if run.marked(staging::ARRIVING).is_some() {
+    if run.marked(staging::IMPORT_STARTED).is_some() {
         run.warn("the node stays a member, since the cluster may have its guests: run this again to finish the join".to_owned());
         snapshot::discard(run.node, &id)?;
         return Ok(false);
@@ -61,7 +61,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     if is_pmxcfs_touched && !has_own_database {
         // Cut off in its turn, this leaves pve-cluster stopped and none of those traces.
         run.mark("pmxcfs", "restored")?;
-        staging::note_reboot(run)?;
+        staging::record_reboot(run)?;
         restore_pmxcfs(run, &snapshot)?;
     } else {
         snapshot.restore(&[PVE_KEYS])?;

@@ -16,7 +16,7 @@ use tools::ssh_keys;
 use super::finish::Api;
 use super::{Request, api, brokered, expose, token};
 use crate::answer;
-use crate::credential::ask::{Door, Files, Key};
+use crate::credential::client::{SshAccess, SshFiles, Key};
 use crate::credential::question::{Action, Question};
 use crate::credential::token::pin::Pin;
 use crate::credential::token::{Member, Token};
@@ -53,12 +53,12 @@ impl SshJoin {
     }
 
     /// How the member is asked.
-    pub fn door(&self) -> anyhow::Result<Door> {
+    pub fn door(&self) -> anyhow::Result<SshAccess> {
         let pins = self.host_keys.iter().cloned().map(Pin::Key).collect();
         let members = vec![Member { address: self.peer, port: None, pins }];
         Ok(match &self.user {
-            None => Door { members, ..Door::of(&Token::parse(&self.key)?) },
-            Some(name) => Door {
+            None => SshAccess { members, ..SshAccess::from_token(&Token::parse(&self.key)?) },
+            Some(name) => SshAccess {
                 account: name.clone(),
                 members,
                 key: Key::File(self.key.expose_secret().to_owned()),
@@ -76,7 +76,7 @@ impl SshJoin {
         links: &[LinkAddress],
         is_check: bool,
     ) -> anyhow::Result<Question> {
-        let key = seal::lasting_request(node, name, &seal::Asker::User, is_check)?;
+        let key = seal::persistent_request(node, name, &seal::Authentication::User, is_check)?;
         Ok(Question {
             cluster_name: cluster_name.to_owned(),
             node: name.to_owned(),
@@ -116,8 +116,8 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> 
     })?;
     api::add(run, request, api, &mut |run, has_exited| {
         // Both go when pvecm has ended; the snapshot and the next run see to it where this process is killed.
-        let mut files = Files::write(run.node, "ssh", &door)?;
-        door.members.iter().try_for_each(|member| files.know(member))?;
+        let mut files = SshFiles::write(run.node, "ssh", &door)?;
+        door.members.iter().try_for_each(|member| files.trust_member(member))?;
         let section = Section::write(run.node, how.peer, &files.options())?;
         let extra = ["--use_ssh".to_owned(), "1".to_owned()];
         let args = api::command(request, how.peer, &extra, how.nodeid, how.votes);

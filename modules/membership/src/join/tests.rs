@@ -4,7 +4,7 @@ use fake::{Fake, golden};
 use formats::facts::{Address, ClusterState, NodeFacts, PveVersion};
 
 use super::*;
-use crate::credential::seal::{AuthKey, Material};
+use crate::credential::seal::{AuthKey, JoinData};
 
 fn facts() -> NodeFacts {
     NodeFacts {
@@ -49,11 +49,11 @@ fn material_must_be_of_the_cluster_and_list_the_node_with_its_links() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let material = |name: &str| {
         let key = AuthKey::new(vec![7; 256]).unwrap();
-        Material::new(&fake.node(), "oracle", name, &conf, 3, key)
+        JoinData::new(&fake.node(), "oracle", name, &conf, 3, key)
     };
     let links = [link(0, "10.88.0.12")];
     assert!(check::material_faults(&material("pve2"), "oracle", &links).is_ok());
-    let wrong = |material: &Material, cluster: &str, links: &[LinkAddress]| {
+    let wrong = |material: &JoinData, cluster: &str, links: &[LinkAddress]| {
         check::material_faults(material, cluster, links).unwrap_err().to_string()
     };
     assert!(wrong(&material("pve2"), "prod", &links).contains("is for cluster \"oracle\", not \"prod\""));

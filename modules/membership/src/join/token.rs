@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::finish::Api;
 use super::{MAY_BE_LISTED, Request, brokered, ensure_no_guests, expose};
-use crate::credential::ask::{Asking, Door};
+use crate::credential::client::{PendingRequest, SshAccess};
 use crate::credential::question::{Action, Question, Reply};
 use crate::credential::token::Token;
 use crate::credential::{issue, seal};
@@ -40,7 +40,7 @@ pub fn question(
     is_check: bool,
 ) -> anyhow::Result<Question> {
     let (id, expires) = (&token.id, token.context.expires);
-    let key = seal::lasting_request(node, name, &seal::Asker::Token(id, expires), is_check)?;
+    let key = seal::persistent_request(node, name, &seal::Authentication::Token(id, expires), is_check)?;
     Ok(Question {
         action: Action::Look,
         cluster_name: token.context.cluster.clone(),
@@ -60,7 +60,7 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: Ap
         ..question(run.node, &token, &request.node, &request.links, false)?
     };
     let material = run.step("ask a member with the token", |run| {
-        let reply = admission(run, &Door::of(&token), &question, &token.id)?;
+        let reply = admission(run, &SshAccess::from_token(&token), &question, &token.id)?;
         let material = reply.material.context("the member gave no join material")?;
         Ok((material, format!("token {}: admitted beside {} nodes", token.id, reply.nodes)))
     })?;
@@ -71,16 +71,16 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: Ap
 /// Asks members to admit this node until it is its turn. `id` is that of the token or key of one join.
 pub(super) fn admission(
     run: &mut Run<'_>,
-    door: &Door,
+    door: &SshAccess,
     question: &Question,
     id: &str,
 ) -> anyhow::Result<Reply> {
     run.leave(Some(MAY_BE_LISTED));
     run.mark(ASKED, id)?;
-    let mut asking = Asking::begin(run.node, door, question)?;
+    let mut asking = PendingRequest::begin(run.node, door, question)?;
     let mut reply = run.wait_for_turn(|run| {
         ensure_no_guests(run.node, &question.node)?;
-        asking.round(run.deadline)
+        asking.try_members(run.deadline)
     })?;
     run.mark("nodes_before", &reply.nodes.to_string())?;
     reply.warnings.drain(..).for_each(|warning| run.warn(warning));

@@ -12,7 +12,7 @@ use tools::api::Peer;
 
 use super::api::Options;
 use super::{How, Request, SshJoin, TokenJoin, check, stopped_proof, token, turn};
-use crate::credential::ask::{self, Door};
+use crate::credential::client::{self, SshAccess};
 use crate::credential::question::{Action, Question};
 use crate::credential::token::Token;
 
@@ -56,7 +56,7 @@ impl Withdrawal {
             let (door, asked) = match &self.how {
                 Asked::Token(how) => {
                     let token = Token::parse(&how.token)?;
-                    (Door::of(&token), token::question(node, &token, name, &self.links, false)?)
+                    (SshAccess::from_token(&token), token::question(node, &token, name, &self.links, false)?)
                 }
                 Asked::Ssh(how) => {
                     (how.door()?, how.question(node, &self.cluster_name, name, &self.links, false)?)
@@ -69,7 +69,7 @@ impl Withdrawal {
             let proof = stopped_proof(node, name)?;
             let is_stopped = proof.is_corosync_stopped && proof.is_configuration_gone;
             let question = Question { action: Action::Withdraw, is_stopped, ..asked };
-            let reply = ask::ask(node, &door, &question, deadline)?;
+            let reply = client::send(node, &door, &question, deadline)?;
             reply.warnings.into_iter().for_each(|warning| run.warn(warning));
             Ok(((), String::new()))
         });

@@ -12,7 +12,7 @@ use membership::credential::password::{self, Restored};
 use membership::credential::question::{self, Action, Question, Reply};
 use membership::credential::registry::Registered;
 use membership::credential::token::Token;
-use membership::credential::{ask, issue, seal};
+use membership::credential::{client, issue, seal};
 use membership::{admission, answer, claim, join, qdevice};
 use preparation::link_probe;
 use serde_json::json;
@@ -53,7 +53,7 @@ fn question(node: &Node, token: &Token, name: &str) -> Question {
 /// Whether a member's answer holds what makes this node a member.
 fn opens(node: &Node, name: &str, reply: &Reply) -> bool {
     let sealed = reply.material.as_deref().unwrap_or_else(|| panic!("{reply:?}"));
-    let material = seal::Material::open(node, name, sealed).unwrap();
+    let material = seal::JoinData::open(node, name, sealed).unwrap();
     material.cluster_name == CLUSTER && material.corosync_conf.contains(&format!("name: {name}\n"))
 }
 
@@ -85,8 +85,8 @@ fn a_token_lets_its_node_in() {
     joiner.machine().booted = member.machine().booted;
     let token = token("/root/join-token");
     let node = joiner.node();
-    assert_eq!(ask::faults(&node, &token, CLUSTER, "pve4"), Vec::<String>::new());
-    assert_eq!(ask::Door::of(&token).members[0].address.to_string(), "10.90.0.11");
+    assert_eq!(client::problems(&node, &token, CLUSTER, "pve4"), Vec::<String>::new());
+    assert_eq!(client::SshAccess::from_token(&token).members[0].address.to_string(), "10.90.0.11");
     // pve3 has to be there: an admission never costs quorum.
     member.machine().online = None;
 
@@ -121,7 +121,7 @@ fn the_dedicated_user_asks_with_the_key_that_it_had() {
     let scene = Scene::read("asker");
     let fake = scene.machine();
     let path = "/var/lib/sddc-pve/asker-key.json";
-    seal::lasting_request(&fake.node(), "pve2", &seal::Asker::User, false).unwrap();
+    seal::persistent_request(&fake.node(), "pve2", &seal::Authentication::User, false).unwrap();
     assert_eq!(fake.machine().read(path), scene.text(path), "another key was made");
 }
 
@@ -153,7 +153,7 @@ fn a_token_that_nobody_got_is_revoked() {
     let fake = member();
     let node = fake.node();
     let mut lines = Vec::new();
-    issue::revoke_left_over(&node, |token| lines.push(token.id)).unwrap();
+    issue::revoke_leftovers(&node, |token| lines.push(token.id)).unwrap();
     assert_eq!(lines, [BEING_ISSUED]);
     assert!(node.list("/var/lib/sddc-pve/issuing").unwrap().is_empty());
     assert!(!node.exists(&format!("{TOKENS}{BEING_ISSUED}")));
@@ -163,18 +163,18 @@ fn a_token_that_nobody_got_is_revoked() {
 fn roots_password_of_before_comes_back() {
     let fake = member();
     let node = fake.node();
-    let there = password::listed(&node).unwrap().unwrap();
+    let there = password::current(&node).unwrap().unwrap();
     assert_eq!((there.id.as_str(), there.expires.as_str()), ("3k7j82b89p", "2026-12-17T21:48:54Z"));
     let unit =
         Scene::read("credentials").text("/etc/systemd/system/sddc-pve-restore-password.service").to_owned();
     assert!(unit.contains(&format!("/pve {}\n", password::COMMAND)), "{unit}");
 
-    assert_eq!(password::restore(&node).unwrap(), Restored::PutBack);
+    assert_eq!(password::restore(&node).unwrap(), Restored::Original);
     let line =
         "root:$y$j9T$WPiik2I.iwJBjJ5m5ZHVa/$tjDSfBYnkNM1dla.SH9/IBWi6rlB5g366/PQ4NgfhF.:20804:0:99999:7:::\n";
     assert_eq!(fake.machine().read("/etc/shadow"), format!("daemon:*:20804:0:99999:7:::\n{line}"));
     assert!(node.list("/etc/systemd/system").unwrap().is_empty());
-    assert!(!password::has_traces(&node));
+    assert!(!password::has_leftovers(&node));
 }
 
 #[test]

@@ -1,6 +1,9 @@
-//! A password of root for one join: root's entry in /etc/shadow is kept, replaced, and put back when the join is over,
-//! when the time is up (a timer), at the next boot (a unit) or when anybody asks. The old entry is on the disk before the
-//! new one is in place, and comes back only while ours is still there: an administrator's change wins.
+//! A temporary root password for one join.
+//!
+//! Root's hash in /etc/shadow is saved and replaced. It is restored when the join finishes, when the password expires
+//! (by a timer), at the next boot (by a unit), or on request. The original hash is written to disk before the temporary
+//! one is set. It is restored only if the temporary hash is still in place, so a change made by an administrator takes
+//! precedence.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, fchown};
@@ -18,14 +21,15 @@ use serde::{Deserialize, Serialize};
 use tools::names;
 use zeroize::Zeroizing;
 
-use super::{Kind, seconds, ticket};
+use super::{Kind, unix_time, ticket};
 
-/// The program's word for putting root's password back.
+/// The `pve` subcommand that restores root's password.
 pub const COMMAND: &str = "__restore-password";
-/// What root's entry was, and what it is meanwhile.
+/// The file that stores root's original and temporary password hashes.
 pub const STATE: &str = "/var/lib/sddc-pve/temporary-password.json";
 const SHADOW: &str = "/etc/shadow";
-/// Tried again, since the lock of passwords may be somebody's at this moment (vipw holds it while one edits).
+/// The units that restore the password. The service is retried because another process may hold the password lock (vipw
+/// holds it for a whole editing session).
 const RESTORE: Deferred = Deferred {
     unit: "sddc-pve-restore-password",
     command: COMMAND,
@@ -36,123 +40,127 @@ const RESTORE: Deferred = Deferred {
 };
 const LOCK: &str = "/run/sddc-pve/password.lock";
 const TIMEOUT: Duration = Duration::from_secs(20);
-const LENGTH: usize = 24;
+const PASSWORD_LENGTH: usize = 24;
 
-/// What is kept while the password is in place. Not shown: hashes are as good as passwords to who has time.
+/// The state saved while a temporary password is set. It must never be displayed, because a hash can be cracked given
+/// enough time.
 #[derive(Deserialize, Serialize)]
-struct Kept {
+struct SavedState {
     id: String,
     old: Zeroizing<String>,
     ours: Zeroizing<String>,
     expires: u64,
 }
 
-impl Kept {
-    /// What stands before our own hash where it is still there: the marks of an account that was locked meanwhile, which
-    /// `passwd --unlock` takes away again.
-    fn lock_before<'a>(&self, now: &'a str) -> Option<&'a str> {
-        now.strip_suffix(self.ours.as_str()).filter(|marks| marks.bytes().all(|mark| mark == b'!'))
+impl SavedState {
+    /// If `current` still contains the temporary hash, returns the `!` characters in front of it. They are present if
+    /// the account has been locked since, and `passwd --unlock` removes them.
+    fn lock_prefix<'a>(&self, current: &'a str) -> Option<&'a str> {
+        current.strip_suffix(self.ours.as_str()).filter(|marks| marks.bytes().all(|mark| mark == b'!'))
     }
 }
 
-/// A password that is in place.
+/// A temporary password that has just been set.
 pub struct Issued {
-    /// Its name.
+    /// The ID that identifies the password in the audit log.
     pub id: String,
-    /// The password.
+    /// The password in plain text.
     pub text: SecretString,
-    /// Seconds since 1970.
+    /// The expiry time, as a Unix timestamp.
     pub expires: u64,
 }
 
-/// What putting back found.
+/// The outcome of restoring root's password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Restored {
-    /// No password of ours was in place.
+    /// No temporary password was set.
     Nothing,
-    /// Root's entry is as it was.
-    PutBack,
-    /// Somebody else has changed root's password meanwhile: that one stays.
+    /// Root's original password was restored.
+    Original,
+    /// Root's password has been changed since the temporary one was set, and that change was kept.
     Changed,
 }
 
-/// What is in place, as it is shown to people.
+/// The current temporary password as it appears in listings, without the secret.
 #[derive(Clone, Debug, Serialize)]
-pub struct Listed {
-    /// Its name.
+pub struct PasswordInfo {
+    /// The ID of the password.
     pub id: String,
-    /// When it ends, in UTC.
+    /// When the password expires, in UTC.
     pub expires: String,
-    /// The same in seconds since 1970.
+    /// The expiry time, as a Unix timestamp.
     #[serde(skip)]
     pub ends: u64,
 }
 
-/// What prevents a temporary password here.
-pub fn faults(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut faults = Vec::new();
+/// Returns the problems that prevent a temporary password from being issued on this node.
+pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
+    let mut problems = Vec::new();
     if let Some(problem) = tools::root_access::api_problem(node)? {
-        faults.push(format!("{problem}, so its password would be refused: {}", ticket::ENABLE_ROOT));
+        problems.push(format!("{problem}, so its password would be refused: {}", ticket::ENABLE_ROOT));
     } else if !ticket::second_factors(node)?.is_empty() {
-        faults.push(
-            "root@pam has a second factor, so a password alone is not enough: use method ticket, which needs none"
+        problems.push(
+            "root@pam has a second factor, so a password alone is not enough: use method ticket, which needs no \
+             second factor"
                 .to_owned(),
         );
     }
-    if let Some(kept) = kept(node)?
-        && kept.lock_before(&root_hash(node)?).is_some()
+    if let Some(saved) = read_state(node)?
+        && saved.lock_prefix(&root_hash(node)?).is_some()
     {
-        faults.push(format!(
-            "temporary password {} is in place until {}, and passwords are not stacked: wait for that join, or revoke it \
-             with state=absent",
-            kept.id,
-            utc(kept.expires)
+        problems.push(format!(
+            "temporary password {} is in place until {}, and temporary passwords are not stacked: wait for that join \
+             to finish, or revoke the password with state=absent",
+            saved.id,
+            utc(saved.expires)
         ));
     }
-    Ok(faults)
+    Ok(problems)
 }
 
-/// The password that is in place.
-pub fn listed(node: &Node) -> anyhow::Result<Option<Listed>> {
-    Ok(kept(node)?.map(|kept| Listed { id: kept.id, expires: utc(kept.expires), ends: kept.expires }))
+/// Returns the current temporary password's ID and expiry time, if there is one.
+pub fn current(node: &Node) -> anyhow::Result<Option<PasswordInfo>> {
+    Ok(read_state(node)?.map(|saved| PasswordInfo { id: saved.id, expires: utc(saved.expires), ends: saved.expires }))
 }
 
-/// Gives root a random password for so many seconds.
+/// Sets a random root password that is valid for `ttl` seconds.
 pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     let _lock = lock(node)?;
-    let faults = faults(node)?;
-    ensure!(faults.is_empty(), "{}", faults.join("; "));
-    // What a crash left before ours was in place, or after an administrator replaced it.
+    let problems = problems(node)?;
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
+    // Clean up leftover state, from a crash before the temporary hash was set or from an administrator replacing that
+    // hash.
     restore_locked(node)?;
-    let (id, text) = (random(10), Zeroizing::new(random(LENGTH)));
+    let (id, text) = (random(10), Zeroizing::new(random(PASSWORD_LENGTH)));
     let cmd = Cmd::new("openssl", ["passwd", "-6", "-stdin"], TIMEOUT);
     let ours = node.run_ok(&cmd.stdin(format!("{}\n", text.as_str()).into()))?;
     let ours = Zeroizing::new(ours.stdout.trim().to_owned());
-    ensure!(ours.starts_with("$6$") && !ours.contains(':'), "openssl made no hash of the new password");
-    let expires = seconds(node) + ttl;
-    let kept = Kept { id: id.clone(), old: root_hash(node)?, ours, expires };
-    let bytes = Zeroizing::new(serde_json::to_vec(&kept).context("root's entry can't be saved")?);
-    // Who ends it comes first, so that a crash at any point leaves no hash that nobody clears away.
+    ensure!(ours.starts_with("$6$") && !ours.contains(':'), "openssl did not return a valid hash for the new password");
+    let expires = unix_time(node) + ttl;
+    let saved = SavedState { id: id.clone(), old: root_hash(node)?, ours, expires };
+    let bytes = Zeroizing::new(serde_json::to_vec(&saved).context("cannot serialise root's original password hash")?);
+    // The restore units are set up first, so that a crash at any point cannot leave a hash that is never cleaned up.
     let placed = RESTORE.set(node, expires, ttl).and_then(|()| {
         node.create_private_dir(STATE_DIR)?;
         node.write(STATE, &bytes, FileMode::Private)?;
-        set_root_hash(node, &kept.old, &kept.ours)
+        set_root_hash(node, &saved.old, &saved.ours)
     });
     if let Err(error) = placed {
-        restore_locked(node).context("and root's entry in /etc/shadow may not be as it was")?;
+        restore_locked(node).context("the rollback failed too, so root's entry in /etc/shadow may not have been restored")?;
         return Err(error);
     }
     Ok(Issued { id, text: SecretString::from(text.as_str()), expires })
 }
 
-/// Whether anything of a temporary password is there, in place or left by a crash.
-pub fn has_traces(node: &Node) -> bool {
+/// Returns whether the state file or the restore units exist, either for an active temporary password or as leftovers
+/// of a crash.
+pub fn has_leftovers(node: &Node) -> bool {
     node.exists(STATE) || RESTORE.is_due(node)
 }
 
-/// Puts root's entry back, and removes timer, unit and what was kept.
+/// Restores root's original password, and removes the timer, the service and the state file.
 pub fn restore(node: &Node) -> anyhow::Result<Restored> {
-    if !has_traces(node) {
+    if !has_leftovers(node) {
         return Ok(Restored::Nothing);
     }
     let _lock = lock(node)?;
@@ -160,51 +168,53 @@ pub fn restore(node: &Node) -> anyhow::Result<Restored> {
 }
 
 fn restore_locked(node: &Node) -> anyhow::Result<Restored> {
-    let restored = match kept(node)? {
+    let restored = match read_state(node)? {
         None => Restored::Nothing,
-        Some(kept) => {
-            let now = root_hash(node)?;
-            if let Some(marks) = kept.lock_before(&now) {
-                let old = Zeroizing::new(format!("{marks}{}", kept.old.as_str()));
-                set_root_hash(node, &now, &old)?;
-                Restored::PutBack
-            } else if now == kept.old {
+        Some(saved) => {
+            let current = root_hash(node)?;
+            if let Some(marks) = saved.lock_prefix(&current) {
+                let old = Zeroizing::new(format!("{marks}{}", saved.old.as_str()));
+                set_root_hash(node, &current, &old)?;
+                Restored::Original
+            } else if current == saved.old {
                 Restored::Nothing
             } else {
                 Restored::Changed
             }
         }
     };
-    // Whoever was cut off in between has left a copy of every hash.
+    // An interrupted write may have left a temporary file that contains every hash.
     node.remove_drafts(SHADOW)?;
     node.remove_wholly(STATE)?;
     RESTORE.clear(node)?;
     Ok(restored)
 }
 
-/// Once the time is up or the node boots: what the unit runs.
+/// The entry point of the restore service, which runs when the password expires or the node boots. Returns a message
+/// that describes the outcome.
 pub fn restore_as_unit(node: &Node) -> anyhow::Result<String> {
-    let there = listed(node).ok().flatten();
+    let password = current(node).ok().flatten();
     let restored = restore(node)?;
-    if let Some(there) = there {
-        record_end(node, there.id, restored);
+    if let Some(password) = password {
+        record_end(node, password.id, restored);
     }
     Ok(match restored {
-        Restored::Nothing => "no temporary password was in place".to_owned(),
-        Restored::PutBack => "root's password is the one from before".to_owned(),
+        Restored::Nothing => "no temporary password was set".to_owned(),
+        Restored::Original => "root's original password was restored".to_owned(),
         Restored::Changed => {
-            "root's password was changed while a temporary one was in place: the change stays".to_owned()
+            "root's password was changed while a temporary one was set, so the change was kept".to_owned()
         }
     })
 }
 
-/// Nobody asked for it, so nobody is informed where no line can be written.
+/// Records the end of a temporary password in the audit log. A failure is ignored because there is no caller to report
+/// it to.
 fn record_end(node: &Node, id: String, restored: Restored) {
     let result = if restored == Restored::Changed { "changed_by_others" } else { "succeeded" };
     let entry = Entry {
         node: names::own_name(node).unwrap_or_default(),
         operation: "end_temporary_password".to_owned(),
-        method: Some(Kind::TemporaryPassword.word().to_owned()),
+        method: Some(Kind::TemporaryPassword.as_str().to_owned()),
         credential: Some(id),
         result: result.to_owned(),
         ..Entry::default()
@@ -212,12 +222,12 @@ fn record_end(node: &Node, id: String, restored: Restored) {
     let _ = audit::append(node, entry);
 }
 
-fn kept(node: &Node) -> anyhow::Result<Option<Kept>> {
+fn read_state(node: &Node) -> anyhow::Result<Option<SavedState>> {
     let Some(bytes) = node.read_bytes(STATE)?.map(Zeroizing::new) else { return Ok(None) };
     let text = std::str::from_utf8(&bytes).unwrap_or_default();
-    // The message of serde would quote what it read.
-    let kept = serde_json::from_str(text).ok();
-    Ok(Some(kept.with_context(|| {
+    // The serde error is discarded because it could quote the hashes.
+    let saved = serde_json::from_str(text).ok();
+    Ok(Some(saved.with_context(|| {
         format!(
             "{STATE:?} is damaged: compare root's entries in /etc/shadow and /etc/shadow-, then remove it"
         )
@@ -227,7 +237,7 @@ fn kept(node: &Node) -> anyhow::Result<Option<Kept>> {
 fn lock(node: &Node) -> anyhow::Result<(host::Lock, host::PasswordLock)> {
     node.create_private_dir(RUNTIME_DIR)?;
     let deadline = Deadline::after(node, Duration::from_secs(10));
-    // Ours against a second controller, the system's against passwd, chpasswd and useradd (lckpwdf(3)).
+    // The first lock excludes a second controller. The system lock excludes passwd, chpasswd and useradd (lckpwdf(3)).
     Ok((node.lock(LOCK, deadline)?, node.lock_passwords(deadline)?))
 }
 
@@ -235,38 +245,38 @@ fn root_hash(node: &Node) -> anyhow::Result<Zeroizing<String>> {
     let text = Zeroizing::new(node.read(SHADOW)?.unwrap_or_default());
     let line = text.lines().find(|line| line.starts_with("root:"));
     let hash = line.and_then(|line| line.split(':').nth(1));
-    Ok(Zeroizing::new(hash.with_context(|| format!("{SHADOW:?} has no entry of root"))?.to_owned()))
+    Ok(Zeroizing::new(hash.with_context(|| format!("{SHADOW:?} has no entry for root"))?.to_owned()))
 }
 
-/// Replaces the hash, and nothing else: the ages that chage keeps stay. Owner and mode stay too.
+/// Replaces only root's hash. The password ageing fields (see chage) and the file's owner and mode are preserved.
 fn set_root_hash(node: &Node, from: &str, to: &str) -> anyhow::Result<()> {
     let text = Zeroizing::new(node.read_bytes(SHADOW)?.with_context(|| format!("{SHADOW:?} is missing"))?);
-    let mut is_done = false;
+    let mut is_replaced = false;
     let mut changed = Zeroizing::new(Vec::with_capacity(text.len() + 200));
     for line in text.split_inclusive(|byte| *byte == b'\n') {
         match line.strip_prefix(b"root:").and_then(|rest| rest.strip_prefix(from.as_bytes())) {
-            Some(ages) if !is_done && ages.starts_with(b":") => {
+            Some(ageing_fields) if !is_replaced && ageing_fields.starts_with(b":") => {
                 changed.extend_from_slice(b"root:");
                 changed.extend_from_slice(to.as_bytes());
-                changed.extend_from_slice(ages);
-                is_done = true;
+                changed.extend_from_slice(ageing_fields);
+                is_replaced = true;
             }
             _ => changed.extend_from_slice(line),
         }
     }
-    ensure!(is_done, "root's password was changed by somebody else at this moment: nothing was done");
+    ensure!(is_replaced, "root's password was changed concurrently by another process, so it was left untouched");
     let target = node.path(SHADOW);
     let meta = fs::metadata(&target).with_context(|| format!("cannot access {SHADOW:?}"))?;
-    let settle = |file: &fs::File| {
+    let copy_owner_and_mode = |file: &fs::File| {
         fchown(file, Some(meta.uid()), Some(meta.gid()))?;
         file.set_permissions(meta.permissions())
     };
-    replace(&target, &changed, 0o600, settle).with_context(|| format!("cannot write {SHADOW:?}"))?;
-    ensure!(root_hash(node)?.as_str() == to, "{SHADOW:?} does not show what was written to it");
+    replace(&target, &changed, 0o600, copy_owner_and_mode).with_context(|| format!("cannot write {SHADOW:?}"))?;
+    ensure!(root_hash(node)?.as_str() == to, "{SHADOW:?} does not contain the hash that was just written to it");
     Ok(())
 }
 
-/// So many letters and digits.
+/// Returns a random string of `length` letters and digits.
 fn random(length: usize) -> String {
     const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
     let mut bytes = Zeroizing::new(vec![0; length]);

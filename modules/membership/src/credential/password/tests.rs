@@ -1,4 +1,4 @@
-//! A temporary password comes, goes, and survives what cuts it off, over a temporary root.
+//! Tests for setting and restoring a temporary password, including interruptions, in a temporary root directory.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -28,13 +28,13 @@ fn fake() -> Fake {
     fake
 }
 
-fn clean(fake: &Fake) {
+fn assert_no_leftovers(fake: &Fake) {
     assert!(!fake.node().exists(STATE) && !fake.node().exists(&RESTORE.path("service")));
     assert_eq!(fake.node().list("/etc").unwrap().iter().filter(|name| name.contains("shadow")).count(), 1);
 }
 
 #[test]
-fn a_password_is_in_place_for_its_time_and_the_old_entry_comes_back_whole() {
+fn temporary_password_is_set_and_the_original_entry_is_restored_exactly() {
     let fake = fake();
     let node = fake.node();
     let issued = issue(&node, 900).unwrap();
@@ -47,19 +47,20 @@ fn a_password_is_in_place_for_its_time_and_the_old_entry_comes_back_whole() {
     assert!(
         fake.calls().iter().all(|line| !line.contains("$6$") && !line.contains(issued.text.expose_secret()))
     );
-    assert!(faults(&node).unwrap()[0].contains("not stacked"));
+    assert!(problems(&node).unwrap()[0].contains("not stacked"));
     assert!(issue(&node, 900).is_err());
-    assert_eq!(listed(&node).unwrap().unwrap().expires, "2026-11-22T15:15:00Z");
-    assert_eq!(restore(&node).unwrap(), Restored::PutBack);
+    assert_eq!(current(&node).unwrap().unwrap().expires, "2026-11-22T15:15:00Z");
+    assert_eq!(restore(&node).unwrap(), Restored::Original);
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
-    clean(&fake);
+    assert_no_leftovers(&fake);
     assert_eq!(restore(&node).unwrap(), Restored::Nothing);
 }
 
-/// A fake node on which waiting yields to other threads and no deadline passes, however long the holder of a lock is preempted.
-struct Patient(Node, RealHost);
+/// A fake node on which sleeping yields to other threads and deadlines never expire, no matter how long a lock holder
+/// is preempted.
+struct NoDeadlineHost(Node, RealHost);
 
-impl Host for Patient {
+impl Host for NoDeadlineHost {
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         self.0.run(cmd)
     }
@@ -78,9 +79,9 @@ impl Host for Patient {
 }
 
 #[test]
-fn of_many_controllers_at_once_one_gets_a_password_and_the_others_are_refused() {
+fn only_one_of_many_concurrent_controllers_gets_a_password() {
     let fake = fake();
-    let node = Node::new(Box::new(Patient(fake.node(), RealHost::default())), fake.path("/"));
+    let node = Node::new(Box::new(NoDeadlineHost(fake.node(), RealHost::default())), fake.path("/"));
     let results: Vec<anyhow::Result<Issued>> = std::thread::scope(|threads| {
         let running: Vec<_> = (0..8).map(|_| threads.spawn(|| issue(&node, 900))).collect();
         running.into_iter().map(|one| one.join().unwrap()).collect()
@@ -94,13 +95,13 @@ fn of_many_controllers_at_once_one_gets_a_password_and_the_others_are_refused() 
             "{error:#}"
         );
     }
-    assert_eq!(restore(&node).unwrap(), Restored::PutBack);
+    assert_eq!(restore(&node).unwrap(), Restored::Original);
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
-    clean(&fake);
+    assert_no_leftovers(&fake);
 }
 
 #[test]
-fn lines_of_others_stay_byte_by_byte() {
+fn entries_of_other_users_are_preserved_byte_for_byte() {
     let fake = fake();
     let before = [BEFORE.as_bytes(), b"j\xf6rg:*:19000:0:99999:7:::\n"].concat();
     fs::write(fake.path(SHADOW), &before).unwrap();
@@ -110,34 +111,35 @@ fn lines_of_others_stay_byte_by_byte() {
 }
 
 #[test]
-fn an_administrators_change_in_between_stays() {
+fn password_change_by_an_administrator_is_kept() {
     let fake = fake();
     issue(&fake.node(), 900).unwrap();
     let changed = BEFORE.replace("$y$old$hash", "$y$chosen");
     fake.write(SHADOW, &changed);
-    // Who was cut off while it wrote the new file left it.
+    // A temporary file left behind by an interrupted write.
     fake.write("/etc/.shadow.sddc.x7Gk2a", BEFORE);
-    assert!(restore_as_unit(&fake.node()).unwrap().contains("the change stays"));
+    assert!(restore_as_unit(&fake.node()).unwrap().contains("the change was kept"));
     assert_eq!(fake.machine().read(SHADOW), changed);
-    let trail = fake.machine().read(audit::LOG);
-    assert!(trail.contains("end_temporary_password") && trail.contains("changed_by_others"), "{trail}");
-    clean(&fake);
+    let audit_log = fake.machine().read(audit::LOG);
+    assert!(audit_log.contains("end_temporary_password") && audit_log.contains("changed_by_others"), "{audit_log}");
+    assert_no_leftovers(&fake);
 }
 
 #[test]
-fn an_account_that_is_locked_in_between_keeps_the_lock_and_the_old_entry() {
+fn account_locked_in_the_meantime_stays_locked_with_the_original_hash() {
     let fake = fake();
     issue(&fake.node(), 900).unwrap();
-    // passwd --lock, which passwd --unlock would turn into our own password forever.
+    // Simulate `passwd --lock`. Unless the hash is restored, `passwd --unlock` would make the temporary password
+    // permanent.
     fake.write(SHADOW, BEFORE.replace("$y$old$hash", "!$6$salt$new"));
-    assert!(faults(&fake.node()).unwrap()[0].contains("not stacked"));
-    assert_eq!(restore(&fake.node()).unwrap(), Restored::PutBack);
+    assert!(problems(&fake.node()).unwrap()[0].contains("not stacked"));
+    assert_eq!(restore(&fake.node()).unwrap(), Restored::Original);
     assert_eq!(fake.machine().read(SHADOW), BEFORE.replace("$y$old$hash", "!$y$old$hash"));
-    clean(&fake);
+    assert_no_leftovers(&fake);
 }
 
 #[test]
-fn a_copy_of_the_old_entry_that_was_cut_off_goes_too() {
+fn restore_removes_a_partially_written_state_file() {
     let fake = fake();
     issue(&fake.node(), 900).unwrap();
     fake.write("/var/lib/sddc-pve/.temporary-password.json.sddc.77", BEFORE);
@@ -146,7 +148,7 @@ fn a_copy_of_the_old_entry_that_was_cut_off_goes_too() {
 }
 
 #[test]
-fn a_locked_or_absent_password_comes_back_as_it_was() {
+fn locked_or_empty_password_is_restored_unchanged() {
     for hash in ["*", "!", "", "!$y$locked"] {
         let fake = fake();
         let before = BEFORE.replace("$y$old$hash", hash);
@@ -158,12 +160,12 @@ fn a_locked_or_absent_password_comes_back_as_it_was() {
 }
 
 #[test]
-fn cut_off_before_any_program_the_old_entry_is_restored_later() {
+fn original_entry_is_restored_after_issuing_is_killed_at_any_command() {
     for number in 1..=4 {
         let fake = fake();
-        let left = std::sync::atomic::AtomicUsize::new(number);
+        let remaining = std::sync::atomic::AtomicUsize::new(number);
         fake.on(move |_, cmd| {
-            let is_last = left.fetch_sub(1, std::sync::atomic::Ordering::SeqCst) == 1;
+            let is_last = remaining.fetch_sub(1, std::sync::atomic::Ordering::SeqCst) == 1;
             assert!(!is_last, "killed before {}", cmd.line());
             None
         });
@@ -172,30 +174,31 @@ fn cut_off_before_any_program_the_old_entry_is_restored_later() {
         assert!(killed.is_err(), "killed at {number}");
         restore(&fake.node()).unwrap();
         assert_eq!(fake.machine().read(SHADOW), BEFORE);
-        clean(&fake);
+        assert_no_leftovers(&fake);
     }
 }
 
 #[test]
-fn cut_off_between_its_two_files_either_way_the_old_entry_is_there() {
+fn original_entry_survives_an_interruption_between_the_two_file_updates() {
     let fake = fake();
     issue(&fake.node(), 60).unwrap();
-    // Kept, and /etc/shadow not replaced yet; or put back, and what was kept not removed yet.
+    // Either the state was saved but /etc/shadow was not yet replaced, or /etc/shadow was restored but the state was
+    // not yet removed.
     fake.write(SHADOW, BEFORE);
     restore(&fake.node()).unwrap();
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
-    clean(&fake);
+    assert_no_leftovers(&fake);
     restore(&fake.node()).unwrap();
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
 }
 
 #[test]
-fn a_restoration_that_is_cut_off_before_any_program_is_done_by_the_next() {
+fn restore_killed_at_any_command_is_completed_by_the_next_one() {
     for number in 1.. {
         let fake = fake();
         issue(&fake.node(), 60).unwrap();
-        let left = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(number));
-        let count = left.clone();
+        let remaining = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(number));
+        let count = remaining.clone();
         fake.on(move |_, cmd| {
             let before = count.load(std::sync::atomic::Ordering::SeqCst);
             count.store(before.saturating_sub(1), std::sync::atomic::Ordering::SeqCst);
@@ -206,25 +209,25 @@ fn a_restoration_that_is_cut_off_before_any_program_is_done_by_the_next() {
         let killed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| restore(&node).is_ok()));
         restore(&fake.node()).unwrap();
         assert_eq!(fake.machine().read(SHADOW), BEFORE, "killed at {number}");
-        clean(&fake);
+        assert_no_leftovers(&fake);
         if killed.is_ok() {
-            assert!(number > 1, "no program was killed");
+            assert!(number > 1, "the restore was never interrupted");
             break;
         }
     }
 }
 
 #[test]
-fn what_systemd_refuses_undoes_everything() {
+fn issuing_is_rolled_back_when_the_timer_cannot_be_started() {
     let fake = fake();
     fake.answer(&format!("systemctl restart {}.timer", RESTORE.unit), 1, "");
     assert!(issue(&fake.node(), 60).is_err());
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
-    clean(&fake);
+    assert_no_leftovers(&fake);
 }
 
 #[test]
-fn with_a_second_factor_the_ticket_is_named() {
+fn ticket_method_is_suggested_when_root_has_a_second_factor() {
     let fake = fake();
     fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#);
     let error = issue(&fake.node(), 60).map(drop).unwrap_err().to_string();

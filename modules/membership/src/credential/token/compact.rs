@@ -1,21 +1,21 @@
-//! The context of a token as bytes, for what the plain form has no room for: the port of an sshd.
+//! The binary encoding of a token's context. It is used for what the plain format cannot express, namely an SSH port.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
-//! | 1 | version of this form, 2 |
-//! | 2 | length of the whole, the check included |
-//! | 4 | expiry, in seconds since 1970 |
+//! | 1 | format version, 2 |
+//! | 2 | total length, including the check |
+//! | 4 | expiry time, as a Unix timestamp |
 //! | 1 + n | cluster name: length, UTF-8 |
-//! | 1 + n | the only node that may use the token, of length 0 for any node |
-//! | 1 | number of members, then each of them: |
-//! | 1 | 1: the address is IPv6; 2: a port follows the address |
-//! | 4 or 16, 0 or 2 | address, port of sshd |
-//! | 1 | number of pins, then each of them: |
+//! | 1 + n | the only node that may use the token; length 0 means any node |
+//! | 1 | number of members, followed for each member by: |
+//! | 1 | flags. 1: the address is IPv6; 2: a port follows the address |
+//! | 4 or 16, 0 or 2 | address, SSH port |
+//! | 1 | number of pins, followed for each pin by: |
 //! | 1 + 32 | 0: an ed25519 host key; 1 or 2: SHA-256 of an RSA or ECDSA host key |
-//! | 16 | check: HMAC-SHA256 under the token's seed of `sddc.pve token 2`, a zero byte, the token's id and all of the above |
+//! | 16 | check: HMAC-SHA256, keyed with the token's seed, of `sddc.pve token 2`, a zero byte, the token ID and all of the above |
 //!
-//! Numbers have their highest byte first. The first three bytes are four characters of base64, so whoever reads a token
-//! knows from these how long it is.
+//! Numbers are big-endian. The first three bytes encode to four base64 characters, from which a parser can determine
+//! the length of the token.
 
 use std::net::IpAddr;
 
@@ -26,19 +26,19 @@ use sha2::Sha256;
 use super::pin::{Family, Pin};
 use super::{Context, Member};
 
-/// The version of this form.
+/// The version of this format.
 pub(super) const VERSION: u8 = 2;
-/// Length of the version and of the length.
-pub(super) const HEAD: usize = 3;
-const CHECK: usize = 16;
+/// The size of the header, which consists of the version and the total length.
+pub(super) const HEADER_LENGTH: usize = 3;
+const CHECK_LENGTH: usize = 16;
 const LABEL: &[u8] = b"sddc.pve token 2\0";
 const IPV6: u8 = 1;
 const PORT: u8 = 2;
 
-/// Writes a context and its check.
+/// Encodes a context, followed by its check.
 pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = vec![VERSION, 0, 0];
-    let expires = u32::try_from(context.expires).context("a token can't last that long")?;
+    let expires = u32::try_from(context.expires).context("the expiry time is too far in the future for a token")?;
     bytes.extend(expires.to_be_bytes());
     put_text(&mut bytes, &context.cluster)?;
     put_text(&mut bytes, context.node.as_deref().unwrap_or_default())?;
@@ -54,24 +54,24 @@ pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<
         bytes.extend(port.into_iter().flatten());
         bytes.push(count(member.pins.len())?);
         for pin in &member.pins {
-            let pin = pin.shortened().context("a token has no room for such a host key")?;
+            let pin = pin.shortened().context("this type of host key cannot be stored in a token")?;
             let (kind, digest) = match pin {
                 Pin::Fingerprint(Family::Rsa, digest) => (1, digest),
                 Pin::Fingerprint(Family::Ecdsa, digest) => (2, digest),
-                Pin::Key(_) => (0, pin.ed25519_bytes().context("a token has no room for such a host key")?),
+                Pin::Key(_) => (0, pin.ed25519_bytes().context("this type of host key cannot be stored in a token")?),
             };
             bytes.push(kind);
             bytes.extend(digest);
         }
     }
-    let length = u16::try_from(bytes.len() + CHECK).context("a token can't name that many members")?;
-    bytes[1..HEAD].copy_from_slice(&length.to_be_bytes());
+    let length = u16::try_from(bytes.len() + CHECK_LENGTH).context("there are too many members to list in a token")?;
+    bytes[1..HEADER_LENGTH].copy_from_slice(&length.to_be_bytes());
     let check = mac(id, seed, &bytes).finalize().into_bytes();
-    bytes.extend(&check[..CHECK]);
+    bytes.extend(&check[..CHECK_LENGTH]);
     Ok(bytes)
 }
 
-/// The length that the first bytes give; `None` where they are of another form.
+/// Returns the total length stated in the header, or `None` if the header belongs to a different format.
 pub(super) fn length(head: &[u8]) -> Option<usize> {
     match head {
         [VERSION, high, low, ..] => Some(usize::from(u16::from_be_bytes([*high, *low]))),
@@ -79,12 +79,12 @@ pub(super) fn length(head: &[u8]) -> Option<usize> {
     }
 }
 
-/// Reads a context; `None` unless it is the one that was written with this id and seed.
+/// Decodes a context. Returns `None` unless it was encoded with this ID and seed and is unaltered.
 pub(super) fn read(bytes: &[u8], id: &str, seed: &[u8]) -> Option<Context> {
-    let (body, check) = bytes.split_at_checked(bytes.len().checked_sub(CHECK)?)?;
-    // In a time that reveals nothing of where they differ.
+    let (body, check) = bytes.split_at_checked(bytes.len().checked_sub(CHECK_LENGTH)?)?;
+    // This comparison takes constant time.
     mac(id, seed, body).verify_truncated_left(check).ok()?;
-    let mut rest = body.get(HEAD..)?;
+    let mut rest = body.get(HEADER_LENGTH..)?;
     let expires = u32::from_be_bytes(take(&mut rest)?).into();
     let cluster = take_text(&mut rest)?;
     let node = Some(take_text(&mut rest)?).filter(|node| !node.is_empty());
@@ -116,12 +116,12 @@ fn take_member(rest: &mut &[u8]) -> Option<Member> {
 }
 
 fn mac(id: &str, seed: &[u8], body: &[u8]) -> Hmac<Sha256> {
-    let mac = Hmac::new_from_slice(seed).expect("HMAC takes a key of any length");
+    let mac = Hmac::new_from_slice(seed).expect("HMAC accepts a key of any length");
     [LABEL, id.as_bytes(), body].into_iter().fold(mac, Mac::chain_update)
 }
 
 fn count(number: usize) -> anyhow::Result<u8> {
-    u8::try_from(number).with_context(|| format!("a token has no room for {number} of a kind"))
+    u8::try_from(number).with_context(|| format!("a list of {number} items is too long for a token"))
 }
 
 fn put_text(into: &mut Vec<u8>, text: &str) -> anyhow::Result<()> {

@@ -1,34 +1,35 @@
-//! What a member's host key is known by before anything is sent to that member: the key itself, or its fingerprint.
+//! Host key pins, which identify a member before anything is sent to it. A pin is either the key itself or its
+//! fingerprint.
 
 use formats::base64;
 use formats::facts::HostKey;
 use sha2::{Digest, Sha256};
 
 const ED25519: &str = "ssh-ed25519";
-/// What comes before the 32 bytes of every ed25519 key (RFC 8709, 4).
+/// The prefix of the 32 key bytes in every encoded ed25519 key (RFC 8709, section 4).
 const ED25519_FRAME: &[u8] = b"\0\0\0\x0bssh-ed25519\0\0\0\x20";
 
-/// A host key that a member may show.
+/// A host key that a member may present.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Pin {
-    /// The whole of it, as `<algorithm> <base64>`: what ssh itself compares.
+    /// The complete key, as `<algorithm> <base64>`. This is the form that `ssh` compares.
     Key(String),
-    /// SHA-256 of it, where the key is too long to be handed on.
+    /// The SHA-256 hash of a key that is too long to be included in full.
     Fingerprint(Family, [u8; 32]),
 }
 
-/// Keys that ssh-keyscan(1) asks for with one word.
+/// A key type, as selected by the `-t` option of ssh-keyscan(1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
-    /// RSA.
+    /// RSA keys.
     Rsa,
-    /// ECDSA over any curve.
+    /// ECDSA keys on any curve.
     Ecdsa,
 }
 
 impl Family {
-    /// Its word as an option of ssh-keyscan.
-    pub fn word(self) -> &'static str {
+    /// Returns the value for the `-t` option of ssh-keyscan.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Rsa => "rsa",
             Self::Ecdsa => "ecdsa",
@@ -45,13 +46,13 @@ impl Family {
 }
 
 impl Pin {
-    /// The whole of a key; `None` for a type that no pin is made of.
-    pub fn whole(key: &HostKey) -> Option<Self> {
+    /// Pins the complete key. Returns `None` for an unsupported key type.
+    pub fn complete(key: &HostKey) -> Option<Self> {
         let is_known = key.algorithm == ED25519 || Family::of(&key.algorithm).is_some();
         is_known.then(|| Self::Key(format!("{} {}", key.algorithm, key.key)))
     }
 
-    /// The shortest pin of a key; `None` for a type that no pin is made of.
+    /// Returns the shortest pin for a key, or `None` for an unsupported key type.
     pub fn of(key: &HostKey) -> Option<Self> {
         Self::short(&key.algorithm, &key.key)
     }
@@ -64,32 +65,32 @@ impl Pin {
         Some(Self::Fingerprint(family, Sha256::digest(base64::decode(key)?).into()))
     }
 
-    /// The same key by its shortest pin.
+    /// Converts this pin to the shortest pin for the same key.
     pub(super) fn shortened(&self) -> Option<Self> {
         let Self::Key(text) = self else { return Some(self.clone()) };
         let (algorithm, key) = text.split_once(' ')?;
         Self::short(algorithm, key)
     }
 
-    /// Whether it is a whole ed25519 key, which is as short as a fingerprint.
+    /// Returns whether this is a complete ed25519 key, which is as short as a fingerprint.
     pub fn is_short(&self) -> bool {
         self.ed25519_bytes().is_some()
     }
 
-    /// An ed25519 key by its 32 bytes.
+    /// Creates a pin from the 32 bytes of an ed25519 key.
     pub(super) fn ed25519(bytes: &[u8; 32]) -> Self {
         Self::Key(format!("{ED25519} {}", base64::encode(&[ED25519_FRAME, bytes].concat())))
     }
 
-    /// The 32 bytes of an ed25519 key; `None` for any other pin.
+    /// Returns the 32 bytes of an ed25519 key, or `None` for any other pin.
     pub(super) fn ed25519_bytes(&self) -> Option<[u8; 32]> {
         let Self::Key(key) = self else { return None };
         let blob = base64::decode(key.strip_prefix(ED25519)?)?;
         blob.strip_prefix(ED25519_FRAME)?.try_into().ok()
     }
 
-    /// Whether a key is the one that is pinned.
-    pub fn is_of(&self, key: &HostKey) -> bool {
+    /// Returns whether `key` is the pinned key.
+    pub fn matches(&self, key: &HostKey) -> bool {
         match self {
             Self::Key(pinned) => *pinned == format!("{} {}", key.algorithm, key.key),
             Self::Fingerprint(..) => Self::of(key).as_ref() == Some(self),

@@ -1,12 +1,12 @@
-//! How tokens are read: as they were written, as they arrive, and not at all where something is wrong with them.
+//! Tests for parsing tokens: as generated, as reformatted in transit, and when damaged.
 
 use proptest::prelude::*;
 
 use super::pin::Family;
 use super::*;
 
-/// As the first program wrote it, which reads no other form.
-const FIRST: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/first.txt"));
+/// A token written by the first release, which can only read the plain format.
+const FIRST_RELEASE_TOKEN: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/first.txt"));
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
 
 fn member(address: &str, pins: Vec<Pin>) -> Member {
@@ -18,7 +18,7 @@ fn context(addresses: &[&str]) -> Context {
     Context { cluster: "sddc-cluster".into(), expires: 1_795_446_000, node: None, members: members.collect() }
 }
 
-fn three() -> Token {
+fn plain_token() -> Token {
     Token::new(context(&["10.10.1.11", "10.10.1.12", "10.10.1.13"]))
 }
 
@@ -36,24 +36,24 @@ fn error(text: &str) -> String {
     Token::parse(&text.into()).map(drop).unwrap_err().to_string()
 }
 
-/// The first member's sshd has another port, for which the plain form has no room.
-fn three_compact() -> Token {
-    let mut token = three();
+/// Returns a token that needs the compact format, because its first member has a non-default SSH port.
+fn compact_token() -> Token {
+    let mut token = plain_token();
     token.context.members[0].port = Some(2222);
     token
 }
 
 #[test]
-fn a_token_is_short_enough_to_paste() {
-    assert_eq!(text(&three()).len(), 643);
-    assert_eq!(text(&three_compact()).len(), 273);
+fn token_is_short_enough_to_paste() {
+    assert_eq!(text(&plain_token()).len(), 643);
+    assert_eq!(text(&compact_token()).len(), 273);
 }
 
-/// Programs in images know one form alone.
+/// Old binaries in images support only the plain format.
 #[test]
-fn a_new_token_has_the_form_that_every_program_reads() {
-    assert_eq!(text(&Token::parse(&FIRST.into()).unwrap()), FIRST.trim());
-    let text = text(&three());
+fn new_token_uses_the_format_that_every_release_can_read() {
+    assert_eq!(text(&Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap()), FIRST_RELEASE_TOKEN.trim());
+    let text = text(&plain_token());
     let parts: Vec<&str> = text.split('.').collect();
     let ["proxmox", id, seed, context, check] = parts[..] else { panic!("{text}") };
     assert_eq!((id.len(), seed.len(), check.len()), (10, 43, 32));
@@ -62,8 +62,8 @@ fn a_new_token_has_the_form_that_every_program_reads() {
 }
 
 #[test]
-fn a_token_shows_its_secret_nowhere() {
-    let token = three();
+fn debug_output_and_public_key_do_not_reveal_the_secret() {
+    let token = plain_token();
     let (text, read) = (text(&token), Token::parse(&text(&token).into()).unwrap());
     let secret = text.split('.').nth(2).unwrap();
     assert!(!format!("{read:?}{}", read.public_key()).contains(secret));
@@ -71,10 +71,10 @@ fn a_token_shows_its_secret_nowhere() {
 }
 
 #[test]
-fn a_token_of_the_first_program_is_read() {
-    let token = Token::parse(&FIRST.into()).unwrap();
+fn token_from_the_first_release_is_parsed() {
+    let token = Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap();
     let key = |letters: &str| Pin::Key(format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letters}"));
-    let wanted = Context {
+    let expected = Context {
         cluster: "oracle".into(),
         expires: 1_795_446_000,
         node: Some("pve4".into()),
@@ -89,7 +89,7 @@ fn a_token_of_the_first_program_is_read() {
             member("fd00::12", vec![key("AMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMD")]),
         ],
     };
-    assert_eq!((token.id.as_str(), &token.context), ("2hyai4ygjv", &wanted));
+    assert_eq!((token.id.as_str(), &token.context), ("2hyai4ygjv", &expected));
     assert_eq!(
         token.public_key(),
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFGdniog3HRiDY3fKWFfj1RkF3FcblERH9CuszYfdn0m"
@@ -97,15 +97,15 @@ fn a_token_of_the_first_program_is_read() {
 }
 
 #[test]
-fn a_token_is_read_as_it_arrives() {
-    let token = three_compact();
+fn wrapped_quoted_or_labelled_token_is_parsed() {
+    let token = compact_token();
     let compact = text(&token);
-    let first = Token::parse(&FIRST.into()).unwrap();
-    for (token, text) in [(&token, compact.as_str()), (&first, FIRST.trim())] {
+    let first = Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap();
+    for (token, text) in [(&token, compact.as_str()), (&first, FIRST_RELEASE_TOKEN.trim())] {
         let wrapped = |end: &str| -> String {
             text.as_bytes().chunks(76).map(|line| String::from_utf8_lossy(line).into_owned() + end).collect()
         };
-        for arrived in [
+        for received in [
             wrapped("\n"),
             wrapped("\r\n"),
             wrapped("\u{a0}\n> "),
@@ -120,27 +120,27 @@ fn a_token_is_read_as_it_arrives() {
             format!("The token of proxmox.example.com: {text}\n\nRegards, Ada"),
             text.replace("--", "—").replace('-', "\u{2011}"),
         ] {
-            assert!(is_same(token, &arrived), "{arrived:?}");
+            assert!(is_same(token, &received), "{received:?}");
         }
     }
 }
 
 #[test]
-fn what_is_wrong_with_a_text_is_reported() {
-    let token = three_compact();
+fn parse_errors_describe_the_problem_and_the_remedy() {
+    let token = compact_token();
     let text = text(&token);
-    let remedy = "take the whole text that pve_join_credential returned as join_string";
+    let remedy = "use the complete text that pve_join_credential returned as join_string";
     for (wrong, message) in [
         (String::new(), "the text is not a join token, which begins with \"proxmox.\""),
         (text.replace("proxmox", "k8s"), "the text is not a join token, which begins with \"proxmox.\""),
         ("proxmox.abcdefghij".into(), "the token is truncated"),
         (text[..40].into(), "the token is truncated"),
         (text[..66].into(), "the token is truncated"),
-        (text[..text.len() - 1].into(), "the token is truncated, 272 of 273 characters are there"),
-        (text[..200].into(), "the token is truncated, 200 of 273 characters are there"),
-        (FIRST.trim()[..400].into(), "the token is truncated"),
-        (FIRST.trim()[..FIRST.trim().len() - 1].into(), "the token is truncated"),
-        (text.replacen(&token.id, "abcdefghij", 1), "the token was altered or damaged on its way"),
+        (text[..text.len() - 1].into(), "the token is truncated, only 272 of 273 characters are present"),
+        (text[..200].into(), "the token is truncated, only 200 of 273 characters are present"),
+        (FIRST_RELEASE_TOKEN.trim()[..400].into(), "the token is truncated"),
+        (FIRST_RELEASE_TOKEN.trim()[..FIRST_RELEASE_TOKEN.trim().len() - 1].into(), "the token is truncated"),
+        (text.replacen(&token.id, "abcdefghij", 1), "the token was altered or damaged in transit"),
         ("proxmox.".repeat(9000), "the text is too long for a join token"),
     ] {
         assert_eq!(error(&wrong), format!("{message}: {remedy}"), "{wrong}");
@@ -148,9 +148,9 @@ fn what_is_wrong_with_a_text_is_reported() {
 }
 
 #[test]
-fn a_token_that_was_altered_anywhere_is_refused() {
-    let compact = text(&three_compact());
-    for text in [compact.as_str(), FIRST.trim()] {
+fn token_altered_at_any_position_is_refused() {
+    let compact = text(&compact_token());
+    for text in [compact.as_str(), FIRST_RELEASE_TOKEN.trim()] {
         for index in (0..text.len()).filter(|index| text.as_bytes()[*index] != b'.') {
             for other in ["b", "c", "_", "!", "."] {
                 let mut altered = text.to_owned();
@@ -186,24 +186,24 @@ fn contexts() -> impl Strategy<Value = Context> {
 
 proptest! {
     #[test]
-    fn what_was_written_is_read_whatever_came_between(
+    fn token_round_trips_despite_inserted_foreign_characters(
         context in contexts(), at in any::<Vec<(prop::sample::Index, char)>>(), end in "[^a-zA-Z0-9].*",
     ) {
         let token = Token::new(context);
-        let mut arrived: Vec<char> = text(&token).chars().collect();
-        // Whatever is no letter of a token may stand anywhere in it.
-        let strange = at.iter().filter(|(_, letter)| {
+        let mut received: Vec<char> = text(&token).chars().collect();
+        // Characters outside the token alphabet may be inserted anywhere.
+        let foreign = at.iter().filter(|(_, letter)| {
             !letter.is_ascii_alphanumeric() && !"._-\u{2010}\u{2011}\u{2212}\u{2013}\u{2014}".contains(*letter)
         });
-        for (index, letter) in strange {
-            arrived.insert(index.index(arrived.len()), *letter);
+        for (index, letter) in foreign {
+            received.insert(index.index(received.len()), *letter);
         }
-        let arrived = arrived.into_iter().chain(end.chars()).collect::<String>();
-        prop_assert!(is_same(&token, &arrived), "{}", arrived);
+        let received = received.into_iter().chain(end.chars()).collect::<String>();
+        prop_assert!(is_same(&token, &received), "{}", received);
     }
 
     #[test]
-    fn an_altered_character_is_refused(context in contexts(), at in any::<prop::sample::Index>(), by in 1..64usize) {
+    fn token_with_an_altered_character_is_refused(context in contexts(), at in any::<prop::sample::Index>(), by in 1..64usize) {
         const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let mut altered = text(&Token::new(context)).into_bytes();
         let at = at.index(altered.len());
@@ -215,18 +215,18 @@ proptest! {
 }
 
 #[test]
-fn the_key_is_that_of_rfc_8032() {
+fn key_matches_the_rfc_8032_test_vector() {
     // Section 7.1, test 1.
     let hex = |text: &str| -> Vec<u8> {
         (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
     };
     let seed = hex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60");
-    let mut token = three();
+    let mut token = plain_token();
     token.seed.copy_from_slice(&seed);
     let public = hex("d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a");
     let blob = base64::decode(token.public_key().strip_prefix("ssh-ed25519 ").unwrap()).unwrap();
     assert_eq!(blob[blob.len() - 32..], public);
-    // What ssh-keygen -y prints for the private half is compared in the lab.
+    // The lab tests compare the output of `ssh-keygen -y` for the private key.
     let private = token.private_key();
     let read = PrivateKey::from_openssh(private.expose_secret()).unwrap();
     assert_eq!(read.public_key().to_openssh().unwrap(), format!("{} {}", token.public_key(), token.id));

@@ -13,9 +13,9 @@ use tools::api::Peer;
 use super::spec::{Args, Method};
 use crate::admission::Newcomer;
 use crate::credential;
-use crate::credential::ask::{self, Door, Refused};
+use crate::credential::client::{self, SshAccess, Refused};
 use crate::credential::question::Question;
-use crate::credential::seal::Material;
+use crate::credential::seal::JoinData;
 use crate::credential::token::Token;
 use crate::join::{self, ApiSecret, How, SshJoin, TokenJoin, check};
 
@@ -65,7 +65,7 @@ fn brokered(
     let name = session.facts.node.clone();
     let cluster_name = args.cluster_name;
     let forecast = session.look("open the join material", |node| {
-        let opened = Material::open(node, &name, &material)?;
+        let opened = JoinData::open(node, &name, &material)?;
         let conf = CorosyncConf::parse(&opened.corosync_conf)?;
         own.adapt(links, &conf.node(&name).unwrap_or_default().links);
         check::material_faults(&opened, &cluster_name, links)?;
@@ -195,7 +195,7 @@ fn token(
     };
     let (name, cluster) = (session.facts.node.clone(), args.cluster_name);
     let token = session.look("read the token", |_| Token::parse(&text))?;
-    let faults = ask::faults(session.node, &token, &cluster, &name);
+    let faults = client::problems(session.node, &token, &cluster, &name);
     if !faults.is_empty() {
         return Err(session.refusal(what, &faults));
     }
@@ -203,7 +203,7 @@ fn token(
     let deadline = session.deadline();
     let nodes_before = session.look("ask a member whether it takes the token", |node| {
         let question = Question { nodeid, votes, ..join::question(node, &token, &name, links, is_check)? };
-        own.look(node, &Door::of(&token), question, links, deadline)
+        own.look(node, &SshAccess::from_token(&token), question, links, deadline)
     })?;
     let how = How::Token(TokenJoin { token: text, nodeid, votes });
     Ok((Some(how), Forecast { corosync_conf: None, nodes_before }))
@@ -264,14 +264,14 @@ impl Own {
     fn look(
         &self,
         node: &Node,
-        door: &Door,
+        door: &SshAccess,
         question: Question,
         links: &mut Vec<LinkAddress>,
         deadline: Deadline,
     ) -> anyhow::Result<usize> {
-        let reply = ask::ask(node, door, &question, deadline).or_else(|error| {
+        let reply = client::send(node, door, &question, deadline).or_else(|error| {
             match error.downcast_ref::<Refused>().is_some_and(|refused| self.adapt(links, &refused.links)) {
-                true => ask::ask(node, door, &Question { links: links.clone(), ..question }, deadline),
+                true => client::send(node, door, &Question { links: links.clone(), ..question }, deadline),
                 false => Err(error),
             }
         });
@@ -284,7 +284,7 @@ fn opened(
     kind: credential::Kind,
     cluster_name: &str,
     sealed: &str,
-) -> Result<credential::Opened, Failure> {
+) -> Result<credential::Decrypted, Failure> {
     let name = session.facts.node.clone();
     session.look("open the credential", |node| credential::open(node, kind, cluster_name, &name, sealed))
 }

@@ -9,7 +9,7 @@ use operation::{Journal, audit};
 use serde_json::json;
 
 use super::*;
-use crate::credential::seal::{self, Material};
+use crate::credential::seal::{self, JoinData};
 
 fn single() -> Fake {
     Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"))
@@ -54,7 +54,7 @@ fn a_node_is_admitted_once_and_gets_material_whenever_it_makes_a_key() {
     let first = call(&fake, json!([asked("pve2", 12, &key)]));
     assert_eq!((&first["changed"], &first["admitted"]), (&json!(true), &json!(["pve2"])), "{first:?}");
     let sealed = first["join_material"]["pve2"].as_str().unwrap();
-    let material = Material::open(&joiner.node(), "pve2", sealed).unwrap();
+    let material = JoinData::open(&joiner.node(), "pve2", sealed).unwrap();
     assert_eq!((material.config_version, material.authkey.expose()), (2, &[7; 256][..]));
     assert!(material.corosync_conf.contains("ring0_addr: 10.88.0.12"));
 
@@ -63,7 +63,7 @@ fn a_node_is_admitted_once_and_gets_material_whenever_it_makes_a_key() {
     let second = call(&fake, json!([asked("pve2", 12, &key)]));
     assert_eq!((&second["changed"], &second["pending"]), (&json!(false), &json!(["pve2"])), "{second:?}");
     assert!(
-        Material::open(&joiner.node(), "pve2", second["join_material"]["pve2"].as_str().unwrap()).is_ok()
+        JoinData::open(&joiner.node(), "pve2", second["join_material"]["pve2"].as_str().unwrap()).is_ok()
     );
     assert_unchanged(&fake, &after);
 
@@ -71,7 +71,7 @@ fn a_node_is_admitted_once_and_gets_material_whenever_it_makes_a_key() {
     let third = call(&fake, json!([asked("pve2", 12, &key)]));
     assert_eq!((&third["changed"], &third["online"]), (&json!(false), &json!(["pve2"])), "{third:?}");
     // It may have been cut off with its corosync up, and begin again.
-    assert!(Material::open(&joiner.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap()).is_ok());
+    assert!(JoinData::open(&joiner.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap()).is_ok());
     let without = call(&fake, json!([{"name": "pve2", "address": "10.88.0.12"}]));
     assert_eq!(
         (&without["online"], &without["join_material"]),

@@ -1,4 +1,4 @@
-//! `pve_join_credential`: issues, revokes and prunes credentials for joining, on a member.
+//! `pve_join_credential`: issues, revokes and prunes join credentials. Runs on a member.
 
 pub mod spec;
 
@@ -12,107 +12,107 @@ use module_support::audit::{self, Audit, Entry};
 use module_support::steps::Steps;
 use tools::{names, quorumtool};
 
-use crate::credential::issue::{self, Order};
+use crate::credential::issue::{self, TokenOptions};
 use crate::credential::password::{self, Restored};
-use crate::credential::{Handover, Kind, registry, seal, seconds, ticket};
+use crate::credential::{Handover, Kind, registry, seal, unix_time, ticket};
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
-/// Seconds that a token is good for.
-const TOKEN_TTLS: std::ops::RangeInclusive<u64> = 60..=7 * 86_400;
-const TOKEN_TTL: u64 = 86_400;
-/// Seconds that a temporary password is good for.
-const PASSWORD_TTLS: std::ops::RangeInclusive<u64> = 60..=3600;
-const PASSWORD_TTL: u64 = 900;
+/// The permitted lifetimes of a token, in seconds.
+const TOKEN_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=7 * 86_400;
+const DEFAULT_TOKEN_TTL: u64 = 86_400;
+/// The permitted lifetimes of a temporary password or an SSH key, in seconds.
+const PASSWORD_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=3600;
+const DEFAULT_PASSWORD_TTL: u64 = 900;
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module. The arguments have already been checked against the specification.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    check(&args)?;
+    validate_args(&args)?;
     let mut steps = Steps::start(node);
-    // A task before this one would have created the cluster.
+    // In a real run, an earlier task would have created the cluster.
     if is_check
         && args.state == State::Present
         && !node.exists(LOCAL_CONF)
         && observe::shared_conf(node)?.is_none()
     {
         let warning = format!("check mode: this node is not in cluster {:?} yet", args.cluster_name);
-        let outcome = Outcome::new(true, format!("a {} would be issued", args.r#type.word()));
+        let outcome = Outcome::new(true, format!("a {} would be issued", args.r#type.as_str()));
         steps.warnings.push(warning);
         return steps.close(node, Ok::<_, Failure>(outcome));
     }
     let mut is_any_revoked = false;
     let outcome =
-        steps.attempt(node, "check whether this is a quorate member", || is_quorate_member(node, &args));
+        steps.attempt(node, "check whether this is a quorate member", || ensure_quorate_member(node, &args));
     let outcome = outcome.and_then(|()| match is_check {
         true => Ok(()),
         false => policy(&args).ensure_writable(node),
     });
     let outcome = outcome.inspect(|()| {
         let are_tokens = matches!(args.r#type, Kind::Token | Kind::SshKey);
-        is_any_revoked = are_tokens && !is_check && revoke_left_over(node, &args, &mut steps);
+        is_any_revoked = are_tokens && !is_check && revoke_leftovers(node, &args, &mut steps);
     });
     let outcome = outcome.and_then(|()| match (args.state, args.r#type) {
         (State::Present, Kind::Token | Kind::SshKey) => issue_token(node, is_check, &args, &mut steps),
         (State::Present, Kind::Ticket) => issue_ticket(node, is_check, &args, &mut steps),
         (State::Present, Kind::TemporaryPassword) => issue_password(node, is_check, &args, &mut steps),
-        (_, Kind::TemporaryPassword) => end_password(node, is_check, &args, &mut steps),
+        (_, Kind::TemporaryPassword) => revoke_password(node, is_check, &args, &mut steps),
         (State::Absent, _) => {
             let ids = args.id.iter().cloned().collect::<Vec<_>>();
-            take_away(node, is_check, &args, &mut steps, &ids, "revoked")
+            remove_tokens(node, is_check, &args, &mut steps, &ids, "revoked")
         }
         (State::Pruned, _) => {
             let tokens = issue::list(node)?;
             let expired = tokens.into_iter().filter(|token| token.state == "expired");
             let ids: Vec<String> = expired.map(|token| token.id).collect();
-            take_away(node, is_check, &args, &mut steps, &ids, "pruned")
+            remove_tokens(node, is_check, &args, &mut steps, &ids, "pruned")
         }
     });
     let outcome = outcome.map(|outcome| Outcome { changed: outcome.changed || is_any_revoked, ..outcome });
     steps.close(node, outcome)
 }
 
-/// Takes tokens away that a killed run was issuing on this member, and returns whether there were any. One that can't be
-/// taken away keeps nothing else from being done.
-fn revoke_left_over(node: &Node, args: &Args, steps: &mut Steps) -> bool {
+/// Revokes tokens that a killed run was issuing on this member, and returns whether there were any. A failure causes
+/// only a warning.
+fn revoke_leftovers(node: &Node, args: &Args, steps: &mut Steps) -> bool {
     let mut is_any = false;
-    let all = issue::revoke_left_over(node, |token| {
+    let result = issue::revoke_leftovers(node, |token| {
         is_any = true;
-        let about = Args { r#type: token.kind(), node: token.node, ..args.clone() };
-        record_done(node, &about, steps, "revoke_token", std::slice::from_ref(&token.id));
+        let token_args = Args { r#type: token.kind(), node: token.node, ..args.clone() };
+        record_done(node, &token_args, steps, "revoke_token", std::slice::from_ref(&token.id));
         steps
             .warnings
-            .push(format!("revoked token {}: issuing it was interrupted, so nobody has it", token.id));
+            .push(format!("revoked token {}, which was never delivered because the run that issued it was interrupted", token.id));
     });
-    if let Err(error) = all {
-        steps.warnings.push(format!("a token whose issuing was interrupted could not be revoked: {error:#}"));
+    if let Err(error) = result {
+        steps.warnings.push(format!("cannot revoke a token left over from an interrupted run: {error:#}"));
     }
     is_any
 }
 
-fn check(args: &Args) -> Result<(), Failure> {
+fn validate_args(args: &Args) -> Result<(), Failure> {
     if let Some(key) = &args.public_key {
         seal::parse_public_key(key)?;
     }
-    let (kind, word) = (args.r#type, args.r#type.word());
-    // They become part of a line that sshd reads.
+    let (kind, kind_name) = (args.r#type, args.r#type.as_str());
+    // The addresses become part of an authorized_keys line, so they must be validated.
     if let Some(text) = args.from.iter().find(|text| text.parse::<std::net::IpAddr>().is_err()) {
-        return Err(Failure::new(format!("option \"from\" has {text:?}, which is not an IP address")));
+        return Err(Failure::new(format!("option \"from\" contains {text:?}, which is not an IP address")));
     }
     if kind == Kind::Ticket && args.state != State::Present {
         return Err(Failure::new(
-            "a ticket is stored nowhere, so it can't be revoked or pruned: it expires two hours after it was made",
+            "a ticket is not stored, so it cannot be revoked or pruned: it expires two hours after it was issued",
         ));
     }
     if matches!(kind, Kind::Token | Kind::SshKey) && args.state == State::Absent && args.id.is_none() {
-        return Err(Failure::new(format!("state=absent of {word} needs id: see pve_join_credential_info")));
+        return Err(Failure::new(format!("state=absent with type={kind_name} needs id: list the IDs with pve_join_credential_info")));
     }
-    let range = if kind == Kind::Token { TOKEN_TTLS } else { PASSWORD_TTLS };
+    let range = if kind == Kind::Token { TOKEN_TTL_RANGE } else { PASSWORD_TTL_RANGE };
     match args.ttl {
         Some(_) if kind == Kind::Ticket => {
-            return Err(Failure::new("option \"ttl\" is not for tickets: they expire after two hours"));
+            return Err(Failure::new("option \"ttl\" does not apply to tickets, which always expire after two hours"));
         }
         Some(ttl) if !range.contains(&ttl) => {
             let (lowest, highest) = (range.start(), range.end());
@@ -124,43 +124,43 @@ fn check(args: &Args) -> Result<(), Failure> {
     }
     if kind != Kind::Token && args.state == State::Present && args.public_key.is_none() {
         return Err(Failure::new(format!(
-            "a {word} is only handed over sealed: run pve_cluster_join state=requested on the joining node and pass node \
-             and join_request.public_key"
+            "a credential of type {kind_name} is only returned encrypted: run pve_cluster_join state=requested on the \
+             joining node, then pass node and join_request.public_key"
         )));
     }
     Ok(())
 }
 
-fn is_quorate_member(node: &Node, args: &Args) -> anyhow::Result<()> {
+fn ensure_quorate_member(node: &Node, args: &Args) -> anyhow::Result<()> {
     names::is_root(node)?;
     if args.r#type == Kind::TemporaryPassword && args.state != State::Present {
-        // What is this node's own is put back whatever has become of the cluster.
+        // The password is local to this node, so it is restored regardless of the state of the cluster.
         return Ok(());
     }
     let own = names::own_name(node)?;
-    let wanted = &args.cluster_name;
+    let requested = &args.cluster_name;
     let conf = observe::shared_conf(node)?;
     let Some(conf) = conf else {
-        anyhow::bail!("node {own:?} is not in a cluster: run this on a member of {wanted:?}");
+        anyhow::bail!("node {own:?} is not in a cluster: run this on a member of {requested:?}");
     };
     let name = conf.cluster_name().unwrap_or_default();
     anyhow::ensure!(
-        name == wanted,
-        "node {own:?} is in cluster {name:?}, not {wanted:?}: run this on a member of that one"
+        name == requested,
+        "node {own:?} is in cluster {name:?}, not {requested:?}: run this on a member of the requested cluster"
     );
     let status = quorumtool::query(node, Duration::from_secs(10))?.unwrap_or_default();
     anyhow::ensure!(
         status.quorum.quorate,
-        "cluster {wanted:?} has no quorum, so nothing can be issued or revoked: bring its nodes up first"
+        "cluster {requested:?} has no quorum, so credentials cannot be issued or revoked: bring its nodes up first"
     );
     Ok(())
 }
 
-/// The node's own name in what somebody calls the node.
-fn bound_node(given: &str) -> anyhow::Result<String> {
+/// Extracts the node name from a host name that may include a domain. IP addresses and invalid names are rejected.
+fn parse_node_name(given: &str) -> anyhow::Result<String> {
     anyhow::ensure!(
         given.parse::<std::net::IpAddr>().is_err(),
-        "node {given:?} is an address: name the node as the command \"hostname\" does there"
+        "node {given:?} is an address: specify the name that the command \"hostname\" prints on that node"
     );
     let name = formats::inventory::node_name(given);
     anyhow::ensure!(
@@ -171,45 +171,45 @@ fn bound_node(given: &str) -> anyhow::Result<String> {
 }
 
 fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    steps.attempt(node, "look for what it replaces", || are_known(node, &args.replaces))?;
-    // Who rotates a token changes its key, not whom it serves, from where and for how long.
+    steps.attempt(node, "look for what it replaces", || ensure_tokens_exist(node, &args.replaces))?;
+    // Rotating a token changes its key. By default, its node, source addresses and lifetime are inherited.
     let former = match args.replaces.as_slice() {
         [id] => registry::find(node, id)?,
         _ => None,
     };
-    let life = args.ttl.or(former.as_ref().map(|token| token.expires.saturating_sub(token.issued)));
+    let lifetime = args.ttl.or(former.as_ref().map(|token| token.expires.saturating_sub(token.issued)));
     let (former_node, former_from) = former.map(|token| (token.node, token.from)).unwrap_or_default();
-    let bound = args.node.as_deref().map(bound_node).transpose()?.or(former_node);
-    let order = Order {
+    let bound = args.node.as_deref().map(parse_node_name).transpose()?.or(former_node);
+    let options = TokenOptions {
         cluster_name: args.cluster_name.clone(),
         node: bound.clone(),
-        ttl: life.unwrap_or(if args.r#type == Kind::Token { TOKEN_TTL } else { PASSWORD_TTL }),
+        ttl: lifetime.unwrap_or(if args.r#type == Kind::Token { DEFAULT_TOKEN_TTL } else { DEFAULT_PASSWORD_TTL }),
         from: if args.from.is_empty() { former_from } else { args.from.clone() },
         for_pvecm: args.r#type == Kind::SshKey,
         is_audit_optional: args.audit == Audit::BestEffort,
     };
-    let word = if order.for_pvecm { "key" } else { "token" };
-    let faults = steps.attempt(node, "check whether sshd takes keys", || issue::faults(node, &order))?;
-    anyhow::ensure!(faults.is_empty(), "no {word} can be issued: {}", faults.join("; "));
-    let whom = bound.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
+    let kind_name = if options.for_pvecm { "key" } else { "token" };
+    let problems = steps.attempt(node, "check whether sshd takes keys", || issue::problems(node, &options))?;
+    anyhow::ensure!(problems.is_empty(), "cannot issue a {kind_name}: {}", problems.join("; "));
+    let recipient = bound.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
     if is_check {
-        return Ok(Outcome::new(true, format!("a {word} for {whom} would be issued"))
+        return Ok(Outcome::new(true, format!("a {kind_name} for {recipient} would be issued"))
             .with("revoked", &args.replaces));
     }
-    let issued = steps.attempt(node, "issue a key", || issue::token(node, &order))?;
-    let word_of_trail = if order.for_pvecm { "issue_ssh_key" } else { "issue_token" };
-    let outcome = record(node, args, steps, word_of_trail, &issued.id).and_then(|()| {
+    let issued = steps.attempt(node, "issue a key", || issue::token(node, &options))?;
+    let audit_operation = if options.for_pvecm { "issue_ssh_key" } else { "issue_token" };
+    let outcome = record(node, args, steps, audit_operation, &issued.id).and_then(|()| {
         let expires = utc(issued.expires);
-        let msg = format!("{word} {} for {whom} issued, valid until {expires}", issued.id);
+        let msg = format!("issued {kind_name} {} for {recipient}, valid until {expires}", issued.id);
         let outcome = Outcome::new(true, msg).with("id", &issued.id).with("expires", expires);
         Ok(match &args.public_key {
             Some(key) => {
-                outcome.with("credential", sealed(node, args, key, &issued.id, &issued.text, issued.expires)?)
+                outcome.with("credential", encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires)?)
             }
             None => outcome.with("join_string", issued.text.expose_secret()),
         })
     });
-    // What it replaces goes last: of a rotation that fails the former token is left.
+    // The replaced tokens are revoked last, so that they remain valid if the rotation fails.
     let outcome = outcome.and_then(|outcome| {
         let revoked =
             steps.attempt(node, "revoke what it replaces", || issue::revoke(node, &args.replaces))?;
@@ -223,8 +223,8 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
         }
         Err(error) => {
             let id = issued.id.clone();
-            let (is_gone, error) = issued.revoke(node, error);
-            if is_gone {
+            let (is_revoked, error) = issued.revoke(node, error);
+            if is_revoked {
                 record_done(node, args, steps, "revoke_token", &[id]);
             }
             Err(error)
@@ -232,18 +232,19 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
     }
 }
 
-/// A slip of the pen must not leave the token alive that was to be replaced.
-fn are_known(node: &Node, ids: &[String]) -> anyhow::Result<()> {
+/// Fails if any of the tokens is unknown. Otherwise a mistyped ID would leave the token that was meant to be replaced
+/// valid.
+fn ensure_tokens_exist(node: &Node, ids: &[String]) -> anyhow::Result<()> {
     if ids.is_empty() {
         return Ok(());
     }
     let known = issue::list(node)?;
-    let strangers: Vec<&str> =
+    let unknown: Vec<&str> =
         ids.iter().filter(|id| !known.iter().any(|token| token.id == **id)).map(String::as_str).collect();
     anyhow::ensure!(
-        strangers.is_empty(),
+        unknown.is_empty(),
         "there is no token {} to be replaced, so none was issued: see pve_join_credential_info",
-        strangers.join(", ")
+        unknown.join(", ")
     );
     Ok(())
 }
@@ -252,18 +253,18 @@ fn issue_ticket(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> 
     let (name, key) =
         (args.node.as_deref().unwrap_or_default(), args.public_key.as_deref().unwrap_or_default());
     if is_check {
-        return Ok(Outcome::new(true, format!("a ticket for node {name:?} would be made")));
+        return Ok(Outcome::new(true, format!("a ticket for node {name:?} would be issued")));
     }
     let minted = steps.attempt(node, "make a ticket of root", || ticket::mint(node))?;
     record(node, args, steps, "issue_ticket", &minted.id)?;
-    let expires = seconds(node) + ticket::LIFE;
-    let credential = sealed(node, args, key, &minted.id, &minted.text, expires)?;
+    let expires = unix_time(node) + ticket::LIFETIME_SECS;
+    let credential = encrypt_credential(node, args, key, &minted.id, &minted.text, expires)?;
     let expires = utc(expires);
-    let msg = format!("ticket {} for node {name:?} made, valid until {expires}", minted.id);
+    let msg = format!("issued ticket {} for node {name:?}, valid until {expires}", minted.id);
     Ok(Outcome::new(true, msg).with("id", minted.id).with("expires", expires).with("credential", credential))
 }
 
-fn sealed(
+fn encrypt_credential(
     node: &Node,
     args: &Args,
     key: &str,
@@ -278,62 +279,63 @@ fn sealed(
 fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let name = args.node.as_deref().unwrap_or_default();
     let key = args.public_key.as_deref().unwrap_or_default();
-    let faults =
-        steps.attempt(node, "check whether a password is enough to log in", || password::faults(node))?;
-    anyhow::ensure!(faults.is_empty(), "no temporary password can be issued: {}", faults.join("; "));
+    let problems =
+        steps.attempt(node, "check whether a password is enough to log in", || password::problems(node))?;
+    anyhow::ensure!(problems.is_empty(), "cannot issue a temporary password: {}", problems.join("; "));
     if is_check {
-        return Ok(Outcome::new(true, format!("root would have a temporary password for node {name:?}")));
+        return Ok(Outcome::new(true, format!("a temporary root password for the join of node {name:?} would be set")));
     }
-    let ttl = args.ttl.unwrap_or(PASSWORD_TTL);
+    let ttl = args.ttl.unwrap_or(DEFAULT_PASSWORD_TTL);
     let issued = steps.attempt(node, "give root a temporary password", || password::issue(node, ttl))?;
-    let handed = record(node, args, steps, "issue_temporary_password", &issued.id)
-        .and_then(|()| sealed(node, args, key, &issued.id, &issued.text, issued.expires));
-    if handed.is_err() {
+    let credential = record(node, args, steps, "issue_temporary_password", &issued.id)
+        .and_then(|()| encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires));
+    if credential.is_err() {
         password::restore(node)?;
     }
     let expires = utc(issued.expires);
-    let msg = format!("root has temporary password {} for node {name:?} until {expires}", issued.id);
-    Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", handed?))
+    let msg = format!("set temporary root password {} for the join of node {name:?}, valid until {expires}", issued.id);
+    Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))
 }
 
-fn end_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    let Some(there) = password::listed(node)? else {
-        let has_traces = password::has_traces(node);
-        if has_traces && !is_check {
+fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+    let Some(current) = password::current(node)? else {
+        let has_leftovers = password::has_leftovers(node);
+        if has_leftovers && !is_check {
             steps.attempt(node, "remove what an interrupted one left", || password::restore(node))?;
         }
-        return Ok(Outcome::new(has_traces, "root has no temporary password"));
+        return Ok(Outcome::new(has_leftovers, "root has no temporary password"));
     };
-    if args.id.as_ref().is_some_and(|id| *id != there.id) {
+    if args.id.as_ref().is_some_and(|id| *id != current.id) {
         return Ok(Outcome::unchanged(format!(
-            "temporary password {} is no longer valid; {}, of another join, stays until {}",
+            "temporary password {} is no longer valid; temporary password {} belongs to another join and remains \
+             valid until {}",
             args.id.as_deref().unwrap_or_default(),
-            there.id,
-            there.expires
+            current.id,
+            current.expires
         )));
     }
-    if args.state == State::Pruned && seconds(node) < there.ends {
+    if args.state == State::Pruned && unix_time(node) < current.ends {
         return Ok(Outcome::unchanged(format!(
             "temporary password {} is valid until {}",
-            there.id, there.expires
+            current.id, current.expires
         )));
     }
     if is_check {
-        return Ok(Outcome::new(true, format!("temporary password {} would be revoked", there.id)));
+        return Ok(Outcome::new(true, format!("temporary password {} would be revoked", current.id)));
     }
     let restored = steps.attempt(node, "put root's password back", || password::restore(node))?;
-    record_done(node, args, steps, "revoke_temporary_password", std::slice::from_ref(&there.id));
+    record_done(node, args, steps, "revoke_temporary_password", std::slice::from_ref(&current.id));
     let outcome =
-        Outcome::new(true, format!("temporary password {} revoked", there.id)).with("revoked", [&there.id]);
+        Outcome::new(true, format!("temporary password {} revoked", current.id)).with("revoked", [&current.id]);
     Ok(match restored {
         Restored::Changed => {
-            outcome.warn("root's password was changed by somebody else meanwhile: that change stays")
+            outcome.warn("root's password was changed after the temporary one was set, so the change was kept")
         }
         _ => outcome,
     })
 }
 
-fn take_away(
+fn remove_tokens(
     node: &Node,
     is_check: bool,
     args: &Args,
@@ -342,30 +344,30 @@ fn take_away(
     verb: &'static str,
 ) -> anyhow::Result<Outcome> {
     let known = issue::list(node)?;
-    let there: Vec<&String> = ids.iter().filter(|id| known.iter().any(|token| token.id == **id)).collect();
-    if is_check || there.is_empty() {
-        let msg = match there.is_empty() {
+    let existing: Vec<&String> = ids.iter().filter(|id| known.iter().any(|token| token.id == **id)).collect();
+    if is_check || existing.is_empty() {
+        let msg = match existing.is_empty() {
             true => format!("there is no token to be {verb}"),
-            false => format!("{} token(s) would be {verb}", there.len()),
+            false => format!("{} token(s) would be {verb}", existing.len()),
         };
-        return Ok(Outcome::new(!there.is_empty(), msg).with("revoked", there));
+        return Ok(Outcome::new(!existing.is_empty(), msg).with("revoked", existing));
     }
     let revoked = steps.attempt(node, "remove tokens", || issue::revoke(node, ids))?;
     record_done(node, args, steps, if verb == "pruned" { "prune_token" } else { "revoke_token" }, &revoked);
     Ok(Outcome::new(!revoked.is_empty(), format!("{verb}: {}", revoked.join(", "))).with("revoked", revoked))
 }
 
-/// What takes a credential away is never kept from it.
+/// Returns the audit policy. An unwritable audit log never prevents a credential from being revoked.
 fn policy(args: &Args) -> Audit {
     if args.state == State::Present { args.audit } else { Audit::BestEffort }
 }
 
-/// What is to be in the trail before it counts.
+/// Records an action in the audit log. Depending on the policy, a failure to do so fails the action.
 fn record(node: &Node, args: &Args, steps: &mut Steps, operation: &str, id: &str) -> anyhow::Result<()> {
     policy(args).record(node, entry(args, operation, id), &mut steps.warnings)
 }
 
-/// What is done whether or not the trail has it.
+/// Records completed actions in the audit log. A failure to do so causes only a warning.
 fn record_done(node: &Node, args: &Args, steps: &mut Steps, operation: &str, ids: &[String]) {
     for id in ids {
         audit::note(node, entry(args, operation, id), &mut steps.warnings);
@@ -376,7 +378,7 @@ fn entry(args: &Args, operation: &str, id: &str) -> Entry {
     Entry {
         cluster: args.cluster_name.clone(),
         operation: operation.to_owned(),
-        method: Some(args.r#type.word().to_owned()),
+        method: Some(args.r#type.as_str().to_owned()),
         credential: Some(id.to_owned()),
         subjects: args.node.iter().cloned().collect(),
         result: "succeeded".to_owned(),

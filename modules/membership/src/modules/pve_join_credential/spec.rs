@@ -1,6 +1,6 @@
-//! The table of `pve_join_credential`.
+//! The options, return values and documentation of `pve_join_credential`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Relations, Ret, SeeAlso, Spec};
 use module_support::audit::Audit;
@@ -9,58 +9,59 @@ use serde::Deserialize;
 
 use crate::credential;
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(token) is an ssh key that can do nothing but ask for the admission of one node, once. sshd of every member
-    /// enforces its expiry and its one command.
+    /// V(token) is an SSH key that can only request the admission of one node, once. sshd on every member enforces its
+    /// expiry time and its forced command.
     ///
-    /// V(ssh_key) is an ssh key that can do what C(pvecm add --use_ssh) of O(node) asks of a member, and nothing else.
-    /// Revoke it with O(state=absent) when the join is over.
+    /// V(ssh_key) is an SSH key that can only run the commands that C(pvecm add --use_ssh) on O(node) sends to a
+    /// member. Revoke it with O(state=absent) when the join has finished.
     ///
-    /// V(ticket) is a login of C(root@pam) that root of a member makes without a password. It expires after two hours and
-    /// can't be revoked earlier, so it is only handed over sealed.
+    /// V(ticket) is an API ticket for C(root@pam), which root can create on a member without a password. It expires
+    /// after two hours and cannot be revoked earlier, so it is only returned encrypted.
     ///
-    /// V(temporary_password) gives root of this member a random password. The previous password is restored with
-    /// O(state=absent), when O(ttl) is over, and at the next boot. If somebody else has changed the password meanwhile,
-    /// that change stays. Refused where root has a second factor.
+    /// V(temporary_password) sets a random root password on this member. The previous password is restored with
+    /// O(state=absent), when O(ttl) has elapsed, or at the next boot. If the password has been changed in the meantime,
+    /// that change is kept. This type is refused if root has a second factor.
     #[option(choices = ["token", "ssh_key", "ticket", "temporary_password"])]
     pub r#type: credential::Kind,
-    /// V(present) issues a new credential, every time.
+    /// V(present) issues a new credential on every run.
     ///
-    /// V(absent) revokes the token or key O(id), or the temporary password.
+    /// V(absent) revokes the token or key given by O(id), or the temporary password.
     ///
-    /// V(pruned) removes what is left of credentials that expired.
+    /// V(pruned) removes the leftovers of expired credentials.
     #[option(default = "present")]
     pub state: State,
-    /// Name of the only node that may use it, with or without its domain. Needed where O(public_key) is given.
+    /// Name of the only node that may use the credential, with or without its domain. Required if O(public_key) is set.
     pub node: Option<String>,
-    /// Public key from RV(sddc.pve.pve_cluster_join#module:join_request) of that node. The credential is then returned
-    /// sealed to it, as RV(credential). Needed for O(type=ssh_key), O(type=ticket) and O(type=temporary_password).
+    /// Public key from the RV(sddc.pve.pve_cluster_join#module:join_request) of the joining node. The credential is
+    /// encrypted for this key and returned as RV(credential). Required for O(type=ssh_key), O(type=ticket) and
+    /// O(type=temporary_password).
     #[option(not_secret)]
     pub public_key: Option<String>,
-    /// Seconds that it is valid for: 60 to 604800, which is 7 days, for a token, and 60 to 3600 for a temporary password
-    /// or an ssh key. A day for a token and 900 for a password or a key when not given.
+    /// Lifetime of the credential, in seconds. For a token, the range is 60 to 604800 (7 days) and the default is one
+    /// day. For a temporary password or an SSH key, the range is 60 to 3600 and the default is 900.
     pub ttl: Option<u64>,
-    /// Id of the token or key to revoke. For O(type=temporary_password) O(state=absent) revokes only the one with this
-    /// id, or whichever is in place when none is given.
+    /// ID of the token or key to revoke. With O(type=temporary_password), O(state=absent) revokes the password only if
+    /// it has this ID. If no ID is given, the current temporary password is revoked.
     pub id: Option<String>,
-    /// IP addresses from which sshd takes the key of a token or an ssh key. Any when none is given.
+    /// Source IP addresses from which sshd accepts the token or SSH key. If the list is empty, any address is accepted.
     #[option(default = [])]
     pub from: Vec<String>,
-    /// Ids of tokens to revoke once the new one is issued: this is how a token is rotated. None is issued when one of
-    /// them is not known. Where it is one, the new token is for the same node, from the same addresses and for as many
-    /// seconds, unless O(node), O(from) or O(ttl) says otherwise. Where it can't be revoked, the new one is revoked
-    /// instead.
+    /// IDs of tokens to revoke once the new token has been issued. Use this option to rotate a token. No token is
+    /// issued if any of the IDs is unknown. If exactly one token is replaced, the new token inherits its node, source
+    /// addresses and lifetime, unless O(node), O(from) or O(ttl) overrides them. If the old tokens cannot be revoked,
+    /// the new token is revoked instead.
     #[option(default = [])]
     pub replaces: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: Audit,
 }
 
-/// Wanted state.
+/// The desired state of the credential.
 #[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -69,7 +70,7 @@ pub enum State {
     Pruned,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
@@ -79,49 +80,50 @@ const TABLE: Spec = Spec {
         ..Relations::NONE
     },
     supports_check_mode: true,
-    check_mode_details: &["Says what would be issued or revoked. No credential is returned."],
+    check_mode_details: &["Reports what would be issued or revoked. No credential is returned."],
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("id", Kind::Str, &["Name of the credential in records. It is not a secret."])
-            .returned("when one was issued")
+        Ret::new("id", Kind::Str, &["ID that identifies the credential in listings and in the audit log. It is not a secret."])
+            .returned("when a credential was issued")
             .sample(r#""k3x9mqp2ab""#),
-        Ret::new("expires", Kind::Str, &["When it expires, in UTC."])
-            .returned("when one was issued")
+        Ret::new("expires", Kind::Str, &["Time at which the credential expires, in UTC."])
+            .returned("when a credential was issued")
             .sample(r#""2026-11-23T15:00:00Z""#),
         Ret::new(
             "credential",
             Kind::Str,
-            &["The credential, sealed to O(public_key): of use to that node only, as \
-               O(sddc.pve.pve_cluster_join#module:credential)."],
+            &["The credential, encrypted for O(public_key). Only the joining node can use it, as \
+                 O(sddc.pve.pve_cluster_join#module:credential)."],
         )
-        .returned("with O(public_key), not in check mode"),
+        .returned("with O(public_key), except in check mode"),
         Ret::new(
             "join_string",
             Kind::Str,
-            &["The whole token: its secret, the members' addresses and host keys, cluster name and expiry. B(A \
-               secret:) use C(no_log: true) on the task."],
+            &["The complete token, which contains its secret, the members' addresses and host keys, the cluster \
+                 name and the expiry time. B(This value is secret:) set C(no_log: true) on the task."],
         )
-        .returned("for O(type=token) without O(public_key), not in check mode"),
-        Ret::new("revoked", Kind::List, &["Ids of tokens that were revoked or pruned."]).elements(Kind::Str),
+        .returned("for O(type=token) without O(public_key), except in check mode"),
+        Ret::new("revoked", Kind::List, &["IDs of the tokens that were revoked or pruned."]).elements(Kind::Str),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A token is registered in C(/etc/pve/priv/sddc-pve), which pmxcfs shows to root of every member, without its \
-         secret. Exactly one of any number of simultaneous uses wins. Until it expires, the node that used it, and only \
-         that one, gets the same join material again, so that a lost answer strands nobody.",
-        "A temporary password is set with the system's lock of passwords held, changes nothing but the hash in \
-         C(/etc/shadow), and is not stacked. What it replaces is kept in C(/var/lib/sddc-pve/temporary-password.json), which \
-         only root reads, until it is back.",
-        "Nobody has a token whose issuing was interrupted. The next run of this module on that member revokes it, \
-         with a warning and C(changed=true).",
-        "Tokens need OpenSSH 9.1 or newer on the members (Proxmox VE 8 and 9) and C(PermitRootLogin) other than V(no).",
-        "Each credential that is issued, used or revoked has a line in C(/var/log/pve-cluster-audit.jsonl).",
+        "A token is registered, without its secret, in C(/etc/pve/priv/sddc-pve), which root can read on every \
+         member. If several nodes use a token concurrently, exactly one succeeds. Until the token expires, that node \
+         alone can fetch the same join data again, so a lost reply does not leave it stranded.",
+        "A temporary password is set while holding the system's password lock, and only the hash in C(/etc/shadow) \
+         is changed. Only one can be active at a time. Until it is restored, the original hash is kept in \
+         C(/var/lib/sddc-pve/temporary-password.json), which only root can read.",
+        "If a run is interrupted while issuing a token, the token is never delivered. The next run of this module on \
+         that member revokes it, prints a warning and reports C(changed=true).",
+        "Tokens require OpenSSH 9.1 or newer on the members (Proxmox VE 8 and 9), and a C(PermitRootLogin) value \
+         other than V(no).",
+        "Every credential that is issued, used or revoked is recorded in C(/var/log/pve-cluster-audit.jsonl).",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_join_credential_info", "Lists credentials, without secrets."),
-        SeeAlso::Module("sddc.pve.pve_cluster_join", "Takes the credential."),
+        SeeAlso::Module("sddc.pve.pve_cluster_join", "Uses the credential to join a node to the cluster."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -129,9 +131,9 @@ const TABLE: Spec = Spec {
         "pve_join_credential",
         "Issue, revoke and prune credentials for joining a Proxmox VE cluster",
         &[
-            "Runs on a quorate member. Issues a credential with which a node joins the cluster, and which expires by \
-             itself, also when the controller dies.",
-            "Revokes tokens, and removes what is left of those that expired.",
+            "Issues a credential that allows a node to join the cluster. The credential expires automatically, even \
+             if the controller fails. The module must run on a quorate member.",
+            "Also revokes tokens and removes the leftovers of expired ones.",
         ],
     )
 };
@@ -145,7 +147,7 @@ const EXAMPLES: &str = r#"- name: Issue a token that is valid for one hour and f
   no_log: true
   register: token
 
-- name: Issue a ticket for a node, sealed to its key
+- name: Issue a ticket that is encrypted for the joining node
   sddc.pve.pve_join_credential:
     cluster_name: sddc-cluster
     type: ticket
@@ -160,7 +162,7 @@ const EXAMPLES: &str = r#"- name: Issue a token that is valid for one hour and f
     state: absent
     id: k3x9mqp2ab
 
-- name: Remove what is left of expired tokens
+- name: Remove the leftovers of expired tokens
   sddc.pve.pve_join_credential:
     cluster_name: sddc-cluster
     type: token

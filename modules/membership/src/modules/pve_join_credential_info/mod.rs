@@ -1,4 +1,4 @@
-//! `pve_join_credential_info`: lists the credentials of a cluster, without secrets.
+//! `pve_join_credential_info`: lists a cluster's join credentials, without their secrets.
 
 pub mod spec;
 
@@ -10,17 +10,17 @@ use tools::names;
 use crate::credential::{issue, password};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module. It changes nothing, so check mode makes no difference.
 pub fn run(node: &Node, _args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     names::is_root(node)?;
     let tokens = issue::list(node)?;
-    let password = password::listed(node)?;
-    let msg = format!("{} token(s) in the register", tokens.len());
+    let password = password::current(node)?;
+    let msg = format!("{} token(s) in the registry", tokens.len());
     Ok(Outcome::unchanged(msg)
         .with("tokens", tokens)
         .with("temporary_password", password)

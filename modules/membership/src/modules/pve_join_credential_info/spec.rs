@@ -1,14 +1,14 @@
-//! The table of `pve_join_credential_info`.
+//! The return values and documentation of `pve_join_credential_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT};
 use serde::Deserialize;
 
-/// It has no options.
+/// The module's arguments. It has no options.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {}
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.as_sent();
 
 const TABLE: Spec = Spec {
@@ -20,34 +20,36 @@ const TABLE: Spec = Spec {
         Ret::new("tokens", Kind::List, &["Every token that is registered or whose key is authorised."])
             .elements(Kind::Dict)
             .contains(&[
-                Ret::new("id", Kind::Str, &["Its name."]),
-                Ret::new("node", Kind::Str, &["The only node that may use it; none when any may."]),
-                Ret::new("issued", Kind::Str, &["When it was issued, in UTC."]),
-                Ret::new("expires", Kind::Str, &["When it expires, in UTC."]),
-                Ret::new("issued_on", Kind::Str, &["Member that issued it."]),
+                Ret::new("id", Kind::Str, &["ID of the token."]),
+                Ret::new("node", Kind::Str, &["The only node that may use the token, or null if any node may use it."]),
+                Ret::new("issued", Kind::Str, &["Time at which the token was issued, in UTC."]),
+                Ret::new("expires", Kind::Str, &["Time at which the token expires, in UTC."]),
+                Ret::new("issued_on", Kind::Str, &["Member that issued the token."]),
                 Ret::new(
                     "state",
                     Kind::Str,
-                    &["V(unspent), V(spent), V(half_spent) (the member that took it was interrupted) or V(expired)."],
+                    &["V(unspent), V(spent), V(half_spent) (the member was interrupted while accepting the token) \
+                         or V(expired)."],
                 ),
-                Ret::new("spent_by", Kind::Str, &["Node that used it."]),
-                Ret::new("is_authorised", Kind::Bool, &["sshd of the members knows its key."]),
+                Ret::new("spent_by", Kind::Str, &["Node that used the token."]),
+                Ret::new("is_authorised", Kind::Bool, &["Whether the token's key is authorised for SSH on the members."]),
             ]),
-        Ret::new("temporary_password", Kind::Dict, &["The temporary password of root on this node; none when there is none."])
+        Ret::new("temporary_password", Kind::Dict, &["The temporary root password on this node, or null if there is none."])
             .contains(&[
-                Ret::new("id", Kind::Str, &["Its name."]),
-                Ret::new("expires", Kind::Str, &["When it expires, in UTC."]),
+                Ret::new("id", Kind::Str, &["ID of the temporary password."]),
+                Ret::new("expires", Kind::Str, &["Time at which the temporary password expires, in UTC."]),
             ]),
         ELAPSED,
     ],
-    notes: &["Tickets are stored nowhere, so they can't be listed: the audit trail says which were made."],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_join_credential", "Issues and revokes them.")],
+    notes: &["Tickets are not stored, so they cannot be listed. The audit log records which tickets were issued."],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_join_credential", "Issues and revokes join credentials.")],
     requirements: &[ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_join_credential_info",
         "List the credentials for joining a Proxmox VE cluster",
-        &["Runs on any member. Lists tokens with their state. Shows no secret: none is stored."],
+        &["Lists the join tokens and their state. The module can run on any member. It returns no secrets, because \
+             none are stored."],
     )
 };
 

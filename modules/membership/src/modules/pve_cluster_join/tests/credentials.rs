@@ -8,7 +8,7 @@ use host::{Output, paths};
 
 use super::*;
 use crate::answer;
-use crate::credential::registry::{self, Standing};
+use crate::credential::registry::{self, TokenState};
 use crate::modules::{pve_join_credential, pve_join_credential_info};
 
 /// pve1, alone in its cluster.
@@ -194,7 +194,7 @@ fn of_twenty_that_use_one_token_at_once_exactly_one_wins() {
         uses.into_iter().map(|used| used.join().unwrap()).collect()
     });
     assert_eq!(won.iter().filter(|won| **won).count(), 1, "{won:?}");
-    let Standing::Spent(spender) = registry::standing(&member.node(), id).unwrap() else { panic!() };
+    let TokenState::Spent(spender) = registry::state(&member.node(), id).unwrap() else { panic!() };
     assert_eq!(spender.node, format!("pve{}", won.iter().position(|won| *won).unwrap()));
 }
 
@@ -267,7 +267,7 @@ fn a_question_with_anything_but_names_and_addresses_is_refused() {
                               "links": [{"number": 0, "address": address}]});
         let reply = answer::answer(&member.node(), id, &question.to_string());
         assert!(!reply.ok, "{node:?} at {address:?} was let in");
-        assert_eq!(registry::standing(&member.node(), id).unwrap(), Standing::Unspent);
+        assert_eq!(registry::state(&member.node(), id).unwrap(), TokenState::Unspent);
     }
 }
 

@@ -152,6 +152,6 @@ fn a_disabled_root_gets_no_ticket_and_no_temporary_password() {
     let ticket = crate::credential::ticket::mint(&fake.node()).err().map(|error| error.to_string());
     assert!(ticket.unwrap_or_default().contains("root@pam is disabled"));
     assert!(
-        crate::credential::password::faults(&fake.node()).unwrap().concat().contains("root@pam is disabled")
+        crate::credential::password::problems(&fake.node()).unwrap().concat().contains("root@pam is disabled")
     );
 }
