@@ -1,4 +1,5 @@
-//! A module for tests of the entry: it does what its options ask, so that every way to end can be seen.
+//! A module for testing the entry point. Its `action` option selects how the run ends, so that every exit path can be
+//! tested.
 
 use std::sync::{Arc, Barrier};
 
@@ -7,17 +8,17 @@ use ansible_module::{
 };
 
 static OPTIONS: &[Opt] = &[
-    Opt::new("action", Kind::Str, &["What to do."])
+    Opt::new("action", Kind::Str, &["The action to perform."])
         .choices(&["ok", "change", "fail", "panic", "race", "wait", "step", "error"])
         .default_text("ok"),
-    Opt::new("text", Kind::Str, &["Returned as O(text)."]),
+    Opt::new("text", Kind::Str, &["The text to return in the result."]),
     Opt::new("token", Kind::Str, &["A secret."]).no_log(),
     Opt::new("number", Kind::Int, &["A number."]).default("7"),
     Opt::new("peers", Kind::List, &["Peers."]).elements(Kind::Dict).options(&[
-        Opt::new("name", Kind::Str, &["Its name."]).required(),
-        Opt::new("key", Kind::Str, &["Its key."]).no_log(),
+        Opt::new("name", Kind::Str, &["The name of the peer."]).required(),
+        Opt::new("key", Kind::Str, &["The key of the peer."]).no_log(),
     ]),
-    Opt::new("found", Kind::Str, &["Made a secret at run time."]),
+    Opt::new("found", Kind::Str, &["A value to register as a secret at run time."]),
 ];
 
 static SPEC: Spec = Spec {
@@ -26,12 +27,12 @@ static SPEC: Spec = Spec {
     supports_check_mode: true,
     supports_diff: true,
     examples: "- name: Probe the protocol\n  example.test.probe:\n    action: ok\n",
-    returns: &[Ret::new("text", Kind::Str, &["What was given."]).returned("success").sample("\"hello\"")],
+    returns: &[Ret::new("text", Kind::Str, &["The value of O(text)."]).returned("success").sample("\"hello\"")],
     author: &["Example Author (@example)"],
-    ..Spec::new("probe", "Probe the protocol", &["Does what it is told."])
+    ..Spec::new("probe", "Probe the protocol", &["Performs the requested action."])
 };
 
-static BLIND: Spec = Spec::new("blind", "Knows no check mode", &["Always the same."]);
+static NO_CHECK_MODE_SPEC: Spec = Spec::new("blind", "Run without check mode support", &["Always returns the same result."]);
 
 fn probe(call: &Invocation) -> Result<Outcome, Failure> {
     if let Some(found) = call.params["found"].as_str() {
@@ -41,18 +42,18 @@ fn probe(call: &Invocation) -> Result<Outcome, Failure> {
     match call.params["action"].as_str().unwrap_or_default() {
         "change" => Ok(Outcome { changed: true, ..outcome }
             .diff(Diff::text("/some/file", "old\n", "new\n"))
-            .warn("watch out")),
-        "fail" => Err(Failure::new("it failed: try again").with("reason", "because")),
-        "panic" => panic!("a defect with {}", call.params["token"]),
+            .warn("a warning")),
+        "fail" => Err(Failure::new("the action failed: try again").with("reason", "because")),
+        "panic" => panic!("a bug involving {}", call.params["token"]),
         "wait" => {
-            eprintln!("under way");
+            eprintln!("started");
             loop {
                 std::thread::park();
             }
         }
         "step" => {
-            let _step = interrupt::hold_off();
-            eprintln!("under way");
+            let _step = interrupt::defer();
+            eprintln!("started");
             while !interrupt::is_interrupted() {
                 std::thread::park_timeout(std::time::Duration::from_millis(10));
             }
@@ -60,12 +61,12 @@ fn probe(call: &Invocation) -> Result<Outcome, Failure> {
             Ok(outcome)
         }
         "race" => {
-            let together = Arc::new(Barrier::new(8));
+            let barrier = Arc::new(Barrier::new(8));
             for _ in 0..8 {
-                let together = Arc::clone(&together);
+                let barrier = Arc::clone(&barrier);
                 std::thread::spawn(move || {
-                    together.wait();
-                    panic!("a defect in a thread");
+                    barrier.wait();
+                    panic!("a bug in a thread");
                 });
             }
             loop {
@@ -82,6 +83,6 @@ fn probe(call: &Invocation) -> Result<Outcome, Failure> {
 
 fn main() {
     static PROBE: Module = Module { spec: &SPEC, run: probe };
-    static BLIND_MODULE: Module = Module { spec: &BLIND, run: |_| Ok(Outcome::unchanged("blind")) };
-    ansible_module::main(&[&PROBE, &BLIND_MODULE])
+    static NO_CHECK_MODE: Module = Module { spec: &NO_CHECK_MODE_SPEC, run: |_| Ok(Outcome::unchanged("blind")) };
+    ansible_module::main(&[&PROBE, &NO_CHECK_MODE])
 }

@@ -1,12 +1,13 @@
-//! The argument check as a filter, for comparison with ansible-core: one case a line in, one result a line out.
+//! Runs argument validation as a filter, for comparison with ansible-core. It reads one case per line and writes one
+//! result per line.
 //!
-//! In: `{"argument_spec": {…}, "mutually_exclusive": …, …, "params": {…}}` in Ansible's own notation.
-//! Out: `{"ok", "params", "errors": [[class, text]], "secrets", "masked"}`.
+//! - Input: `{"argument_spec": {…}, "mutually_exclusive": …, …, "params": {…}}` in Ansible's own notation.
+//! - Output: `{"ok", "params", "errors": [[class, text]], "secrets", "masked"}`.
 
 use std::io::{BufRead, Write};
 
 use ansible_module::validate::validate;
-use ansible_module::{Kind, Opt, Preset, Relations, RequiredIf, redact};
+use ansible_module::{Kind, Opt, DefaultValue, Relations, RequiredIf, redact};
 use serde_json::{Map, Value, json};
 
 fn main() -> anyhow::Result<()> {
@@ -45,8 +46,8 @@ fn option(name: &str, spec: &Value) -> Opt {
     Opt {
         elements: text("elements").map(kind),
         required: spec.get("required") == Some(&Value::Bool(true)),
-        default: spec.get("default").map(|value| Preset::Json(leak(value.to_string()))),
-        choices: words(spec.get("choices")),
+        default: spec.get("default").map(|value| DefaultValue::Json(leak(value.to_string()))),
+        choices: strings(spec.get("choices")),
         no_log: spec.get("no_log").and_then(Value::as_bool),
         options: spec.get("options").map_or(&[], options),
         ..Opt::new(leak(name.to_owned()), text("type").map_or(Kind::Str, kind), &[])
@@ -55,19 +56,19 @@ fn option(name: &str, spec: &Value) -> Opt {
 
 fn relations(spec: &Map<String, Value>) -> Relations {
     let groups = |key: &str| -> &'static [_] {
-        Vec::leak(list(spec.get(key)).map(|group| words(Some(group))).collect())
+        Vec::leak(list(spec.get(key)).map(|group| strings(Some(group))).collect())
     };
     let rules = list(spec.get("required_if")).map(|rule| RequiredIf {
         option: leak_text(&rule[0]),
         value: leak_text(&rule[1]),
-        requires: words(rule.get(2)),
+        requires: strings(rule.get(2)),
         any: rule.get(3) == Some(&Value::Bool(true)),
     });
     let by = spec.get("required_by").and_then(Value::as_object).into_iter().flatten();
     Relations {
         mutually_exclusive: groups("mutually_exclusive"),
         required_if: Vec::leak(rules.collect()),
-        required_by: Vec::leak(by.map(|(name, list)| (leak(name.clone()), words(Some(list)))).collect()),
+        required_by: Vec::leak(by.map(|(name, list)| (leak(name.clone()), strings(Some(list)))).collect()),
     }
 }
 
@@ -75,11 +76,11 @@ fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
     value.and_then(Value::as_array).into_iter().flatten()
 }
 
-fn words(value: Option<&Value>) -> &'static [&'static str] {
+fn strings(value: Option<&Value>) -> &'static [&'static str] {
     Vec::leak(list(value).map(leak_text).collect())
 }
 
-/// Text as it is, anything else as JSON writes it: the table's way to write numbers and booleans.
+/// Returns a string unchanged and any other value as JSON text, which is how a spec stores numbers and booleans.
 fn leak_text(value: &Value) -> &'static str {
     leak(value.as_str().map_or_else(|| value.to_string(), str::to_owned))
 }
@@ -88,8 +89,8 @@ fn leak(text: String) -> &'static str {
     String::leak(text)
 }
 
-fn kind(word: &str) -> Kind {
+fn kind(name: &str) -> Kind {
     const KINDS: [Kind; 7] =
         [Kind::Str, Kind::Int, Kind::Float, Kind::Bool, Kind::List, Kind::Dict, Kind::Raw];
-    KINDS.into_iter().find(|kind| kind.word() == word).expect("the case names a known type")
+    KINDS.into_iter().find(|kind| kind.as_str() == name).expect("the case should specify a known type")
 }

@@ -1,12 +1,13 @@
-//! The table as an Ansible `argument_spec`, for `--argspec` and for comparing with ansible-core.
+//! Renders a spec as an Ansible `argument_spec`, for `--argspec` and for comparison with ansible-core.
 
 use serde_json::{Map, Value, json};
 
 use crate::manual::Spec;
 use crate::spec::{Opt, Relations};
-use crate::validate::{in_type, in_type_of, preset};
+use crate::validate::{typed_literal, typed_literal_for, default_value};
 
-/// `{"argument_spec": …, "mutually_exclusive": …, …, "supports_check_mode": …}`: the arguments of `AnsibleModule`.
+/// Returns the equivalent arguments of `AnsibleModule`: `{"argument_spec": …, "mutually_exclusive": …, …,
+/// "supports_check_mode": …}`.
 #[must_use]
 pub fn argument_spec(spec: &Spec) -> Value {
     let mut map = Map::new();
@@ -21,7 +22,7 @@ fn options(options: &[Opt]) -> Value {
 }
 
 fn option(opt: &Opt) -> Value {
-    let mut map = type_and_values(opt);
+    let mut map = shared_attributes(opt);
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     if let Some(no_log) = opt.no_log {
         set("no_log", no_log.into());
@@ -32,23 +33,23 @@ fn option(opt: &Opt) -> Value {
     Value::Object(map)
 }
 
-/// What an argument spec and the documentation both say of an option.
-pub(crate) fn type_and_values(opt: &Opt) -> Map<String, Value> {
+/// Returns the attributes of an option that appear in both the argument spec and the documentation.
+pub(crate) fn shared_attributes(opt: &Opt) -> Map<String, Value> {
     let mut map = Map::new();
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
-    set("type", opt.kind.word().into());
+    set("type", opt.kind.as_str().into());
     if let Some(kind) = opt.elements {
-        set("elements", kind.word().into());
+        set("elements", kind.as_str().into());
     }
     if opt.required {
         set("required", true.into());
     }
     if let Some(default) = opt.default {
-        set("default", preset(default));
+        set("default", default_value(default));
     }
     if !opt.choices.is_empty() {
         let kind = opt.elements.unwrap_or(opt.kind);
-        set("choices", opt.choices.iter().map(|choice| in_type(kind, choice)).collect());
+        set("choices", opt.choices.iter().map(|choice| typed_literal(kind, choice)).collect());
     }
     map
 }
@@ -59,7 +60,7 @@ fn relations(map: &mut Map<String, Value>, relations: &Relations, options: &[Opt
     }
     if !relations.required_if.is_empty() {
         let rules = relations.required_if.iter().map(|rule| {
-            let value = in_type_of(options, rule.option, rule.value);
+            let value = typed_literal_for(options, rule.option, rule.value);
             json!([rule.option, value, rule.requires, rule.any])
         });
         map.insert("required_if".to_owned(), rules.collect());

@@ -1,7 +1,7 @@
-//! The one JSON object on standard output, and the end of the process.
+//! Prints the single JSON result to standard output and exits the process.
 //!
-//! Whoever comes first prints: the module's result, a panic, or a signal. The others wait for the end. Knows
-//! nothing of specs.
+//! The module's result, a panic and a signal can race. The first thread to get here prints, and the others block until
+//! the process exits. This file does not depend on specs.
 
 use std::io::Write;
 
@@ -9,9 +9,9 @@ use serde_json::{Map, Value};
 
 use crate::{redact, shorten};
 
-/// Scrubs, prints and ends the process: 1 with `failed`, else 0.
+/// Redacts and prints the result, then exits with status 1 if `failed` is set and 0 otherwise.
 ///
-/// The top level's booleans and nulls stay, as with Ansible; everything else is scrubbed of secrets.
+/// As in Ansible, top-level booleans and nulls are left unchanged. Secrets are removed from everything else.
 pub fn finish(result: Map<String, Value>) -> ! {
     let code = i32::from(result.get("failed") == Some(&Value::Bool(true)));
     let mut result = Value::Object(result);
@@ -24,7 +24,7 @@ pub fn finish(result: Map<String, Value>) -> ! {
     print_once(&line, code)
 }
 
-/// A failure from where nothing but a message is known.
+/// Prints a failed result that has only a message, and exits.
 pub fn fail(msg: String) -> ! {
     let mut result = Map::new();
     result.insert("changed".to_owned(), Value::Bool(false));
@@ -34,9 +34,9 @@ pub fn fail(msg: String) -> ! {
 }
 
 fn print_once(line: &[u8], code: i32) -> ! {
-    // Never released: whoever comes second waits here for the end of the process.
+    // The lock is never released, so any later caller blocks here until the process exits.
     let mut out = std::io::stdout().lock();
-    // Nobody is left to report to when standard output is gone, so errors are dropped.
+    // Errors are ignored, because there is nowhere to report them once standard output is closed.
     let _ = out.write_all(line).and_then(|()| out.flush());
     std::process::exit(code)
 }

@@ -1,6 +1,6 @@
-//! From the command line to the end of the process: which module, which arguments, which result.
+//! The entry point: selects the module, reads its arguments, runs it and emits the result.
 //!
-//! The only place that knows how Ansible starts a module.
+//! This is the only file that depends on how Ansible starts a module.
 
 use std::path::Path;
 
@@ -11,54 +11,55 @@ use crate::outcome::{Failure, Fields};
 use crate::validate::{Checked, Class, validate};
 use crate::{emit, help, input, interrupt, journal, redact};
 
-/// Runs one of the modules and ends the process.
+/// Runs one of the modules and exits the process.
 ///
-/// The module is the one that `_ansible_module_name` in the arguments names, else the one the program is called
-/// by (`AnsiballZ_<name>`, or a link of that name), else the one named first on the command line:
+/// The module is selected by `_ansible_module_name` in the arguments, otherwise by the first command-line argument, and
+/// otherwise by the name of the executable (`AnsiballZ_<name>`, or a link with the module's name):
 ///
 /// ```text
 /// <name> FILE|-             <program> <name> FILE|-             <program> FILE|-
 /// <name> --help             <program> <name> --argspec          <program> --version
 /// ```
 ///
-/// A program with commands of its own looks at its arguments before it calls this.
+/// A program that has its own subcommands must handle them before calling this function.
 pub fn main(modules: &[&'static Module]) -> ! {
     interrupt::install();
-    let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
-    let program = words.next().unwrap_or_default();
+    let mut args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
+    let program = args.next().unwrap_or_default();
     let program =
         Path::new(&program).file_name().map_or_else(String::new, |name| name.to_string_lossy().into());
-    let called_by = program.strip_prefix("AnsiballZ_").unwrap_or(&program);
-    let mut words = words.peekable();
-    // Ansible hands over an absolute path, so a word without a slash can only be a name.
-    let first = words.peek().filter(|word| !word.contains('/')).and_then(|word| find(modules, word));
+    let executable_name = program.strip_prefix("AnsiballZ_").unwrap_or(&program);
+    let mut args = args.peekable();
+    // Ansible passes an absolute path, so an argument without a slash can only be a module name.
+    let first = args.peek().filter(|arg| !arg.contains('/')).and_then(|arg| find(modules, arg));
     if first.is_some() {
-        words.next();
+        args.next();
     }
-    let named = first.or_else(|| find(modules, called_by));
-    match words.next().as_deref() {
-        None | Some("--help" | "-h") => show(&help::text(&program, modules, named)),
-        Some("--version") => show(&format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
+    let named = first.or_else(|| find(modules, executable_name));
+    match args.next().as_deref() {
+        None | Some("--help" | "-h") => print_and_exit(&help::text(&program, modules, named)),
+        Some("--version") => print_and_exit(&format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
         Some("--argspec") => match named {
-            Some(module) => show(&format!("{:#}\n", crate::argspec::argument_spec(module.spec))),
-            None => emit::fail(format!("--argspec of which module? {}", names(modules))),
+            Some(module) => print_and_exit(&format!("{:#}\n", crate::argspec::argument_spec(module.spec))),
+            None => emit::fail(format!("--argspec requires a module name: {}", available_modules(modules))),
         },
         Some(option) if option.starts_with("--") => {
             emit::fail(format!("unknown option {option:?}: see {program} --help"))
         }
-        Some(word) if named.is_none() && is_misspelt_name(word) => {
-            emit::fail(format!("there is no module {word:?}: {}", names(modules)))
+        Some(arg) if named.is_none() && is_misspelt_name(arg) => {
+            emit::fail(format!("there is no module {arg:?}: {}", available_modules(modules)))
         }
-        Some(source) => run(modules, named, called_by, source),
+        Some(source) => run(modules, named, executable_name, source),
     }
 }
 
-/// A word that can be neither a file of arguments nor standard input.
-fn is_misspelt_name(word: &str) -> bool {
-    word != "-" && !word.contains('/') && !Path::new(word).exists()
+/// Returns whether the argument refers to neither an arguments file nor standard input, and so must be a misspelt
+/// module name.
+fn is_misspelt_name(arg: &str) -> bool {
+    arg != "-" && !arg.contains('/') && !Path::new(arg).exists()
 }
 
-fn show(text: &str) -> ! {
+fn print_and_exit(text: &str) -> ! {
     use std::io::Write;
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
     std::process::exit(0)
@@ -69,53 +70,55 @@ fn find(modules: &[&'static Module], name: &str) -> Option<&'static Module> {
     modules.iter().find(|module| module.spec.name == last || module.spec.former_name == Some(last)).copied()
 }
 
-/// A default for all modules is dropped by those that have no such option; one that no module has is misspelt.
-fn takes(module: &Module, name: &str) -> bool {
+/// Returns whether the module has this option. A default set for all modules is dropped by those that lack the option.
+/// If no module has the option, it is treated as misspelt.
+fn has_option(module: &Module, name: &str) -> bool {
     module.spec.options.iter().any(|option| option.name == name)
 }
 
-fn names(modules: &[&Module]) -> String {
+fn available_modules(modules: &[&Module]) -> String {
     let names: Vec<&str> = modules.iter().map(|module| module.spec.name).collect();
-    format!("this program has {}", names.join(", "))
+    format!("the available modules are {}", names.join(", "))
 }
 
-/// Runs one module with arguments that a program made of its own command line, or reports what is wrong with that.
+/// Runs one module with arguments that the program built from its own command line, or reports the error from building
+/// them.
 pub fn main_with(module: &'static Module, args: Result<Map<String, Value>, String>) -> ! {
     interrupt::install();
     let raw = args.unwrap_or_else(|msg| emit::fail(msg));
-    serve(&[module], Some(module), module.spec.name, raw)
+    execute(&[module], Some(module), module.spec.name, raw)
 }
 
-fn run(modules: &[&'static Module], named: Option<&'static Module>, called_by: &str, source: &str) -> ! {
-    let raw = input::read(source).unwrap_or_else(|failure| end_early(failure));
-    serve(modules, named, called_by, raw)
+fn run(modules: &[&'static Module], named: Option<&'static Module>, executable_name: &str, source: &str) -> ! {
+    let raw = input::read(source).unwrap_or_else(|failure| exit_with_failure(failure));
+    execute(modules, named, executable_name, raw)
 }
 
-fn serve(
+fn execute(
     modules: &[&'static Module],
     named: Option<&'static Module>,
-    called_by: &str,
+    executable_name: &str,
     mut raw: Map<String, Value>,
 ) -> ! {
-    let mut invocation = Invocation::from_raw(&mut raw).unwrap_or_else(|failure| end_early(failure));
-    let wanted =
+    let mut invocation = Invocation::from_raw(&mut raw).unwrap_or_else(|failure| exit_with_failure(failure));
+    let requested =
         if invocation.module_name.is_empty() { None } else { find(modules, &invocation.module_name) };
-    let Some(module) = wanted.or(named) else {
-        let name = if invocation.module_name.is_empty() { called_by } else { &invocation.module_name };
-        emit::fail(format!("no module {name:?} here: {}", names(modules)));
+    let Some(module) = requested.or(named) else {
+        let name = if invocation.module_name.is_empty() { executable_name } else { &invocation.module_name };
+        emit::fail(format!("unknown module {name:?}: {}", available_modules(modules)));
     };
     if invocation.module_name.is_empty() {
         module.spec.name.clone_into(&mut invocation.module_name);
     }
     let spec = module.spec;
     raw.retain(|name, _| {
-        !invocation.defaults_of_groups.contains(name)
-            || takes(module, name)
-            || !modules.iter().any(|other| takes(other, name))
+        !invocation.group_defaults.contains(name)
+            || has_option(module, name)
+            || !modules.iter().any(|other| has_option(other, name))
     });
     let checked = validate(spec.options, &spec.relations, raw);
     checked.secrets.iter().for_each(|secret| redact::add(secret));
-    let shown = invocation.inject_invocation.then(|| shown_arguments(&checked));
+    let reported = invocation.inject_invocation.then(|| reported_arguments(&checked));
     let Checked { params, given, problems, .. } = checked;
     let mut warnings = Vec::new();
 
@@ -133,7 +136,7 @@ fn serve(
         skipped(&invocation.module_name)
     } else {
         warnings.extend(journal::log_invocation(&invocation, spec.options, &params));
-        leave_hidden_directory();
+        leave_unreadable_directory();
         (invocation.params, invocation.given) = (params, given);
         match (module.run)(&invocation) {
             Ok(outcome) => outcome.into_fields(invocation.diff_mode),
@@ -145,16 +148,17 @@ fn serve(
     if !warnings.is_empty() {
         result.insert("warnings".to_owned(), warnings.into());
     }
-    if let Some(shown) = shown {
+    if let Some(reported) = reported {
         let mut inner = Map::new();
-        inner.insert("module_args".to_owned(), Value::Object(shown));
+        inner.insert("module_args".to_owned(), Value::Object(reported));
         result.insert("invocation".to_owned(), Value::Object(inner));
     }
     emit::finish(result)
 }
 
-/// With another user's rights the working directory may not be readable, and tools that are run then fail.
-fn leave_hidden_directory() {
+/// Changes to `/` if the working directory is unreadable. That can happen when running as another user, and it makes
+/// child processes fail.
+fn leave_unreadable_directory() {
     if std::fs::read_dir(".").is_err() {
         let _ = std::env::set_current_dir("/");
     }
@@ -169,30 +173,31 @@ fn skipped(name: &str) -> Fields {
     Fields { map, warnings: Vec::new() }
 }
 
-fn end_early(failure: Failure) -> ! {
+fn exit_with_failure(failure: Failure) -> ! {
     emit::finish(failure.into_fields().map)
 }
 
-/// The arguments for `invocation`. The value of an unknown option is hidden: it may be a misspelt secret.
-fn shown_arguments(checked: &Checked) -> Map<String, Value> {
-    let mut shown = checked.params.clone();
+/// Returns the arguments to report under `invocation`. The values of unknown options are masked, because such an option
+/// may be a misspelt secret one.
+fn reported_arguments(checked: &Checked) -> Map<String, Value> {
+    let mut reported = checked.params.clone();
     for path in &checked.unsupported {
         if let Some((first, rest)) = path.split_first()
-            && let Some(value) = shown.get_mut(first)
+            && let Some(value) = reported.get_mut(first)
         {
-            hide(value, rest);
+            mask(value, rest);
         }
     }
-    shown
+    reported
 }
 
-fn hide(value: &mut Value, path: &[String]) {
+fn mask(value: &mut Value, path: &[String]) {
     match (path.split_first(), value) {
         (None, value) => *value = Value::String(redact::MASK.to_owned()),
-        (Some(_), Value::Array(items)) => items.iter_mut().for_each(|item| hide(item, path)),
+        (Some(_), Value::Array(items)) => items.iter_mut().for_each(|item| mask(item, path)),
         (Some((first, rest)), Value::Object(map)) => {
             if let Some(inner) = map.get_mut(first) {
-                hide(inner, rest);
+                mask(inner, rest);
             }
         }
         _ => {}

@@ -1,74 +1,74 @@
-//! `--help`, for a person at a shell: a short text out of the table.
+//! Generates the short `--help` text from a module's spec.
 
 use crate::invocation::Module;
-use crate::spec::{Opt, Preset};
+use crate::spec::{Opt, DefaultValue};
 
-/// Help for one module, or for the program.
+/// Returns the help for the selected module, or for the whole program if no module is selected.
 pub fn text(program: &str, modules: &[&Module], named: Option<&Module>) -> String {
     match named {
-        Some(module) => of_module(module),
-        None => of_program(program, modules),
+        Some(module) => module_help(module),
+        None => program_help(program, modules),
     }
 }
 
-fn of_program(program: &str, modules: &[&Module]) -> String {
+fn program_help(program: &str, modules: &[&Module]) -> String {
     let mut text = format!(
         "Usage: {program} MODULE FILE|-   run a module with the JSON arguments in FILE or on standard input\n\
-         \x20      {program} MODULE --help   its options\n\
+         \x20      {program} MODULE --help   list the module's options\n\
          \x20      {program} MODULE --argspec\n\
          \x20      {program} --version\n\nModules:\n"
     );
     for module in modules {
-        text.push_str(&format!("  {:28} {}\n", module.spec.name, plain(&module.spec.summary())));
+        text.push_str(&format!("  {:28} {}\n", module.spec.name, strip_markup(&module.spec.summary())));
     }
     text
 }
 
-fn of_module(module: &Module) -> String {
+fn module_help(module: &Module) -> String {
     let spec = module.spec;
-    let mut text = format!("{}: {}\n\n", spec.name, plain(&spec.summary()));
+    let mut text = format!("{}: {}\n\n", spec.name, strip_markup(&spec.summary()));
     for paragraph in spec.description {
-        text.push_str(&format!("{}\n", plain(paragraph)));
+        text.push_str(&format!("{}\n", strip_markup(paragraph)));
     }
     text.push_str("\nOptions (* required):\n");
-    options(&mut text, spec.options, 2);
+    append_options(&mut text, spec.options, 2);
     text.push_str(&format!(
-        "\nCheck mode: {}. Diff: {}. Arguments are one JSON object in a file or, with -, on standard input.\n",
+        "\nCheck mode: {}. Diff: {}. Pass the arguments as one JSON object in a file, or use - for standard input.\n",
         if spec.supports_check_mode { "yes" } else { "no" },
         if spec.supports_diff { "yes" } else { "no" },
     ));
     text
 }
 
-fn options(text: &mut String, options_of: &[Opt], indent: usize) {
-    for opt in options_of {
-        let mut facts = opt.kind.word().to_owned();
+fn append_options(text: &mut String, opts: &[Opt], indent: usize) {
+    for opt in opts {
+        let mut details = opt.kind.as_str().to_owned();
         if let Some(kind) = opt.elements {
-            facts.push_str(&format!(" of {}", kind.word()));
+            details.push_str(&format!(" of {}", kind.as_str()));
         }
         match opt.default {
-            Some(Preset::Json(default) | Preset::Text(default)) => {
-                facts.push_str(&format!(", default {default}"))
+            Some(DefaultValue::Json(default) | DefaultValue::Text(default)) => {
+                details.push_str(&format!(", default {default}"))
             }
             None => {}
         }
         if !opt.choices.is_empty() {
-            facts.push_str(&format!(", one of {}", opt.choices.join(" ")));
+            details.push_str(&format!(", one of {}", opt.choices.join(" ")));
         }
         if let Some((lowest, highest)) = opt.documented_range() {
-            facts.push_str(&format!(", {lowest} to {highest}"));
+            details.push_str(&format!(", {lowest} to {highest}"));
         }
         let star = if opt.required { "*" } else { "" };
-        text.push_str(&format!("{:indent$}{}{star} ({facts})\n", "", opt.name));
+        text.push_str(&format!("{:indent$}{}{star} ({details})\n", "", opt.name));
         for paragraph in opt.description {
-            text.push_str(&format!("{:1$}{2}\n", "", indent + 4, plain(paragraph)));
+            text.push_str(&format!("{:1$}{2}\n", "", indent + 4, strip_markup(paragraph)));
         }
-        options(text, opt.options, indent + 4);
+        append_options(text, opt.options, indent + 4);
     }
 }
 
-/// Without Ansible's markup: `C(x)`, `O(x)`, `V(x)`, `M(x)` … become `x`.
-fn plain(marked: &str) -> String {
+/// Removes Ansible's markup, so that `C(x)`, `O(x)`, `V(x)`, `M(x)` and the like become `x`.
+fn strip_markup(marked: &str) -> String {
     let mut out = String::new();
     let mut chars = marked.chars().peekable();
     let mut is_word_start = true;

@@ -1,6 +1,6 @@
-//! Panics and signals, turned into the one failed JSON object.
+//! Turns panics and signals into a single failed JSON result.
 //!
-//! A signal ends the process at once, unless the module holds it off for a step that must not be torn.
+//! A signal terminates the process immediately, unless the module defers it during a step that must not be interrupted.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,33 +13,34 @@ use crate::emit;
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 static STEP: Mutex<()> = Mutex::new(());
 
-/// How long a signal waits for a step that holds it off.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Maximum time for which a step can defer a signal.
+const DEFER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A signal asked the run to end. A loop that waits should look at this.
+/// Returns whether a termination signal has been received. Polling loops should check this.
 #[must_use]
 pub fn is_interrupted() -> bool {
     IS_INTERRUPTED.load(Ordering::SeqCst)
 }
 
-/// While this lives, a signal does not end the process (for 20 seconds at most); when it ends, a signal that came
-/// meanwhile does. For short steps only, such as a rename and the journal entry that belongs to it. Not to be nested.
+/// Defers termination by a signal until the returned guard is dropped, for at most 20 seconds.
+///
+/// Use it only for short steps, such as a rename and the corresponding journal entry. Calls must not be nested.
 #[must_use]
-pub fn hold_off() -> HeldOff {
-    HeldOff { step: Some(STEP.lock().unwrap_or_else(PoisonError::into_inner)) }
+pub fn defer() -> DeferGuard {
+    DeferGuard { step: Some(STEP.lock().unwrap_or_else(PoisonError::into_inner)) }
 }
 
-/// A step that a signal does not tear.
+/// A guard that protects a step from being interrupted by a signal.
 #[derive(Debug)]
-pub struct HeldOff {
+pub struct DeferGuard {
     step: Option<MutexGuard<'static, ()>>,
 }
 
-impl Drop for HeldOff {
+impl Drop for DeferGuard {
     fn drop(&mut self) {
         self.step.take();
         if is_interrupted() {
-            // The next step must not begin: the thread that waited for this one ends the process.
+            // The next step must not start. The thread that was waiting for this step will exit the process.
             loop {
                 std::thread::park();
             }
@@ -47,7 +48,7 @@ impl Drop for HeldOff {
     }
 }
 
-/// From here on a panic or a signal gives one failed JSON object.
+/// Installs the handlers that turn a panic or a signal into a single failed JSON result.
 pub(crate) fn install() {
     std::panic::set_hook(Box::new(|info| {
         let what = info
@@ -56,20 +57,20 @@ pub(crate) fn install() {
             .map(|text| (*text).to_owned())
             .or_else(|| info.payload().downcast_ref::<String>().cloned())
             .unwrap_or_else(|| "panic".to_owned());
-        let place = info.location().map_or_else(String::new, |at| format!(" at {}:{}", at.file(), at.line()));
-        emit::fail(format!("internal error: {what}{place}: please report it"));
+        let location = info.location().map_or_else(String::new, |at| format!(" at {}:{}", at.file(), at.line()));
+        emit::fail(format!("internal error: {what}{location}: please report it"));
     }));
     let signals = signal_hook::iterator::Signals::new([SIGTERM, SIGHUP, SIGINT]);
     if let Ok(mut signals) = signals {
         std::thread::spawn(move || {
             if let Some(signal) = signals.forever().next() {
-                end_by(signal);
+                exit_on_signal(signal);
             }
         });
     }
 }
 
-fn end_by(signal: i32) -> ! {
+fn exit_on_signal(signal: i32) -> ! {
     IS_INTERRUPTED.store(true, Ordering::SeqCst);
     let name = match signal {
         SIGTERM => "SIGTERM",
@@ -78,15 +79,16 @@ fn end_by(signal: i32) -> ! {
     };
     std::thread::spawn(move || {
         let _step = STEP.lock();
-        emit::fail(format!("interrupted by {name} before the end: run the task again"));
+        emit::fail(format!("interrupted by {name} before the task finished: run the task again"));
     });
-    // That thread ends the process as soon as no step is held; this one when the step takes too long.
-    let end = Instant::now() + PATIENCE;
-    while let Some(rest) = end.checked_duration_since(Instant::now()) {
-        std::thread::park_timeout(rest);
+    // The spawned thread exits the process as soon as no step is in progress. This thread does so if the step takes too
+    // long.
+    let deadline = Instant::now() + DEFER_TIMEOUT;
+    while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
+        std::thread::park_timeout(remaining);
     }
     emit::fail(format!(
-        "interrupted by {name} in the middle of a step that did not end in {} seconds: run the task again",
-        PATIENCE.as_secs()
+        "interrupted by {name} during a step that did not finish within {} seconds: run the task again",
+        DEFER_TIMEOUT.as_secs()
     ))
 }

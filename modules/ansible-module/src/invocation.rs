@@ -1,6 +1,6 @@
-//! What a module is, and what it is handed.
+//! Defines a module and the invocation that is passed to it.
 //!
-//! Knows Ansible's `_ansible_*` internals by name. Does not know where results go.
+//! Parses Ansible's internal `_ansible_*` arguments. Output is handled elsewhere.
 
 use std::path::PathBuf;
 
@@ -11,76 +11,79 @@ use crate::options::Options;
 use crate::outcome::{Failure, Outcome};
 use crate::redact;
 use crate::spec::{Kind, Opt, Relations};
-use crate::validate::{Class, boolean, in_type, validate};
+use crate::validate::{Class, boolean, typed_literal, validate};
 
 /// One module of a multi-call binary.
 #[derive(Debug)]
 pub struct Module {
-    /// Its table.
+    /// The module's options and documentation.
     pub spec: &'static Spec,
-    /// What it does, given checked arguments.
+    /// The function that runs the module with validated arguments.
     pub run: fn(&Invocation) -> Result<Outcome, Failure>,
 }
 
-/// One call of a module.
+/// The arguments and settings of a single module run.
 #[derive(Clone, Debug, Default)]
 pub struct Invocation {
-    /// The name it was called by, with its collection where Ansible gave it.
+    /// The name that the module was invoked by, including the collection if Ansible supplied it.
     pub module_name: String,
-    /// The checked and converted arguments: every option is there, `null` where not given.
+    /// The validated and converted arguments. Every option is present, and unset options are `null`.
     pub params: Map<String, Value>,
-    /// Options that were given, as opposed to those that have their default.
+    /// The options that were given explicitly rather than filled in with their default.
     pub given: Vec<String>,
-    /// Say what would change, and change nothing.
+    /// Whether to report what would change without changing anything.
     pub check_mode: bool,
-    /// The user asked for a diff.
+    /// Whether the user requested a diff.
     pub diff_mode: bool,
-    /// The number of `-v`.
+    /// The number of `-v` flags.
     pub verbosity: u8,
-    /// The directory Ansible made for this task and removes; none on the fast path.
+    /// The temporary directory that Ansible created for this task and later removes. It is `None` on the fast path.
     pub tmpdir: Option<PathBuf>,
-    /// Where Ansible keeps its temporary directories on this host, unexpanded.
+    /// The unexpanded path under which Ansible creates its temporary directories on this host.
     pub remote_tmp: Option<String>,
     /// The version of ansible-core.
     pub ansible_version: String,
-    /// The task is `no_log`: nothing is logged on this host.
+    /// Whether the task has `no_log` set, in which case nothing is logged on this host.
     pub no_log: bool,
-    /// Keep temporary files for inspection.
+    /// Whether to keep temporary files for inspection.
     pub keep_remote_files: bool,
     pub(crate) ignore_unknown_opts: bool,
     pub(crate) inject_invocation: bool,
     pub(crate) syslog_facility: String,
-    /// What the inventory calls this host in its log.
+    /// The inventory's label for this host, which is added to log lines.
     pub target_log_info: Option<String>,
-    /// Options that `module_defaults` sets for whole groups of modules.
-    pub(crate) defaults_of_groups: Vec<String>,
-    /// What `module_defaults` sets for the modules that this one calls: by their names, and under `*` for all that have the option.
-    pub(crate) defaults_of_modules: Value,
+    /// The names of the options that `module_defaults` sets for whole groups of modules.
+    pub(crate) group_defaults: Vec<String>,
+    /// The `module_defaults` of the modules that this one calls, keyed by module name. The key `*` applies to every
+    /// module that has the option.
+    pub(crate) module_defaults: Value,
 }
 
 impl Invocation {
-    /// The arguments as the module's own type.
+    /// Deserialises the arguments into the module's own type.
     ///
     /// # Errors
-    /// The type and the table disagree: a defect of the module, said as one.
+    /// Fails if the type does not match the spec. That is a bug in the module and is reported as an internal error.
     pub fn args<T: Options>(&self) -> Result<T, Failure> {
-        typed(&self.module_name, &self.params, &self.given)
+        deserialize_args(&self.module_name, &self.params, &self.given)
     }
 
-    /// The arguments of another module that this one calls, for `Args { a, b, ..defaults }`: the defaults of its table, and
-    /// over them the user's `module_defaults`. A required option that has neither is empty, zero or its first choice.
-    /// Ranges are left to [`Options::check_ranges`], since the caller may yet replace a number.
+    /// Returns the default arguments of another module that this one calls, for use in `Args { a, b, ..defaults }`.
+    ///
+    /// The user's `module_defaults` override the defaults in the spec. A required option that has neither is set to an
+    /// empty value, zero or its first choice. Ranges are left to [`Options::check_ranges`], because the caller may
+    /// still replace a number.
     ///
     /// # Errors
-    /// A value of `module_defaults` is refused.
+    /// Fails if a value in `module_defaults` is invalid.
     pub fn defaults<T: Options>(&self, spec: &Spec) -> Result<T, Failure> {
         let mut args = self.with_defaults(spec, Map::new());
         for option in spec.options.iter().filter(|option| option.required) {
-            args.entry(option.name).or_insert_with(|| neutral(option));
+            args.entry(option.name).or_insert_with(|| placeholder_value(option));
         }
         let checked = validate(spec.options, &Relations::NONE, args);
         checked.secrets.iter().for_each(|secret| redact::add(secret));
-        let args = typed(spec.name, &checked.params, &checked.given);
+        let args = deserialize_args(spec.name, &checked.params, &checked.given);
         match checked.problems.first() {
             Some(problem) if problem.class != Class::Range || args.is_err() => {
                 Err(Failure::new(format!("{}: {}", spec.name, problem.msg)))
@@ -90,7 +93,7 @@ impl Invocation {
     }
 
     fn with_defaults(&self, spec: &Spec, args: Map<String, Value>) -> Map<String, Value> {
-        let defaults = |name: &str| self.defaults_of_modules[name].as_object().cloned().unwrap_or_default();
+        let defaults = |name: &str| self.module_defaults[name].as_object().cloned().unwrap_or_default();
         let mut all = defaults("*");
         all.retain(|name, _| spec.options.iter().any(|option| option.name == name));
         all.extend(defaults(spec.name));
@@ -98,7 +101,7 @@ impl Invocation {
         all
     }
 
-    /// Takes `_ansible_*` out of the arguments.
+    /// Builds an invocation from the `_ansible_*` arguments and removes them from `raw`.
     pub(crate) fn from_raw(raw: &mut Map<String, Value>) -> Result<Invocation, Failure> {
         let mut internal = Map::new();
         for (key, value) in std::mem::take(raw) {
@@ -114,8 +117,8 @@ impl Invocation {
             }
         };
         let text = |name: &str| internal.get(name).and_then(Value::as_str).map(str::to_owned);
-        let defaults_of_groups = internal.get("defaults_of_groups").and_then(Value::as_array);
-        let defaults_of_groups = defaults_of_groups.into_iter().flatten().filter_map(Value::as_str);
+        let group_defaults = internal.get("defaults_of_groups").and_then(Value::as_array);
+        let group_defaults = group_defaults.into_iter().flatten().filter_map(Value::as_str);
         Ok(Invocation {
             module_name: text("module_name").unwrap_or_default(),
             params: Map::new(),
@@ -135,27 +138,28 @@ impl Invocation {
             inject_invocation: flag("inject_invocation", true)?,
             syslog_facility: text("syslog_facility").unwrap_or_else(|| "LOG_USER".to_owned()),
             target_log_info: text("target_log_info"),
-            defaults_of_groups: defaults_of_groups.map(str::to_owned).collect(),
-            defaults_of_modules: internal.get("defaults_of_modules").cloned().unwrap_or_default(),
+            group_defaults: group_defaults.map(str::to_owned).collect(),
+            module_defaults: internal.get("defaults_of_modules").cloned().unwrap_or_default(),
         })
     }
 }
 
-fn typed<T: Options>(module: &str, params: &Map<String, Value>, given: &[String]) -> Result<T, Failure> {
+fn deserialize_args<T: Options>(module: &str, params: &Map<String, Value>, given: &[String]) -> Result<T, Failure> {
     let mut args = T::deserialize(params).map_err(|error| {
         Failure::new(format!(
-            "internal error in {module}: checked arguments do not fit the module's type: {error}: please report it"
+            "internal error in {module}: the validated arguments do not match the module's argument type: {error}: \
+             please report it"
         ))
     })?;
     args.note_given(given);
     Ok(args)
 }
 
-/// A value that the option's type takes, and that says as little as it can.
-fn neutral(option: &Opt) -> Value {
+/// Returns the most neutral value that is valid for the option's type.
+fn placeholder_value(option: &Opt) -> Value {
     match (option.kind, option.choices.first()) {
         (Kind::List, _) => Value::Array(Vec::new()),
-        (kind, Some(choice)) => in_type(kind, choice),
+        (kind, Some(choice)) => typed_literal(kind, choice),
         (Kind::Str, _) => "".into(),
         (Kind::Int | Kind::Float, _) => 0.into(),
         (Kind::Bool, _) => false.into(),
@@ -173,23 +177,23 @@ mod tests {
 
     #[derive(Debug, serde::Deserialize, Options)]
     struct Args {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Seconds.
+        /// The timeout in seconds.
         #[option(default = 10, range = 1..=60)]
         timeout: OrDefault<u64>,
-        /// Its size.
+        /// The size.
         #[option(default = 5)]
         size: OrDefault<u8>,
     }
 
-    fn defaults(of_modules: Value) -> Result<Args, Failure> {
-        let outer = Invocation { defaults_of_modules: of_modules, ..Invocation::default() };
+    fn defaults(module_defaults: Value) -> Result<Args, Failure> {
+        let outer = Invocation { module_defaults, ..Invocation::default() };
         outer.defaults(&Spec { options: Args::OPTIONS, ..Spec::new("inner", "", &[]) })
     }
 
     #[test]
-    fn typed_defaults_are_the_tables_below_the_users() {
+    fn module_defaults_override_the_defaults_of_the_spec() {
         let args = defaults(json!({ "*": { "timeout": 20, "of_others": 1 }, "inner": { "timeout": "30" } }))
             .unwrap();
         assert_eq!((args.name.as_str(), args.timeout), ("", OrDefault { value: 30, is_given: true }));
@@ -197,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_users_default_out_of_range_is_refused_unless_the_caller_replaces_it() {
+    fn out_of_range_module_default_is_rejected_unless_the_caller_replaces_it() {
         let args = defaults(json!({ "*": { "timeout": 61 } })).unwrap();
         assert_eq!(args.check_ranges().unwrap_err().msg, "option \"timeout\" is 61: it must be from 1 to 60");
         assert!(Args { timeout: 60.into(), ..args }.check_ranges().is_ok());
@@ -206,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_users_default_is_checked_by_the_table() {
+    fn module_defaults_are_validated_against_the_spec() {
         let msg = defaults(json!({ "inner": { "size": "large" } })).unwrap_err().msg;
         assert!(msg.starts_with("inner: argument 'size' is of type str"), "{msg}");
     }

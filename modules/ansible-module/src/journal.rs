@@ -1,7 +1,7 @@
-//! The line that Ansible's own modules leave in the system log when they are invoked.
+//! Logs each invocation to the system log, as Ansible's own modules do.
 //!
-//! Written to the log socket, where journald and every syslog daemon listen. Never an error: a host without a log
-//! still does its work. Knows which options are secret, and never writes one.
+//! The line is sent to the log socket, on which journald and every syslog daemon listen. Logging never fails, so
+//! modules also work on a host without a log daemon. The values of secret options are never logged.
 
 use std::os::unix::net::UnixDatagram;
 use std::sync::LazyLock;
@@ -15,11 +15,11 @@ use crate::redact;
 use crate::spec::Opt;
 
 const SOCKET: &str = "/dev/log";
-/// Longer lines are cut by most syslog daemons.
+/// Maximum length of a log line. Most syslog daemons truncate longer lines.
 const MAX_LINE: usize = 8000;
 
-/// Logs the invocation, unless the task is `no_log`. Gives warnings about options that look like passwords and
-/// are not said to be secret or not.
+/// Logs the invocation, unless the task has `no_log` set. Returns a warning for each option whose name looks like a
+/// password but that is not marked as either secret or not secret.
 pub fn log_invocation(invocation: &Invocation, options: &[Opt], params: &Map<String, Value>) -> Vec<String> {
     if invocation.no_log {
         return Vec::new();
@@ -27,14 +27,14 @@ pub fn log_invocation(invocation: &Invocation, options: &[Opt], params: &Map<Str
     let (message, warnings) = message(options, params);
     let line = line(invocation, &redact::scrub_text(&message));
     if let Ok(socket) = UnixDatagram::unbound() {
-        // A full log must not hold up the module.
+        // A full log buffer must not block the module.
         let _ = socket.set_nonblocking(true);
         let _ = socket.send_to(line.as_bytes(), SOCKET);
     }
     warnings
 }
 
-/// Without a time: the log daemon has a clock, and this program no time zone.
+/// Formats the syslog line. The timestamp is left to the log daemon, because this program has no time zone information.
 fn line(invocation: &Invocation, message: &str) -> String {
     let mut line = format!(
         "<{}>ansible-{}: {}{message}",
@@ -58,7 +58,7 @@ fn message(options: &[Opt], params: &Map<String, Value>) -> (String, Vec<String>
                 warnings.push(format!("Module did not set no_log for {name}"));
                 "NOT_LOGGING_PASSWORD".to_owned()
             }
-            _ => without_credentials(&text(value)),
+            _ => mask_credentials(&text(value)),
         };
         shown.push(format!("{name}={shown_value}"));
     }
@@ -67,17 +67,17 @@ fn message(options: &[Opt], params: &Map<String, Value>) -> (String, Vec<String>
     (message, warnings)
 }
 
-/// Whether ansible-core takes a name for that of a secret (`PASSWORD_MATCH` in module_utils/basic.py).
+/// Returns whether ansible-core treats this name as that of a secret (`PASSWORD_MATCH` in module_utils/basic.py).
 pub(crate) fn looks_secret(name: &str) -> bool {
     static PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?i)^(?:.+[-_\s])?pass(?:[-_\s]?(?:word|phrase|wrd|wd)?)(?:[-_\s].+)?$")
-            .expect("the pattern is one")
+            .expect("the pattern should be valid")
     });
     PASSWORD.is_match(name)
 }
 
-/// Hides `user:secret@host` in a text: from the last colon before an `@` on.
-fn without_credentials(text: &str) -> String {
+/// Masks the secret in each `user:secret@host`, from the colon after the user name up to the `@`.
+fn mask_credentials(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;
     while let Some(at) = rest.find('@') {
@@ -97,7 +97,7 @@ fn without_credentials(text: &str) -> String {
     out
 }
 
-/// The facility's number; unknown names are `LOG_USER`.
+/// Returns the number of a syslog facility. Unknown names map to `LOG_USER`.
 fn facility(name: &str) -> u8 {
     const NAMES: [&str; 12] = [
         "KERN", "USER", "MAIL", "DAEMON", "AUTH", "SYSLOG", "LPR", "NEWS", "UUCP", "CRON", "AUTHPRIV", "FTP",
@@ -116,7 +116,7 @@ mod tests {
     use crate::spec::Kind;
 
     #[test]
-    fn names_that_look_like_passwords_are_found() {
+    fn names_that_look_like_passwords_are_detected() {
         for name in
             ["password", "db_pass", "pass", "PassWord", "login-passwd", "pass_phrase", "pass-word_file"]
         {
@@ -128,13 +128,13 @@ mod tests {
     }
 
     #[test]
-    fn credentials_in_addresses_are_hidden() {
-        assert_eq!(without_credentials("https://me:s3cret@host/x"), "https://me:********@host/x");
-        assert_eq!(without_credentials("me@host and root@host"), "me@host and root@host");
+    fn credentials_in_urls_are_masked() {
+        assert_eq!(mask_credentials("https://me:s3cret@host/x"), "https://me:********@host/x");
+        assert_eq!(mask_credentials("me@host and root@host"), "me@host and root@host");
     }
 
     #[test]
-    fn the_line_names_module_and_options_and_no_secret() {
+    fn log_line_contains_the_module_and_its_options_but_no_secrets() {
         const OPTIONS: &[Opt] = &[
             Opt::new("name", Kind::Str, &[]),
             Opt::new("token", Kind::Str, &[]).no_log(),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn facilities_have_their_numbers() {
+    fn facility_names_map_to_their_numbers() {
         assert_eq!(facility("LOG_USER"), 1);
         assert_eq!(facility("LOG_AUTHPRIV"), 10);
         assert_eq!(facility("LOG_LOCAL7"), 23);

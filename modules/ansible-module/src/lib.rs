@@ -1,12 +1,12 @@
-//! The Ansible module protocol: what `AnsibleModule` is to a Python module.
+//! The Ansible module protocol: the Rust counterpart of Python's `AnsibleModule`.
 //!
-//! A module is a `Spec` (one static table, with the `Options` of a struct) and a function from an `Invocation` to an
-//! `Outcome` or a `Failure`.
+//! A module consists of a static `Spec`, whose options are derived from a struct with `Options`, and a function that
+//! takes an `Invocation` and returns an `Outcome` or a `Failure`.
 //!
-//! `main` does the rest: finds the module, reads and checks its arguments, redacts, logs, and prints exactly one
-//! JSON object whatever happens. This crate knows nothing about what any module does.
+//! `main` does the rest. It selects the module, reads and validates its arguments, redacts secrets, logs the invocation
+//! and always prints exactly one JSON object. This crate does not depend on what any particular module does.
 
-// The derived code names this crate.
+// The derived code refers to this crate by name, including in the crate's own tests.
 #[cfg(test)]
 extern crate self as ansible_module;
 
@@ -33,9 +33,9 @@ pub mod validate;
 
 pub use ansible_module_derive::{Choices, Options};
 pub use entry::{main, main_with};
-pub use input::{MOST_BYTES, MOST_VALUES};
+pub use input::{MAX_INPUT_BYTES, MAX_INPUT_VALUES};
 pub use invocation::{Invocation, Module};
 pub use manual::{Attribute, Ret, SeeAlso, Spec, Support};
 pub use options::{OptionType, Options, OrDefault, derived};
 pub use outcome::{Diff, Failure, Outcome};
-pub use spec::{Kind, Most, Opt, Preset, Relations, RequiredIf};
+pub use spec::{Kind, ListLimit, Opt, DefaultValue, Relations, RequiredIf};

@@ -1,32 +1,32 @@
-//! What a module says about itself beside its options: the whole `Spec`, its results, its attributes.
+//! The `Spec` of a module and the parts of it other than options: return values, attributes and references.
 //!
-//! Plain data. Knows neither how it is rendered nor how arguments are checked.
+//! These types are plain data. Rendering and argument validation are implemented elsewhere.
 
 use crate::spec::{Kind, Opt, Relations};
 
-/// A value a module returns.
+/// The documentation of a value that a module returns.
 #[derive(Clone, Copy, Debug)]
 pub struct Ret {
     /// The key in the result.
     pub name: &'static str,
-    /// Its type.
+    /// The type of the value.
     pub kind: Kind,
-    /// The type of a list's elements.
+    /// The element type, if the value is a list.
     pub elements: Option<Kind>,
-    /// One paragraph an entry.
+    /// The description, with one paragraph per entry.
     pub description: &'static [&'static str],
-    /// When it is there, such as `always` or `on failure`.
+    /// When the value is returned, such as `always` or `on failure`.
     pub returned: &'static str,
     /// An example, as JSON text.
     pub sample: Option<&'static str>,
-    /// What a mapping, or each mapping of a list, holds.
+    /// The fields of a mapping, or of each mapping in a list.
     pub contains: &'static [Ret],
-    /// The collection version that brought it, where not the module's own.
+    /// The collection version that added the value, if it differs from the module's.
     pub version_added: Option<&'static str>,
 }
 
 impl Ret {
-    /// A value that is always returned.
+    /// Creates a value that is always returned.
     #[must_use]
     pub const fn new(name: &'static str, kind: Kind, description: &'static [&'static str]) -> Ret {
         Ret {
@@ -41,52 +41,52 @@ impl Ret {
         }
     }
 
-    /// When it is returned.
+    /// Sets the condition under which the value is returned.
     #[must_use]
     pub const fn returned(self, returned: &'static str) -> Ret {
         Ret { returned, ..self }
     }
 
-    /// The type of a list's elements.
+    /// Sets the element type of a list.
     #[must_use]
     pub const fn elements(self, kind: Kind) -> Ret {
         Ret { elements: Some(kind), ..self }
     }
 
-    /// An example, as JSON text.
+    /// Sets an example, as JSON text.
     #[must_use]
     pub const fn sample(self, json: &'static str) -> Ret {
         Ret { sample: Some(json), ..self }
     }
 
-    /// What a mapping, or each mapping of a list, holds.
+    /// Sets the fields of a mapping, or of each mapping in a list.
     #[must_use]
     pub const fn contains(self, contains: &'static [Ret]) -> Ret {
         Ret { contains, ..self }
     }
 
-    /// The collection version that brought the value.
+    /// Sets the collection version that added the value.
     #[must_use]
     pub const fn version_added(self, version: &'static str) -> Ret {
         Ret { version_added: Some(version), ..self }
     }
 }
 
-/// How far a module supports something.
+/// The level at which a module supports a feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Support {
-    /// Wholly.
+    /// Fully supported.
     Full,
-    /// In part; the details say what.
+    /// Partially supported, as described in the attribute's details.
     Partial,
-    /// Not at all.
+    /// Not supported.
     None,
 }
 
 impl Support {
-    /// The word Ansible's documentation uses.
+    /// Returns the keyword used in Ansible's documentation.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Support::Full => "full",
             Support::Partial => "partial",
@@ -95,73 +95,73 @@ impl Support {
     }
 }
 
-/// An attribute of the documentation beside `check_mode`, `diff_mode` and `platform`.
+/// A documented module attribute other than `check_mode`, `diff_mode` and `platform`.
 #[derive(Clone, Copy, Debug)]
 pub struct Attribute {
-    /// Such as `async` or `action`.
+    /// The attribute's name, such as `async` or `action`.
     pub name: &'static str,
-    /// What the attribute means.
+    /// An explanation of the attribute.
     pub description: &'static str,
-    /// How far it is supported.
+    /// The level of support.
     pub support: Support,
-    /// What a user should know.
+    /// Additional information for users.
     pub details: &'static [&'static str],
 }
 
-/// Something to read besides.
+/// A reference to related documentation.
 #[derive(Clone, Copy, Debug)]
 pub enum SeeAlso {
-    /// Another module, by its full name.
+    /// Another module: its fully qualified name and a description.
     Module(&'static str, &'static str),
-    /// A page: title, link, description.
+    /// A web page: its title, URL and description.
     Link(&'static str, &'static str, &'static str),
 }
 
-/// All there is to say about one module.
+/// The complete description of a module: its options, capabilities and documentation.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
     /// The module's name without its collection.
     pub name: &'static str,
-    /// A name that it had, and still answers to.
+    /// A former name of the module that is still accepted.
     pub former_name: Option<&'static str>,
-    /// It serves the roles of its collection, and is not meant for the plays of others.
+    /// Whether the module is meant only for the collection's own roles, and not for users' playbooks.
     pub is_internal: bool,
-    /// One line without a full stop.
+    /// A one-line summary without a full stop.
     pub short_description: &'static str,
-    /// One paragraph an entry, in Ansible's markup.
+    /// The description in Ansible's markup, with one paragraph per entry.
     pub description: &'static [&'static str],
-    /// The options.
+    /// The options that the module accepts.
     pub options: &'static [Opt],
-    /// What options demand of each other.
+    /// The constraints between options.
     pub relations: Relations,
-    /// Without it a run in check mode is skipped, as Ansible's own modules do.
+    /// Whether the module supports check mode. If not, it is skipped in check mode, like Ansible's own modules.
     pub supports_check_mode: bool,
-    /// What a user should know about check mode.
+    /// Additional information for users about check mode.
     pub check_mode_details: &'static [&'static str],
-    /// It returns a diff.
+    /// Whether the module returns a diff.
     pub supports_diff: bool,
-    /// What it runs on, such as `debian`.
+    /// The supported platforms, such as `debian`.
     pub platforms: &'static str,
-    /// Further attributes.
+    /// Additional attributes to document.
     pub attributes: &'static [Attribute],
-    /// YAML tasks.
+    /// Example tasks, as YAML.
     pub examples: &'static str,
-    /// What it returns.
+    /// The values that the module returns.
     pub returns: &'static [Ret],
-    /// Notes.
+    /// The entries of the documentation's "Notes" section.
     pub notes: &'static [&'static str],
-    /// What to read besides.
+    /// References to related documentation.
     pub seealso: &'static [SeeAlso],
-    /// What the host needs.
+    /// The requirements that the host must meet.
     pub requirements: &'static [&'static str],
-    /// Who wrote it, as `Name (@handle)`.
+    /// The authors, each as `Name (@handle)`.
     pub author: &'static [&'static str],
-    /// The collection version that brought it.
+    /// The collection version that added the module.
     pub version_added: &'static str,
 }
 
 impl Spec {
-    /// A module without options. Fill the rest with the builders or with `Spec { options: &[…], ..Spec::new(…) }`.
+    /// Creates a spec without options. Set the remaining fields with `Spec { options: &[…], ..Spec::new(…) }`.
     #[must_use]
     pub const fn new(
         name: &'static str,
@@ -191,16 +191,16 @@ impl Spec {
         }
     }
 
-    /// The line that lists of modules show.
+    /// Returns the one-line summary shown in module lists.
     #[must_use]
     pub fn summary(&self) -> String {
         format!("{}{}", if self.is_internal { "Internal: " } else { "" }, self.short_description)
     }
 
-    /// Without what only documentation files show, unless they are to be rendered (feature `docs`): examples,
-    /// results and notes would travel to every host for nothing.
+    /// Removes the fields that only appear in documentation files, unless the `docs` feature is enabled. Otherwise
+    /// examples, return values and notes would be copied to every host needlessly.
     #[must_use]
-    pub const fn as_sent(self) -> Spec {
+    pub const fn strip_docs(self) -> Spec {
         if cfg!(feature = "docs") {
             return self;
         }

@@ -1,4 +1,4 @@
-//! Options as the fields of a struct: the traits behind `#[derive(Options)]` and `#[derive(Choices)]`.
+//! The traits behind `#[derive(Options)]` and `#[derive(Choices)]`, which define options as the fields of a struct.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::validate::out_of_range;
 ///
 /// #[derive(serde::Deserialize, Options)]
 /// struct Args {
-///     /// Whether the file is there.
+///     /// Whether the file should exist.
 ///     state: State,
 ///     /// Seconds to wait.
 ///     ///
@@ -36,65 +36,67 @@ use crate::validate::out_of_range;
 /// assert_eq!(Args::OPTIONS[0].choices, ["present", "absent"]);
 /// ```
 ///
-/// The field's name is the option's, and its doc comment the description. A `Vec` is a list. An option is required unless it
-/// is an `Option` or has a default. [`OptionType`] gives the rest of its type.
+/// The field name becomes the option name, and the doc comment becomes its description. A `Vec` is a list. An option is
+/// required unless it is an `Option` or has a default. The rest of its type information comes from [`OptionType`].
 ///
-/// To rename a choice, rename its variant and keep the former value as `#[serde(alias = "former")]`. Both values are then
-/// choices. A [`crate::RequiredIf`] compares the value as it was given, so it needs a rule for each.
+/// To rename a choice, rename its variant and keep the former value as `#[serde(alias = "former")]`. Both values are
+/// then choices. A [`crate::RequiredIf`] compares the value as it was given, so it needs a rule for each.
 ///
-/// | `#[option(…)]` | says |
+/// | `#[option(…)]` | Meaning |
 /// |---|---|
-/// | `default = 60`, `"text"`, `[22, 80]` | its default |
-/// | `range = 10..=3600` | what the number, or each of a list, must be within |
-/// | `most = LIMIT` | the [`crate::Most`] entries of a list |
-/// | `no_log`, `not_secret`, `shorthand = "name"`, `version_added = "1.1.0"` | what these builders of [`Opt`] say |
-/// | `like = SHARED` | text, default, range and secrecy are those of this `Opt`, which several modules have |
+/// | `default = 60`, `"text"`, `[22, 80]` | the default value |
+/// | `range = 10..=3600` | the allowed range of the number, or of each number in a list |
+/// | `most = LIMIT` | the maximum length of a list, as a [`crate::ListLimit`] |
+/// | `no_log`, `not_secret`, `shorthand = "name"`, `version_added = "1.1.0"` | see the [`Opt`] builder of that name |
+/// | `like = SHARED` | copies the description, default, range and `no_log` from an `Opt` that several modules share |
 ///
-/// A type of another crate can't be an [`OptionType`]. These describe it, or the elements of a list of it:
+/// A type from another crate cannot implement [`OptionType`]. Use these attributes to describe such a type, or the
+/// elements of a list of it:
 ///
-/// | `#[option(…)]` | it is |
+/// | `#[option(…)]` | Type |
 /// |---|---|
-/// | `choices = ["a", "b"]` | one of these words |
-/// | `options = TABLE` | a mapping with these suboptions; `check_ranges` sees its numbers through `Serialize` |
-/// | `kind = Dict` | of this [`Kind`]; `check_ranges` does not look into it, even beside `options` |
+/// | `choices = ["a", "b"]` | one of these strings |
+/// | `options = TABLE` | a mapping with these suboptions; `check_ranges` reads its numbers through `Serialize` |
+/// | `kind = Dict` | this [`Kind`]; `check_ranges` skips the value, even if `options` is also set |
 pub trait Options: OptionType + DeserializeOwned {
-    /// The table, in the order of the fields.
+    /// The option table, in field order.
     const OPTIONS: &'static [Opt];
 
-    /// Tells each [`OrDefault`] whether it is among the options that were given.
+    /// Records in each [`OrDefault`] field whether its option is listed in `given`.
     fn note_given(&mut self, given: &[String]);
 
-    /// For arguments that a program made; those of a task have passed the argument check.
+    /// Checks the ranges of arguments that were built in code. A task's arguments have already been validated.
     ///
     /// # Errors
-    /// A number is out of its range, in the words of the argument check.
+    /// Fails if a number is out of range, with the same message as argument validation.
     fn check_ranges(&self) -> Result<(), Failure> {
-        let fault = self.numbers().as_object().and_then(|numbers| out_of_range(Self::OPTIONS, numbers));
-        fault.map_or(Ok(()), |fault| Err(Failure::new(fault)))
+        let problem = self.numbers().as_object().and_then(|numbers| out_of_range(Self::OPTIONS, numbers));
+        problem.map_or(Ok(()), |problem| Err(Failure::new(problem)))
     }
 }
 
-/// A type that an option, or an element of a list, can have.
+/// A type that can be used for an option or for the elements of a list.
 pub trait OptionType {
-    /// What Ansible calls it.
+    /// The corresponding Ansible type.
     const KIND: Kind;
-    /// The only values that it has.
+    /// The allowed values, or an empty list if any value is allowed.
     const CHOICES: &'static [&'static str] = &[];
-    /// Its fields.
+    /// The suboptions, if the type is a struct.
     const SUBOPTIONS: &'static [Opt] = &[];
 
-    /// The value with nothing but its whole numbers.
+    /// Returns the integers in the value, in their original structure, for range checks.
     fn numbers(&self) -> Value {
         Value::Null
     }
 }
 
-/// The value of an option with a default, for a module that does less, or something else, where nobody asked for it.
+/// The value of an option that has a default, for a module that behaves differently when the option was not given
+/// explicitly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrDefault<T> {
-    /// What was given, or else the default.
+    /// The given value, or the default if none was given.
     pub value: T,
-    /// It was given, even if it equals the default.
+    /// Whether the value was given explicitly, even if it equals the default.
     pub is_given: bool,
 }
 
@@ -118,7 +120,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for OrDefault<T> {
     }
 }
 
-macro_rules! whole_numbers {
+macro_rules! integer_options {
     ($($number:ty),*) => {$(
         impl OptionType for $number {
             const KIND: Kind = Kind::Int;
@@ -129,7 +131,7 @@ macro_rules! whole_numbers {
         }
     )*};
 }
-whole_numbers!(u8, u16, u32, u64, usize, i64);
+integer_options!(u8, u16, u32, u64, usize, i64);
 
 impl OptionType for String {
     const KIND: Kind = Kind::Str;
@@ -175,7 +177,7 @@ impl<T: OptionType> OptionType for OrDefault<T> {
     }
 }
 
-/// What the derived code calls.
+/// Items used by the derived code.
 #[doc(hidden)]
 pub mod derived {
     pub use serde_json::{Value, json};

@@ -1,27 +1,27 @@
-//! What a run ends with: an outcome or a failure, before anything is scrubbed or printed.
+//! The result of a module run, either an outcome or a failure, before it is redacted and printed.
 //!
-//! Knows the shape of a result, not where it goes.
+//! This file defines the structure of a result. Output is handled elsewhere.
 
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// What a change looks like, for `--diff`.
+/// A description of a change, shown with `--diff`.
 #[derive(Clone, Debug, Default)]
 pub struct Diff {
-    /// The state before, text or structure.
+    /// The state before the change, as text or structured data.
     pub before: Option<Value>,
-    /// The state after.
+    /// The state after the change.
     pub after: Option<Value>,
-    /// Heading of the state before, such as a path.
+    /// The heading of the old state, such as a path.
     pub before_header: Option<String>,
-    /// Heading of the state after.
+    /// The heading of the new state.
     pub after_header: Option<String>,
-    /// A diff that is ready to show instead.
+    /// A preformatted diff to show instead.
     pub prepared: Option<String>,
 }
 
 impl Diff {
-    /// A change of a text, with what it is a text of (a path) as the heading.
+    /// Creates a diff between two texts. `header` identifies the text and is usually a path.
     #[must_use]
     pub fn text(header: &str, before: impl Into<String>, after: impl Into<String>) -> Diff {
         Diff {
@@ -33,13 +33,13 @@ impl Diff {
         }
     }
 
-    /// A change of a structure.
+    /// Creates a diff between two structured values.
     #[must_use]
     pub fn structure(before: Value, after: Value) -> Diff {
         Diff { before: Some(before), after: Some(after), ..Diff::default() }
     }
 
-    /// A diff that is ready to show.
+    /// Creates a diff from preformatted text.
     #[must_use]
     pub fn prepared(text: impl Into<String>) -> Diff {
         Diff { prepared: Some(text.into()), ..Diff::default() }
@@ -66,48 +66,48 @@ impl Diff {
     }
 }
 
-/// A run that did what it was asked.
+/// The result of a successful run.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// Something was changed, or would be in check mode.
+    /// Whether anything changed or, in check mode, would change.
     pub changed: bool,
-    /// What happened, in a sentence.
+    /// A one-sentence summary of what happened.
     pub msg: String,
-    /// Shown with `--diff`; left out of the result otherwise.
+    /// The changes to show with `--diff`. They are omitted from the result otherwise.
     pub diff: Vec<Diff>,
-    /// Shown to the user.
+    /// The warnings to show to the user.
     pub warnings: Vec<String>,
-    /// Further fields of the result.
+    /// Additional result fields.
     pub data: Map<String, Value>,
 }
 
 impl Outcome {
-    /// With the plan's word on whether anything changes.
+    /// Creates an outcome with the given `changed` flag, which usually comes from the plan.
     #[must_use]
     pub fn new(changed: bool, msg: impl Into<String>) -> Outcome {
         Outcome { changed, msg: msg.into(), ..Outcome::default() }
     }
 
-    /// Something was changed.
+    /// Creates an outcome that reports a change.
     #[must_use]
     pub fn changed(msg: impl Into<String>) -> Outcome {
         Outcome::new(true, msg)
     }
 
-    /// Nothing was changed.
+    /// Creates an outcome that reports no change.
     #[must_use]
     pub fn unchanged(msg: impl Into<String>) -> Outcome {
         Outcome::new(false, msg)
     }
 
-    /// A further field. A value that cannot be JSON becomes text that says so.
+    /// Adds a result field. A value that cannot be serialised as JSON is replaced with an error message.
     #[must_use]
     pub fn with(mut self, key: &str, value: impl Serialize) -> Outcome {
         self.data.insert(key.to_owned(), to_value(value));
         self
     }
 
-    /// Every field of a structure as a field of the result.
+    /// Adds every field of a struct to the result.
     #[must_use]
     pub fn with_fields(mut self, fields: impl Serialize) -> Outcome {
         match to_value(fields) {
@@ -119,14 +119,14 @@ impl Outcome {
         self
     }
 
-    /// What the change looks like. May be called more than once.
+    /// Adds a diff. It can be called more than once.
     #[must_use]
     pub fn diff(mut self, diff: Diff) -> Outcome {
         self.diff.push(diff);
         self
     }
 
-    /// A warning to the user.
+    /// Adds a warning for the user.
     #[must_use]
     pub fn warn(mut self, warning: impl Into<String>) -> Outcome {
         self.warnings.push(warning.into());
@@ -147,32 +147,32 @@ impl Outcome {
     }
 }
 
-/// A run that did not.
+/// The result of a failed run.
 #[derive(Clone, Debug, Default)]
 pub struct Failure {
-    /// What, where and the remedy.
+    /// The error message, which states what went wrong, where, and how to fix it.
     pub msg: String,
-    /// Further fields of the result.
+    /// Additional result fields.
     pub data: Map<String, Value>,
-    /// Shown to the user.
+    /// The warnings to show to the user.
     pub warnings: Vec<String>,
 }
 
 impl Failure {
-    /// With a message that says what, where and the remedy.
+    /// Creates a failure. The message should state what went wrong, where, and how to fix it.
     #[must_use]
     pub fn new(msg: impl Into<String>) -> Failure {
         Failure { msg: msg.into(), ..Failure::default() }
     }
 
-    /// A further field.
+    /// Adds a result field.
     #[must_use]
     pub fn with(mut self, key: &str, value: impl Serialize) -> Failure {
         self.data.insert(key.to_owned(), to_value(value));
         self
     }
 
-    /// Every field of a structure as a field of the result.
+    /// Adds every field of a struct to the result.
     #[must_use]
     pub fn with_fields(mut self, fields: impl Serialize) -> Failure {
         match to_value(fields) {
@@ -184,7 +184,7 @@ impl Failure {
         self
     }
 
-    /// A warning to the user.
+    /// Adds a warning for the user.
     #[must_use]
     pub fn warn(mut self, warning: impl Into<String>) -> Failure {
         self.warnings.push(warning.into());
@@ -202,13 +202,13 @@ impl Failure {
 }
 
 impl<E: Into<anyhow::Error>> From<E> for Failure {
-    /// The whole chain of causes, joined with `: `.
+    /// Uses the whole chain of causes, joined with `: `, as the message.
     fn from(error: E) -> Failure {
         Failure::new(format!("{:#}", error.into()))
     }
 }
 
-/// A result on its way out, before warnings of the entry are added.
+/// The fields of a result, before the entry point adds its own warnings.
 pub(crate) struct Fields {
     pub map: Map<String, Value>,
     pub warnings: Vec<String>,
@@ -216,5 +216,5 @@ pub(crate) struct Fields {
 
 fn to_value(value: impl Serialize) -> Value {
     serde_json::to_value(value)
-        .unwrap_or_else(|error| Value::String(format!("value that cannot be shown as JSON: {error}")))
+        .unwrap_or_else(|error| Value::String(format!("cannot serialise the value as JSON: {error}")))
 }

@@ -1,10 +1,10 @@
-//! Values as Python writes them, since ansible-core's messages and conversions to text do.
+//! Formats and compares JSON values as Python does, to match ansible-core's messages and string conversions.
 //!
-//! Knows JSON values and Python's `str`, `repr` and `type`. Knows nothing of options.
+//! This file implements Python's `str`, `repr` and `type` for JSON values. It does not depend on options.
 
 use serde_json::{Number, Value};
 
-/// `type(value).__name__`.
+/// Returns the equivalent of `type(value).__name__`.
 #[must_use]
 pub fn type_name(value: &Value) -> &'static str {
     match value {
@@ -18,13 +18,13 @@ pub fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// `str(type(value))`.
+/// Returns the equivalent of `str(type(value))`.
 #[must_use]
 pub fn class_name(value: &Value) -> String {
     format!("<class '{}'>", type_name(value))
 }
 
-/// `str(value)`.
+/// Returns the equivalent of `str(value)`.
 #[must_use]
 pub fn text(value: &Value) -> String {
     match value {
@@ -33,7 +33,7 @@ pub fn text(value: &Value) -> String {
     }
 }
 
-/// `repr(value)`.
+/// Returns the equivalent of `repr(value)`.
 #[must_use]
 pub fn repr(value: &Value) -> String {
     let mut out = String::new();
@@ -41,7 +41,7 @@ pub fn repr(value: &Value) -> String {
     out
 }
 
-/// `str(number)`.
+/// Returns the equivalent of `str(number)`.
 #[must_use]
 pub fn number_text(number: &Number) -> String {
     match number.as_f64() {
@@ -82,7 +82,8 @@ fn write_repr(out: &mut String, value: &Value) {
     }
 }
 
-/// `repr` of a float: the shortest digits, as an exponent below 1e-4 and from 1e16 on.
+/// Formats a float like `repr`: with as few digits as possible, and in exponent notation below 1e-4 and from 1e16
+/// upwards.
 fn float_text(float: f64) -> String {
     let scientific = format!("{float:e}");
     let Some((digits, exponent)) = scientific.split_once('e') else {
@@ -126,7 +127,7 @@ fn write_quoted(out: &mut String, text: &str) {
     out.push(quote);
 }
 
-/// `str.isprintable`, near enough: Unicode's tables would cost more than the rare character is worth.
+/// Approximates `str.isprintable`. The remaining characters are too rare to justify including the Unicode tables.
 fn is_printable(c: char) -> bool {
     c == ' '
         || !(c.is_control()
@@ -137,19 +138,19 @@ fn is_printable(c: char) -> bool {
                 | 0xe0000..=0x10ffff))
 }
 
-/// `str.strip()`: Python counts the four information separators as white space, Unicode does not.
+/// Trims like `str.strip()`. Unlike Unicode, Python treats the four information separators as white space.
 #[must_use]
 pub fn strip(text: &str) -> &str {
     text.trim_matches(is_space)
 }
 
-/// `str.isspace()` of one character.
+/// Returns the equivalent of `str.isspace()` for one character.
 #[must_use]
 pub fn is_space(c: char) -> bool {
     c.is_whitespace() || ('\x1c'..='\x1f').contains(&c)
 }
 
-/// `a == b`: booleans are numbers, and 1 is 1.0.
+/// Compares like Python's `==`, where booleans are numbers and 1 equals 1.0.
 #[must_use]
 pub fn equal(a: &Value, b: &Value) -> bool {
     match (a, b) {
@@ -165,26 +166,26 @@ pub fn equal(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// A number in a form in which equal numbers compare equal.
+/// A number, normalised so that equal values compare equal regardless of their JSON type.
 #[derive(PartialEq)]
 enum Numeric {
-    Whole(i128),
-    Fraction(f64),
+    Integer(i128),
+    Float(f64),
 }
 
 fn numeric(value: &Value) -> Option<Numeric> {
     match value {
-        Value::Bool(flag) => Some(Numeric::Whole(i128::from(*flag))),
+        Value::Bool(flag) => Some(Numeric::Integer(i128::from(*flag))),
         Value::Number(number) => {
-            if let Some(whole) = number.as_i128() {
-                return Some(Numeric::Whole(whole));
+            if let Some(integer) = number.as_i128() {
+                return Some(Numeric::Integer(integer));
             }
             let float = number.as_f64()?;
-            // Within ±2^63 a float without a fraction converts exactly.
+            // Within ±2^63, a float without a fractional part converts exactly.
             if float.fract() == 0.0 && float.abs() < 9.3e18 {
-                Some(Numeric::Whole(float as i128))
+                Some(Numeric::Integer(float as i128))
             } else {
-                Some(Numeric::Fraction(float))
+                Some(Numeric::Float(float))
             }
         }
         _ => None,

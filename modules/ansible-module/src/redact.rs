@@ -1,21 +1,21 @@
-//! Secrets of this run, and their removal from whatever leaves it, as `remove_values` of ansible-core does.
+//! Tracks the secrets of this run and removes them from all output, like `remove_values` in ansible-core.
 //!
-//! Holds secrets for the life of the process. Knows nothing of specs.
+//! Secrets are kept for the lifetime of the process. This file does not depend on specs.
 
 use std::sync::Mutex;
 
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-/// What stands where a whole value was secret.
+/// The replacement for a value that is entirely a secret.
 pub const MASK: &str = "VALUE_SPECIFIED_IN_NO_LOG_PARAMETER";
-/// What stands where a part of a text was secret.
+/// The replacement for a secret within a longer string.
 pub const STARS: &str = "********";
 
 static SECRETS: Mutex<Vec<Zeroizing<String>>> = Mutex::new(Vec::new());
 
-/// A further secret that must not appear in the result or the log: a password made or received at run time.
-/// Empty text is no secret.
+/// Registers a secret that must not appear in the result or the log, such as a password generated or received at run
+/// time. An empty string is ignored.
 pub fn add(secret: &str) {
     if secret.is_empty() {
         return;
@@ -24,19 +24,19 @@ pub fn add(secret: &str) {
     if secrets.iter().any(|known| known.as_str() == secret) {
         return;
     }
-    // Longest first, so that a secret which contains another is replaced as a whole.
-    let place = secrets.partition_point(|known| known.len() >= secret.len());
-    secrets.insert(place, Zeroizing::new(secret.to_owned()));
+    // The list is sorted longest first, so that a secret that contains another is replaced as a whole.
+    let index = secrets.partition_point(|known| known.len() >= secret.len());
+    secrets.insert(index, Zeroizing::new(secret.to_owned()));
 }
 
-/// Removes the secrets of this run from a text.
+/// Removes the registered secrets from a string.
 #[must_use]
 pub fn scrub_text(text: &str) -> String {
     let secrets = lock();
-    text_without(text, &secrets)
+    replace_secrets(text, &secrets)
 }
 
-/// Removes the secrets of this run from a structure. Keys stay, and so do booleans and nulls, as with Ansible.
+/// Removes the registered secrets from a JSON value. As in Ansible, keys, booleans and nulls are left unchanged.
 pub fn scrub(value: &mut Value) {
     let secrets = lock();
     if !secrets.is_empty() {
@@ -48,11 +48,11 @@ fn lock() -> std::sync::MutexGuard<'static, Vec<Zeroizing<String>>> {
     SECRETS.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-/// The same over any set of secrets, longest first.
+/// Removes the given secrets from a JSON value. `secrets` must be sorted longest first.
 pub fn remove_values<S: AsRef<str>>(value: &mut Value, secrets: &[S]) {
     match value {
         Value::String(text) => {
-            let scrubbed = text_without(text, secrets);
+            let scrubbed = replace_secrets(text, secrets);
             *text = scrubbed;
         }
         Value::Number(number) => {
@@ -67,7 +67,7 @@ pub fn remove_values<S: AsRef<str>>(value: &mut Value, secrets: &[S]) {
     }
 }
 
-fn text_without<S: AsRef<str>>(text: &str, secrets: &[S]) -> String {
+fn replace_secrets<S: AsRef<str>>(text: &str, secrets: &[S]) -> String {
     if secrets.iter().any(|secret| secret.as_ref() == text) {
         return MASK.to_owned();
     }

@@ -1,52 +1,54 @@
-//! Keeps what a person reads of a result short: the middle of a very long list is left out, and counted. Other fields stay whole.
+//! Keeps the human-readable fields of a result short by replacing the middle of a very long list with a count. Other
+//! fields are left intact.
 
 use serde_json::Value;
 
-/// Bytes of a line from which it is shortened, and those that stay at its beginning and at its end, where the remedy is.
-const LINE: Bounds = Bounds { most: 4000, first: 1000, last: 500 };
-/// The same in lines of a failure's message, and in warnings.
-const LINES: Bounds = Bounds { most: 200, first: 50, last: 10 };
+/// The length in bytes above which a line is shortened, and how many bytes are kept at its start and at its end, which
+/// holds the remedy.
+const LINE_BYTES: Bounds = Bounds { max: 4000, first: 1000, last: 500 };
+/// The corresponding limits for the number of lines in a failure message and for the number of warnings.
+const LINE_COUNT: Bounds = Bounds { max: 200, first: 50, last: 10 };
 
 struct Bounds {
-    most: usize,
+    max: usize,
     first: usize,
     last: usize,
 }
 
-/// Comes after secrets are removed: half of one would not be found.
+/// Shortens a result. Call it after redaction, because a partly removed secret would no longer be recognised.
 pub fn result(result: &mut Value) {
     let is_failed = result["failed"] == true;
     for field in ["msg", "shown"] {
         if let Some(Value::String(text)) = result.get_mut(field) {
-            let lines = Vec::from_iter(text.split('\n').map(line));
-            *text = if is_failed && field == "msg" { few(lines, "lines") } else { lines }.join("\n");
+            let lines = Vec::from_iter(text.split('\n').map(shorten_line));
+            *text = if is_failed && field == "msg" { shorten_list(lines, "lines") } else { lines }.join("\n");
         }
     }
     if let Some(Value::Array(warnings)) = result.get_mut("warnings") {
-        let texts = warnings.iter().filter_map(Value::as_str).map(line).collect();
-        *warnings = few(texts, "warnings").into_iter().map(Value::String).collect();
+        let texts = warnings.iter().filter_map(Value::as_str).map(shorten_line).collect();
+        *warnings = shorten_list(texts, "warnings").into_iter().map(Value::String).collect();
     }
 }
 
-fn few(mut all: Vec<String>, what: &str) -> Vec<String> {
-    if all.len() > LINES.most {
-        let middle = LINES.first..all.len() - LINES.last;
+fn shorten_list(mut all: Vec<String>, what: &str) -> Vec<String> {
+    if all.len() > LINE_COUNT.max {
+        let middle = LINE_COUNT.first..all.len() - LINE_COUNT.last;
         let note = format!("… {} more {what} …", middle.len());
         all.splice(middle, [note]);
     }
     all
 }
 
-/// A line that is no list stays as it is.
-fn line(text: &str) -> String {
+/// Shortens a long line that contains a list. Any other line is returned unchanged.
+fn shorten_line(text: &str) -> String {
     let without_middle = |separator: &str| {
-        let places = text.match_indices(separator).map(|(at, _)| at);
-        let middle = Vec::from_iter(places.filter(|at| (LINE.first..text.len() - LINE.last).contains(at)));
+        let positions = text.match_indices(separator).map(|(at, _)| at);
+        let middle = Vec::from_iter(positions.filter(|at| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(at)));
         let (from, to) =
             middle.first().zip(middle.last()).filter(|(from, to)| *to - *from > text.len() / 2)?;
         Some(format!("{}{separator}… {} more …{}", &text[..*from], middle.len() - 1, &text[*to..]))
     };
-    let shortened = (text.len() > LINE.most).then(|| ["; ", ", "].into_iter().find_map(without_middle));
+    let shortened = (text.len() > LINE_BYTES.max).then(|| ["; ", ", "].into_iter().find_map(without_middle));
     shortened.flatten().unwrap_or_else(|| text.to_owned())
 }
 
@@ -62,13 +64,13 @@ mod tests {
     }
 
     #[test]
-    fn a_long_list_keeps_its_ends_and_its_remedy_and_counts_the_rest() {
+    fn long_list_keeps_both_ends_and_the_remedy_and_counts_omitted_entries() {
         for (entry, separator) in [("vm:ü", ", "), ("add vm:ü to a, b and c", "; ")] {
             let text = format!("there is no {}: correct it; or go", [entry; 4000].join(separator));
             let result = shortened(json!({ "msg": text, "warnings": [text], "whole": text }));
             let msg = result["msg"].as_str().unwrap();
             assert!(msg.len() < 1600 && msg.ends_with(&format!("{entry}: correct it; or go")), "{msg}");
-            let left_out: usize = msg
+            let omitted: usize = msg
                 .split("… ")
                 .nth(1)
                 .unwrap()
@@ -78,13 +80,13 @@ mod tests {
                 .unwrap()
                 .parse()
                 .unwrap();
-            assert_eq!(msg.matches(entry).count() + left_out, 4000);
+            assert_eq!(msg.matches(entry).count() + omitted, 4000);
             assert_eq!((&result["warnings"][0], &result["whole"]), (&result["msg"], &json!(text)));
         }
     }
 
     #[test]
-    fn many_lines_go_only_from_the_message_of_a_failure() {
+    fn lines_are_omitted_only_from_failure_messages_and_warnings() {
         let lines = Vec::from_iter((1..=1000).map(|number| number.to_string()));
         let failed = shortened(json!({ "failed": true, "msg": lines.join("\n"), "warnings": lines }));
         assert!(failed["msg"].as_str().unwrap().contains("\n50\n… 940 more lines …\n991\n"), "{failed}");

@@ -1,21 +1,21 @@
-//! Whether a table makes sense, for the tests of whoever writes one.
+//! Checks a spec for mistakes, for use in each module's tests.
 //!
-//! The entry trusts the table: a default that does not fit its type would show only when a user leaves the option
-//! out. Every module's tests should assert that `defects` finds nothing.
+//! The entry point trusts the spec, so a default of the wrong type would only be noticed when a user omits the option.
+//! Every module's tests should assert that `defects` finds nothing.
 
 use crate::convert::convert;
 use crate::journal::looks_secret;
 use crate::manual::{Ret, Spec};
 use crate::python::equal;
-use crate::spec::{Kind, Opt, Preset, Relations};
-use crate::validate::{in_type, out_of_range, preset};
+use crate::spec::{Kind, Opt, DefaultValue, Relations};
+use crate::validate::{typed_literal, out_of_range, default_value};
 
-/// What is wrong with the table, each with its place. Empty for a sound one.
+/// Returns the mistakes in a spec, each with its location. The list is empty if the spec is valid.
 #[must_use]
 pub fn defects(spec: &Spec) -> Vec<String> {
     let mut defects = Vec::new();
     if spec.description.is_empty() || spec.short_description.ends_with('.') {
-        defects.push("the module needs a description, and a short one without a full stop".to_owned());
+        defects.push("the module needs a description, and its short description must not end with a full stop".to_owned());
     }
     if spec.author.is_empty() || spec.examples.trim().is_empty() {
         defects.push("the module needs an author and examples".to_owned());
@@ -29,12 +29,12 @@ pub fn defects(spec: &Spec) -> Vec<String> {
 fn options(all: &[Opt], prefix: &str, defects: &mut Vec<String>) {
     let mut names: Vec<&str> = Vec::new();
     for opt in all {
-        let place = format!("option {prefix}{}", opt.name);
+        let location = format!("option {prefix}{}", opt.name);
         if names.contains(&opt.name) {
-            defects.push(format!("{place}: the name is taken"));
+            defects.push(format!("{location}: duplicate name"));
         }
         names.push(opt.name);
-        defects.extend(option(opt).into_iter().map(|defect| format!("{place}: {defect}")));
+        defects.extend(option(opt).into_iter().map(|defect| format!("{location}: {defect}")));
         options(opt.options, &format!("{prefix}{}.", opt.name), defects);
     }
 }
@@ -46,45 +46,45 @@ fn option(opt: &Opt) -> Vec<String> {
         defects.push("no description".to_owned());
     }
     if opt.no_log.is_none() && (looks_secret(opt.name) || opt.name.contains("secret")) {
-        defects.push("looks like a secret: say no_log or not_secret".to_owned());
+        defects.push("the name suggests a secret: set no_log or not_secret".to_owned());
     }
     if (opt.kind == Kind::List) != opt.elements.is_some() {
-        defects.push("a list needs elements, and only a list has them".to_owned());
+        defects.push("elements must be set for a list, and only for a list".to_owned());
     }
     if !opt.options.is_empty() && inner != Kind::Dict {
-        defects.push("only a dict, or a list of dicts, has suboptions".to_owned());
+        defects.push("only a dict or a list of dicts can have suboptions".to_owned());
     }
     if opt.range.is_some() && inner != Kind::Int {
-        defects.push("only an int, or a list of ints, has a range".to_owned());
+        defects.push("only an int or a list of ints can have a range".to_owned());
     }
     if opt.most.is_some() && opt.kind != Kind::List {
-        defects.push("only a list has a limit of entries".to_owned());
+        defects.push("only a list can have a length limit".to_owned());
     }
     for choice in opt.choices {
         let value = serde_json::Value::from(*choice);
-        if !convert(inner, &value).is_ok_and(|converted| equal(&converted, &in_type(inner, choice))) {
-            defects.push(format!("the choice {choice:?} is no {}", inner.word()));
+        if !convert(inner, &value).is_ok_and(|converted| equal(&converted, &typed_literal(inner, choice))) {
+            defects.push(format!("the choice {choice:?} is not a valid {}", inner.as_str()));
         }
     }
     if let Some(default) = opt.default {
         if opt.required {
-            defects.push("required and default exclude each other".to_owned());
+            defects.push("a required option cannot have a default".to_owned());
         }
-        if let Preset::Json(json) = default
+        if let DefaultValue::Json(json) = default
             && serde_json::from_str::<serde_json::Value>(json).is_err()
         {
-            defects.push(format!("the default {json} is not JSON: use default_text for text"));
+            defects.push(format!("the default {json} is not JSON: use default_text for a string"));
         }
-        let value = preset(default);
+        let value = default_value(default);
         match convert(opt.kind, &value) {
-            Err(why) => defects.push(format!("the default is no {}: {why}", opt.kind.word())),
+            Err(why) => defects.push(format!("the default is not a valid {}: {why}", opt.kind.as_str())),
             Ok(value) => {
                 let alone = serde_json::Map::from_iter([(opt.name.to_owned(), value.clone())]);
                 if out_of_range(&[*opt], &alone).is_some() {
                     defects.push("the default is out of range".to_owned());
                 }
                 let items = value.as_array().cloned().unwrap_or_else(|| vec![value]);
-                let is_choice = |item| opt.choices.iter().any(|choice| equal(item, &in_type(inner, choice)));
+                let is_choice = |item| opt.choices.iter().any(|choice| equal(item, &typed_literal(inner, choice)));
                 if !opt.choices.is_empty() && !items.iter().all(is_choice) {
                     defects.push("the default is not among the choices".to_owned());
                 }
@@ -101,7 +101,7 @@ fn relations(relations: &Relations, all: &[Opt], defects: &mut Vec<String>) {
         names.extend(rule.requires);
         let choices = all.iter().find(|opt| opt.name == rule.option).map_or(&[][..], |opt| opt.choices);
         if !choices.is_empty() && !choices.contains(&rule.value) {
-            defects.push(format!("relations of {}: {:?} is no choice", rule.option, rule.value));
+            defects.push(format!("relations of {}: {:?} is not among the choices", rule.option, rule.value));
         }
     }
     for (option, requires) in relations.required_by {
@@ -117,19 +117,19 @@ fn relations(relations: &Relations, all: &[Opt], defects: &mut Vec<String>) {
 
 fn returns(all: &[Ret], prefix: &str, defects: &mut Vec<String>) {
     for ret in all {
-        let place = format!("result {prefix}{}", ret.name);
+        let location = format!("result {prefix}{}", ret.name);
         if ret.description.is_empty() {
-            defects.push(format!("{place}: no description"));
+            defects.push(format!("{location}: no description"));
         }
         if (ret.kind == Kind::List) != ret.elements.is_some() {
-            defects.push(format!("{place}: a list needs elements, and only a list has them"));
+            defects.push(format!("{location}: elements must be set for a list, and only for a list"));
         }
         if let Some(sample) = ret.sample {
             let value = serde_json::from_str::<serde_json::Value>(sample);
             let fits =
                 value.is_ok_and(|value| convert(ret.kind, &value).is_ok_and(|same| equal(&same, &value)));
             if !fits {
-                defects.push(format!("{place}: the sample {sample} is not JSON of type {}", ret.kind.word()));
+                defects.push(format!("{location}: the sample {sample} is not JSON of type {}", ret.kind.as_str()));
             }
         }
         returns(ret.contains, &format!("{prefix}{}.", ret.name), defects);
@@ -169,19 +169,19 @@ mod tests {
         assert_eq!(
             defects(&SPEC),
             [
-                "option name: required and default exclude each other",
-                "option count: the default is no int: \"'many'\" cannot be converted to an int",
-                "option name: the name is taken",
-                "option name: the default bare is not JSON: use default_text for text",
+                "option name: a required option cannot have a default",
+                "option count: the default is not a valid int: \"'many'\" cannot be converted to an int",
+                "option name: duplicate name",
+                "option name: the default bare is not JSON: use default_text for a string",
                 "option mode: the default is not among the choices",
                 "option level: no description",
-                "option level: the choice \"one\" is no int",
-                "option password: looks like a secret: say no_log or not_secret",
+                "option level: the choice \"one\" is not a valid int",
+                "option password: the name suggests a secret: set no_log or not_secret",
                 "option size: the default is out of range",
-                "option word: only an int, or a list of ints, has a range",
-                "option items: a list needs elements, and only a list has them",
-                "option map: only a dict, or a list of dicts, has suboptions",
-                "relations of mode: \"z\" is no choice",
+                "option word: only an int or a list of ints can have a range",
+                "option items: elements must be set for a list, and only for a list",
+                "option map: only a dict or a list of dicts can have suboptions",
+                "relations of mode: \"z\" is not among the choices",
                 "relations: there is no option gone",
                 "result n: the sample \"a\" is not JSON of type int",
             ]

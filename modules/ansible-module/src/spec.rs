@@ -1,34 +1,34 @@
-//! The table a module is described by: options, relations, results, documentation.
+//! The types that describe a module's options and the constraints between them.
 //!
-//! One static `Spec` is the single source of types, defaults, choices, `no_log`, relations and
-//! documentation. This file owns the shape of that table and how it is written down; what the table means for
-//! given arguments is `validate`, how it is rendered is `docs` and `help`.
+//! A module's static `Spec` is the single source of its types, defaults, choices, `no_log` settings, relations and
+//! documentation. This file defines the option table and its builders. `validate` checks arguments against the table,
+//! and `docs` and `help` render it.
 
 use std::ops::RangeInclusive;
 
-/// The type of an option, as `type:` and `elements:` name it in an Ansible argument spec.
+/// The type of an option, as specified by `type:` and `elements:` in an Ansible argument spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Text; everything else is converted as Python's `str` would.
+    /// A string. Any other value is converted as by Python's `str`.
     Str,
-    /// A whole number that fits 64 bits.
+    /// An integer that fits in 64 bits.
     Int,
-    /// A number.
+    /// A floating-point number.
     Float,
-    /// A boolean or one of Ansible's boolean words.
+    /// A boolean, or one of the strings that Ansible accepts as a boolean.
     Bool,
-    /// A list, or text with commas.
+    /// A list, or a comma-separated string.
     List,
-    /// A mapping, or its text as JSON, as a Python literal or as `key=value` pairs.
+    /// A mapping, or a string that contains one as JSON, as a Python literal or as `key=value` pairs.
     Dict,
-    /// Anything, untouched.
+    /// Any value, passed through unchanged.
     Raw,
 }
 
 impl Kind {
-    /// The word Ansible uses for the type.
+    /// Returns Ansible's name for the type.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Kind::Str => "str",
             Kind::Int => "int",
@@ -41,91 +41,91 @@ impl Kind {
     }
 }
 
-/// A default value, written in the table.
+/// The default value of an option, as written in the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Preset {
+pub enum DefaultValue {
     /// JSON text, for numbers, booleans, lists and mappings.
     Json(&'static str),
-    /// Plain text.
+    /// A plain string.
     Text(&'static str),
 }
 
-/// If `option` has `value`, the `requires` must be given: all of them, or with `any` one of them.
+/// A rule that makes other options required when `option` is set to `value`.
 #[derive(Clone, Copy, Debug)]
 pub struct RequiredIf {
-    /// The option looked at.
+    /// The option that the condition tests.
     pub option: &'static str,
-    /// Its value, in the option's own type (`"true"` for a bool, `"3"` for an int).
+    /// The value that triggers the rule. It is converted to the option's type (`"true"` for a bool, `"3"` for an int).
     pub value: &'static str,
-    /// What is then required.
+    /// The options that become required.
     pub requires: &'static [&'static str],
-    /// One of them is enough.
+    /// Whether one of the required options is enough. Otherwise all of them must be given.
     pub any: bool,
 }
 
-/// What options demand of each other.
+/// The constraints between the options of a module.
 #[derive(Clone, Copy, Debug)]
 pub struct Relations {
-    /// At most one of each group.
+    /// Groups of options, of which at most one per group may be given.
     pub mutually_exclusive: &'static [&'static [&'static str]],
-    /// Required by a value of another option.
+    /// Options that are required when another option has a particular value.
     pub required_if: &'static [RequiredIf],
-    /// If the first is given, the others must be.
+    /// Pairs of an option and the options that must be given with it.
     pub required_by: &'static [(&'static str, &'static [&'static str])],
 }
 
 impl Relations {
-    /// No relation at all.
+    /// No constraints.
     pub const NONE: Relations = Relations { mutually_exclusive: &[], required_if: &[], required_by: &[] };
 }
 
-/// How many entries a list may have.
+/// The maximum length of a list option.
 #[derive(Clone, Copy, Debug)]
-pub struct Most {
-    /// So many.
+pub struct ListLimit {
+    /// The maximum number of entries.
     pub count: usize,
-    /// What to do with more.
+    /// The advice to show when the limit is exceeded.
     pub remedy: &'static str,
 }
 
-impl Most {
-    /// Of a list that has no limit of its own.
-    pub const ANY: Most = Most { count: 10_000, remedy: "pass them in several tasks" };
+impl ListLimit {
+    /// The limit for a list that does not specify its own.
+    pub const DEFAULT: ListLimit = ListLimit { count: 10_000, remedy: "pass them in several tasks" };
 }
 
-/// One option.
+/// The definition of a module option.
 #[derive(Clone, Copy, Debug)]
 pub struct Opt {
-    /// Its name.
+    /// The name used in a task.
     pub name: &'static str,
-    /// Its type.
+    /// The type that the value is converted to.
     pub kind: Kind,
-    /// The type of a list's elements.
+    /// The element type, if the option is a list.
     pub elements: Option<Kind>,
-    /// It must be given.
+    /// Whether the option must be given.
     pub required: bool,
-    /// What it is when not given.
-    pub default: Option<Preset>,
-    /// The only values allowed, in the option's own type.
+    /// The value to use if the option is not given.
+    pub default: Option<DefaultValue>,
+    /// The allowed values, which are converted to the option's type. If the list is empty, any value is allowed.
     pub choices: &'static [&'static str],
-    /// The lowest and the highest value of a whole number, or of each of a list.
+    /// The minimum and maximum of an integer, or of each integer in a list.
     pub range: Option<(i64, i64)>,
-    /// The limit of a list, where it is not [`Most::ANY`].
-    pub most: Option<Most>,
-    /// Secret, known not to be secret, or not said.
+    /// The length limit of a list, if it differs from [`ListLimit::DEFAULT`].
+    pub most: Option<ListLimit>,
+    /// Whether the value is a secret, or `None` if the spec does not state this.
     pub no_log: Option<bool>,
-    /// Options of a mapping, or of each element of a list of mappings.
+    /// The suboptions of a mapping, or of each mapping in a list.
     pub options: &'static [Opt],
-    /// In a list of mappings, the option that a plain word stands for.
+    /// For a list of mappings, the suboption that a plain string element is assigned to.
     pub shorthand: Option<&'static str>,
-    /// One paragraph an entry, in Ansible's markup.
+    /// The description in Ansible's markup, with one paragraph per entry.
     pub description: &'static [&'static str],
-    /// The collection version that brought it, where not the module's own.
+    /// The collection version that added the option, if it differs from the module's.
     pub version_added: Option<&'static str>,
 }
 
 impl Opt {
-    /// An optional option without a default.
+    /// Creates an option that is not required and has no default.
     #[must_use]
     pub const fn new(name: &'static str, kind: Kind, description: &'static [&'static str]) -> Opt {
         Opt {
@@ -145,54 +145,54 @@ impl Opt {
         }
     }
 
-    /// A list of such values.
+    /// Turns the option into a list of its current type.
     #[must_use]
     pub const fn list(self) -> Opt {
         Opt { kind: Kind::List, elements: Some(self.kind), ..self }
     }
 
-    /// With the text, default, range and secrecy of an option that several modules have.
+    /// Copies the description, default, range and `no_log` setting from an option that several modules share.
     ///
     /// # Panics
-    /// That option has another type. In a table this is an error of the build.
+    /// Panics if the shared option has a different type. In a static spec, this is a compile-time error.
     #[must_use]
     pub const fn like(self, shared: Opt) -> Opt {
-        assert!(self.kind as u8 == shared.kind as u8, "the shared option has another type");
+        assert!(self.kind as u8 == shared.kind as u8, "the shared option has a different type");
         let Opt { description, default, range, no_log, .. } = shared;
         Opt { description, default, range, no_log, ..self }
     }
 
-    /// It must be given, unless it has a default.
+    /// Makes the option required unless it has a default.
     #[must_use]
     pub const fn required_without_default(self) -> Opt {
         Opt { required: self.default.is_none(), ..self }
     }
 
-    /// It must be given.
+    /// Makes the option required.
     #[must_use]
     pub const fn required(self) -> Opt {
         Opt { required: true, ..self }
     }
 
-    /// The default, as JSON text: `"60"`, `"true"`, `"[]"`. For text use `default_text`.
+    /// Sets the default from JSON text, such as `"60"`, `"true"` or `"[]"`. For a string, use `default_text`.
     #[must_use]
     pub const fn default(self, json: &'static str) -> Opt {
-        Opt { default: Some(Preset::Json(json)), ..self }
+        Opt { default: Some(DefaultValue::Json(json)), ..self }
     }
 
-    /// The default of a text option, as it is.
+    /// Sets the default of a string option verbatim.
     #[must_use]
     pub const fn default_text(self, text: &'static str) -> Opt {
-        Opt { default: Some(Preset::Text(text)), ..self }
+        Opt { default: Some(DefaultValue::Text(text)), ..self }
     }
 
-    /// The only values allowed.
+    /// Restricts the option to these values.
     #[must_use]
     pub const fn choices(self, choices: &'static [&'static str]) -> Opt {
         Opt { choices, ..self }
     }
 
-    /// What a whole number, or each of a list, must be within. ansible-core has no such thing.
+    /// Sets the allowed range of an integer, or of each integer in a list. ansible-core has no equivalent.
     #[must_use]
     pub const fn range(self, range: RangeInclusive<i64>) -> Opt {
         Opt { range: Some((*range.start(), *range.end())), ..self }
@@ -204,43 +204,44 @@ impl Opt {
         self.range.filter(|range| *range != (0, i64::from(u32::MAX)))
     }
 
-    /// How many entries the list may have. ansible-core has no such thing.
+    /// Sets the maximum length of a list. ansible-core has no equivalent.
     #[must_use]
-    pub const fn most(self, most: Most) -> Opt {
+    pub const fn most(self, most: ListLimit) -> Opt {
         Opt { most: Some(most), ..self }
     }
 
-    /// The value is a secret: never logged, never returned.
+    /// Marks the value as a secret, which is never logged or returned.
     #[must_use]
     pub const fn no_log(self) -> Opt {
         Opt { no_log: Some(true), ..self }
     }
 
-    /// The name looks like a secret's and the value is not one.
+    /// Marks the value as not secret, for an option whose name suggests that it is.
     #[must_use]
     pub const fn not_secret(self) -> Opt {
         Opt { no_log: Some(false), ..self }
     }
 
-    /// The type of a list's elements.
+    /// Sets the element type of a list.
     #[must_use]
     pub const fn elements(self, kind: Kind) -> Opt {
         Opt { elements: Some(kind), ..self }
     }
 
-    /// The options of a mapping, or of each mapping of a list.
+    /// Sets the suboptions of a mapping, or of each mapping in a list.
     #[must_use]
     pub const fn options(self, options: &'static [Opt]) -> Opt {
         Opt { options, ..self }
     }
 
-    /// An element of this list of mappings may be a word, which is the value of that option. ansible-core has no such thing.
+    /// Allows an element of this list of mappings to be a plain string, which becomes the value of the suboption
+    /// `option`. ansible-core has no equivalent.
     #[must_use]
     pub const fn shorthand(self, option: &'static str) -> Opt {
         Opt { shorthand: Some(option), ..self }
     }
 
-    /// The collection version that brought the option.
+    /// Sets the collection version that added the option.
     #[must_use]
     pub const fn version_added(self, version: &'static str) -> Opt {
         Opt { version_added: Some(version), ..self }

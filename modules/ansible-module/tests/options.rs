@@ -1,4 +1,4 @@
-//! Structs as tables of options: what is derived, and the ranges of numbers.
+//! Tests the option tables derived from structs, and their range checks.
 
 use ansible_module::argspec::argument_spec;
 use ansible_module::validate::validate;
@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 const COUNT: Opt = Opt::new("count", Kind::Int, &["How many."]).default("3").range(1..=9);
-const LINK: &[Opt] = &[Opt::new("priority", Kind::Int, &["Which is first."]).range(0..=255)];
+const LINK: &[Opt] = &[Opt::new("priority", Kind::Int, &["The priority of the link."]).range(0..=255)];
 
 #[derive(Deserialize, Options)]
 struct Args {
-    /// What it is. This line
-    /// goes on.
+    /// The type. This paragraph
+    /// has two lines.
     ///
     /// More.
     r#type: Type,
@@ -38,12 +38,12 @@ enum Type {
 
 #[derive(Deserialize, Options)]
 struct Host {
-    /// Its links.
+    /// The host's links.
     #[option(options = LINK)]
     links: Option<Vec<Link>>,
-    /// What another module returned.
+    /// The result of another module.
     #[option(kind = Dict)]
-    #[expect(dead_code, reason = "only its option is looked at")]
+    #[expect(dead_code, reason = "only the derived option is tested")]
     info: Option<Value>,
 }
 
@@ -53,7 +53,7 @@ struct Link {
 }
 
 #[test]
-fn fields_are_options() {
+fn struct_fields_become_options() {
     let spec = argument_spec(&Spec { options: Args::OPTIONS, ..Spec::new("m", "", &[]) });
     let links = json!({"type": "list", "elements": "dict", "options": {"priority": {"type": "int"}}});
     let expected = json!({
@@ -64,12 +64,12 @@ fn fields_are_options() {
         "hosts": {"type": "list", "elements": "dict", "default": [], "options": {"links": links, "info": {"type": "dict"}}},
     });
     assert_eq!(spec["argument_spec"], expected);
-    assert_eq!(Args::OPTIONS[0].description, ["What it is. This line goes on.", "More."]);
+    assert_eq!(Args::OPTIONS[0].description, ["The type. This paragraph has two lines.", "More."]);
     assert_eq!(Args::OPTIONS[1].description, ["How many."]);
 }
 
 #[test]
-fn an_alias_of_a_variant_is_a_choice_with_the_same_meaning() {
+fn variant_alias_is_an_equivalent_choice() {
     #[derive(Deserialize, Options)]
     struct Renamed {
         /// The desired state.
@@ -89,23 +89,23 @@ fn an_alias_of_a_variant_is_a_choice_with_the_same_meaning() {
         let args = json!({"state": value}).as_object().cloned().unwrap_or_default();
         let checked = validate(Renamed::OPTIONS, &Relations::NONE, args);
         assert!(checked.problems.is_empty(), "{:?}", checked.problems);
-        let typed = Renamed::deserialize(&checked.params).expect("the arguments fit their type");
+        let typed = Renamed::deserialize(&checked.params).expect("the arguments should match their type");
         assert_eq!(typed.state, State::Locked);
     }
 }
 
-/// What the argument check says, once the typed check has said the same.
-fn refusal(mut args: Value) -> Option<String> {
+/// Returns the first validation error, after asserting that `check_ranges` reports the same one.
+fn validation_error(mut args: Value) -> Option<String> {
     args["type"] = "best_effort".into();
     let checked = validate(Args::OPTIONS, &Relations::NONE, args.as_object().cloned().unwrap_or_default());
-    let refusal = checked.problems.first().map(|problem| problem.msg.clone());
-    let typed = Args::deserialize(&checked.params).expect("the arguments fit their type");
-    assert_eq!(typed.check_ranges().err().map(|failure| failure.msg), refusal);
-    refusal
+    let error = checked.problems.first().map(|problem| problem.msg.clone());
+    let typed = Args::deserialize(&checked.params).expect("the arguments should match their type");
+    assert_eq!(typed.check_ranges().err().map(|failure| failure.msg), error);
+    error
 }
 
 #[test]
-fn what_is_out_of_range_is_named_wherever_it_stands() {
+fn out_of_range_number_is_reported_at_any_depth() {
     for (args, expected) in [
         (json!({"count": "0"}), "option \"count\" is 0: it must be from 1 to 9"),
         (json!({"ports": [22, 70000]}), "option \"ports\" is 70000: it must be from 1 to 65535"),
@@ -114,31 +114,31 @@ fn what_is_out_of_range_is_named_wherever_it_stands() {
             "option \"priority\" is 256: it must be from 0 to 255",
         ),
     ] {
-        assert_eq!(refusal(args).as_deref(), Some(expected));
+        assert_eq!(validation_error(args).as_deref(), Some(expected));
     }
 }
 
 #[test]
-fn what_is_within_or_absent_or_no_option_passes() {
+fn numbers_in_range_absent_or_outside_options_are_accepted() {
     let hosts = json!([{"links": [{"priority": 255}, {}], "info": {"count": -1}}]);
-    assert_eq!(refusal(json!({"count": 1, "ports": [65535], "hosts": hosts})), None);
+    assert_eq!(validation_error(json!({"count": 1, "ports": [65535], "hosts": hosts})), None);
 }
 
 #[cfg(feature = "docs")]
 #[test]
-fn the_documentation_states_ranges_and_that_a_module_is_internal() {
+fn documentation_states_ranges_and_whether_a_module_is_internal() {
     let spec = Spec { options: Args::OPTIONS, is_internal: true, ..Spec::new("m", "Plan it", &["Plans."]) };
     let page = ansible_module::docs::documentation(&spec);
     assert_eq!(page["options"]["count"]["description"], json!(["How many. Range: 1 to 9."]));
     assert_eq!(page["short_description"], "Internal: Plan it");
-    let serves =
-        "This module is internal: it serves the collection's roles. Use those, or their playbooks, instead.";
-    assert_eq!(page["description"], json!([serves, "Plans."]));
+    let notice =
+        "This module is internal to the collection's roles. Use the roles or their playbooks instead.";
+    assert_eq!(page["description"], json!([notice, "Plans."]));
 }
 
 #[cfg(feature = "docs")]
 #[test]
-fn a_range_that_is_only_the_limit_of_the_type_is_not_documented() {
+fn range_that_is_only_the_limit_of_the_type_is_not_documented() {
     const OPTIONS: &[Opt] = &[
         Opt::new("timeout", Kind::Int, &["Seconds."]).range(0..=u32::MAX as i64),
         Opt::new("id", Kind::Int, &["The ID."]).range(1..=u32::MAX as i64),

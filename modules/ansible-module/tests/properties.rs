@@ -1,6 +1,7 @@
-//! What must hold for any input: no panic, nothing secret left, a second check changes nothing.
+//! Property tests. For any input, validation does not panic, no secret survives redaction, and validating twice changes
+//! nothing.
 //!
-//! `PROPTEST_CASES=20000` looks longer.
+//! Set `PROPTEST_CASES=20000` for a more thorough run.
 
 use ansible_module::convert::{convert, parse_literal};
 use ansible_module::validate::validate;
@@ -29,7 +30,7 @@ const RELATIONS: Relations = Relations {
     required_by: &[("mode", &["name"])],
 };
 
-/// Text that is likely to mean something to one of the parsers.
+/// Generates strings that are likely to be meaningful to one of the parsers.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
         "\\PC{0,12}",
@@ -92,7 +93,7 @@ fn texts(value: &Value) -> Vec<String> {
 
 proptest! {
     #[test]
-    fn any_value_converts_or_is_refused_and_what_converted_stays(value in value()) {
+    fn conversion_is_idempotent_for_any_accepted_value(value in value()) {
         for kind in KINDS {
             if let Ok(converted) = convert(kind, &value) {
                 prop_assert_eq!(convert(kind, &converted), Ok(converted), "{:?}", kind);
@@ -101,14 +102,14 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_literal_or_none(text in text()) {
+    fn any_text_parses_to_valid_json_or_is_rejected(text in text()) {
         if let Some(value) = parse_literal(&text) {
             prop_assert!(serde_json::to_string(&value).is_ok());
         }
     }
 
     #[test]
-    fn any_arguments_are_accepted_or_refused_and_a_second_check_changes_nothing(params in params()) {
+    fn validation_is_idempotent_for_any_accepted_arguments(params in params()) {
         let checked = validate(OPTIONS, &RELATIONS, params);
         for option in OPTIONS {
             prop_assert!(checked.params.contains_key(option.name));
@@ -118,7 +119,7 @@ proptest! {
                 OPTIONS.iter().any(|option| option.name == name.as_str()) && !value.is_null()
             });
             let used: Map<String, Value> = used.map(|(name, value)| (name.clone(), value.clone())).collect();
-            // Defaults count as given the second time, so relations may well refuse them.
+            // Defaults count as given in the second pass, so the relations could reject them.
             let again = validate(OPTIONS, &Relations::NONE, used.clone());
             prop_assert_eq!(again.problems, vec![]);
             for (name, value) in used {
@@ -128,7 +129,7 @@ proptest! {
     }
 
     #[test]
-    fn no_secret_is_left(params in params(), mut secrets in proptest::collection::vec("[a-z0-9]{3,8}", 1..4), around in value()) {
+    fn no_secret_survives_redaction(params in params(), mut secrets in proptest::collection::vec("[a-z0-9]{3,8}", 1..4), around in value()) {
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         let mut value = Value::Array(vec![
             Value::Object(params),
@@ -143,7 +144,7 @@ proptest! {
     }
 
     #[test]
-    fn every_secret_of_accepted_arguments_is_known(secret in "[a-z]{4,9}", nested in "[a-z]{4,9}") {
+    fn every_secret_in_accepted_arguments_is_collected(secret in "[a-z]{4,9}", nested in "[a-z]{4,9}") {
         let params = serde_json::json!({
             "name": "n", "mode": "a", "token": [1, {"deep": secret.clone()}], "map": {"key": nested.clone()},
         });
@@ -154,7 +155,7 @@ proptest! {
 }
 
 #[test]
-fn a_literal_of_any_depth_spares_the_stack() {
+fn deeply_nested_literal_does_not_overflow_the_stack() {
     for open in ["{'a': ", "[", "((", "{1, "] {
         assert_eq!(parse_literal(&open.repeat(200_000)), None);
     }
@@ -162,7 +163,7 @@ fn a_literal_of_any_depth_spares_the_stack() {
 }
 
 #[test]
-fn an_enormous_exponent_takes_neither_time_nor_memory() {
+fn huge_exponent_does_not_exhaust_time_or_memory() {
     for text in ["1e999999999999", "1e-999999999999", "-1E+99999999", "1e9223372036854775807"] {
         assert!(convert(Kind::Int, &Value::from(text)).is_err(), "{text}");
     }

@@ -1,4 +1,5 @@
-//! The refusals that users meet most, in ansible-core's words. The differential test compares all the others.
+//! Checks that the most common validation errors use ansible-core's wording. The differential test covers all the
+//! others.
 
 use ansible_module::validate::validate;
 use ansible_module::{Kind, Opt, Relations, RequiredIf};
@@ -23,13 +24,13 @@ const RELATIONS: Relations = Relations {
     required_by: &[("links", &["owner"])],
 };
 
-fn refusal(params: &Value) -> String {
+fn validation_error(params: &Value) -> String {
     let checked = validate(OPTIONS, &RELATIONS, params.as_object().cloned().expect("an object"));
     checked.problems.first().map_or_else(String::new, |problem| problem.msg.clone())
 }
 
 #[test]
-fn refusals_have_ansibles_words() {
+fn validation_errors_match_ansibles_wording() {
     for (params, msg) in [
         (json!({"name": "a"}), ""),
         (json!({}), "missing required arguments: name"),
@@ -71,6 +72,6 @@ fn refusals_have_ansibles_words() {
             "nam. Supported parameters include: force, ids, key, links, name, owner, state, timeout.",
         ),
     ] {
-        assert_eq!(refusal(&params), msg, "{params}");
+        assert_eq!(validation_error(&params), msg, "{params}");
     }
 }

@@ -413,7 +413,7 @@ mod tests {
     fn each_check_fails_for_its_reason() {
         type Spoil = fn(&Fake);
         let cases: [(&str, Spoil, &str); 9] = [
-            ("ha-links", |fake| fake.machine().cut.extend([(1, 2)]), "not connected: link 1 to pve2"),
+            ("ha-links", |fake| fake.machine().down_links.extend([(1, 2)]), "not connected: link 1 to pve2"),
             (
                 "ha-networks",
                 |fake| {

@@ -121,7 +121,7 @@ mod tests {
     fn who_has_it_is_not_asked_and_who_has_not_is_until_it_does() {
         let fake = member();
         assert_eq!((wait(&fake).unwrap(), reloads(&fake)), (3, 0));
-        fake.machine().behind.insert(2, 2);
+        fake.machine().stale_config_versions.insert(2, 2);
         let asked = std::sync::atomic::AtomicU32::new(0);
         fake.on(move |_, cmd| {
             // The first is lost, as into a ring that changes.
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn a_ring_that_does_not_answer_is_asked_again() {
         let fake = member();
-        fake.machine().behind.insert(2, 2);
+        fake.machine().stale_config_versions.insert(2, 2);
         let mut asked = 0;
         fake.on(move |_, cmd| {
             asked += u32::from(cmd.args == ["-R"]);
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn who_stays_behind_is_named() {
         let fake = member();
-        fake.machine().behind.insert(2, 2);
+        fake.machine().stale_config_versions.insert(2, 2);
         fake.answer("corosync-cfgtool -R", 0, "Reloading corosync.conf...\nDone\n");
         let error = wait(&fake).unwrap_err().to_string();
         assert!(error.contains("pve2 has config version 2, not 3"), "{error}");

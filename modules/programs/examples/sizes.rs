@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Options, Outcome};
 use anyhow::{Context, Result, bail, ensure};
-use fake::calling::{called, fields, invocation};
-use fake::forming::checked;
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::with_check_mode;
 use fake::{Fake, golden};
 use formats::excerpts::ComparedFacts;
 use ha::modules::pve_ha;
@@ -44,8 +44,8 @@ fn timed<A: Options>(
 ) -> Result<Duration> {
     let (clock, text) = (Node::real(), args.to_string());
     let began = clock.monotonic();
-    let call = checked(invocation(module, serde_json::from_str(&text)?), true);
-    let result = Value::from(fields(called(run, &fake.node(), &call)));
+    let call = with_check_mode(invocation(module, serde_json::from_str(&text)?), true);
+    let result = Value::from(fields(run_module(run, &fake.node(), &call)));
     let printed = result.to_string();
     let took = clock.monotonic().saturating_sub(began);
     ensure!(result["failed"] != true, "{printed:.1000}");

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, conf_with_second, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, conf_with_second_node, state};
 use fake::{Fake, golden};
 use host::{Deadline, Node, Output, Progress};
 use serde_json::{Map, Value, json};
@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// pve1 of two, on which VM 100 runs.
 fn with_guest() -> Fake {
-    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.machine().put_guest(100, "qemu", "pve1", "");
     fake
 }
@@ -41,7 +41,7 @@ fn failure<T>(result: anyhow::Result<T>) -> String {
 
 fn reset(fake: &Fake) -> Map<String, Value> {
     use membership::modules::pve_cluster_reset::{MODULE, run};
-    fields(called(run, &fake.node(), &invocation(&MODULE, json!({"confirm": "oracle", "scope": "cluster"}))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"confirm": "oracle", "scope": "cluster"}))))
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_node_without_pmxcfs_is_not_empty_idle_or_started() {
             .contains(NOT_MOUNTED)
     );
     let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle"}));
-    assert!(fields(called(pve_start::run, &node, &call))["msg"].to_string().contains(NOT_MOUNTED));
+    assert!(fields(run_module(pve_start::run, &node, &call))["msg"].to_string().contains(NOT_MOUNTED));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_wait_outlasts_a_long_restart_of_pmxcfs() {
 #[test]
 fn a_reset_is_refused_while_guests_or_high_availability_are_unknown() {
     let with = |path: &str| {
-        let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+        let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
         fake.write(path, "{\"state\": \"act");
         fake
     };
@@ -179,7 +179,7 @@ fn an_empty_corosync_conf_is_not_a_cluster_without_nodes() {
 fn high_availability_is_not_left_armed_because_pmxcfs_is_down() {
     use ha::modules::pve_ha_disarm::{MODULE, run};
     let call = invocation(&MODULE, json!({"cluster_name": "oracle"}));
-    assert!(fields(called(run, &unmounted().node(), &call))["msg"].to_string().contains(NOT_MOUNTED));
+    assert!(fields(run_module(run, &unmounted().node(), &call))["msg"].to_string().contains(NOT_MOUNTED));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use ansible_module::docs::documentation;
 use ansible_module::validate::{Class, validate};
-use ansible_module::{Kind, MOST_BYTES, MOST_VALUES, Module, Most, soundness};
+use ansible_module::{Kind, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Module, ListLimit, soundness};
 use module_support::limits;
 use serde_json::{Map, Value};
 
@@ -46,10 +46,10 @@ fn every_timeout_has_a_range() {
 #[test]
 fn every_list_of_nodes_guests_or_interfaces_has_the_limit_that_the_page_states() {
     let page = include_str!("../../../docs/limits.md").replace(",0", "0");
-    for Most { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, Most::ANY] {
+    for ListLimit { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT] {
         assert!(page.contains(&format!("| {count} | {remedy} |")), "{count}: {remedy}");
     }
-    for most in [MOST_BYTES >> 20, MOST_VALUES as u64] {
+    for most in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {
         assert!(page.contains(&format!("| {most} | |")), "{most}");
     }
     for module in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
@@ -58,7 +58,7 @@ fn every_list_of_nodes_guests_or_interfaces_has_the_limit_that_the_page_states()
                 "nodes" | "hosts" | "views" => limits::NODES.count,
                 "guests" | "resources" => limits::GUESTS.count,
                 "interfaces" => limits::INTERFACES.count,
-                _ => option.most.unwrap_or(Most::ANY).count,
+                _ => option.most.unwrap_or(ListLimit::DEFAULT).count,
             };
             let refusals = |count| {
                 let args = Map::from_iter([(option.name.to_owned(), vec![Value::Null; count].into())]);

@@ -109,7 +109,7 @@ pub(crate) struct Args {
 }
 
 /// Its options and documentation.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,

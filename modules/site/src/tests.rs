@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ansible_module::{Failure, Outcome};
-use fake::calling::{fields, invocation};
+use fake::harness::{fields, invocation};
 use fake::{Fake, golden};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;

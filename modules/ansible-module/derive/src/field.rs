@@ -1,4 +1,4 @@
-//! One field as an option: what its name, type, doc comment and `#[option(…)]` say.
+//! Turns a struct field into an option, based on its name, type, doc comment and `#[option(…)]` attributes.
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
@@ -6,7 +6,8 @@ use syn::ext::IdentExt;
 use syn::meta::ParseNestedMeta;
 use syn::{Attribute, Error, Expr, ExprLit, GenericArgument, Ident, Lit, LitStr, PathArguments, Type};
 
-/// A field of the type `Option<Vec<T>>` or `OrDefault<Vec<T>>`, with or without each of the two layers.
+/// A parsed field of type `Option<Vec<T>>` or `OrDefault<Vec<T>>`, in which both the outer wrapper and the `Vec` are
+/// optional.
 pub struct Field<'a> {
     ident: &'a Ident,
     name: String,
@@ -19,18 +20,18 @@ pub struct Field<'a> {
     choices: Option<Expr>,
     options: Option<Expr>,
     like: Option<Expr>,
-    /// Calls of the builders of `Opt`.
-    rest: Vec<TokenStream>,
+    /// The `Opt` builder calls that the remaining attributes translate to.
+    builder_calls: Vec<TokenStream>,
 }
 
 impl<'a> Field<'a> {
-    pub fn read(field: &'a syn::Field) -> syn::Result<Self> {
+    pub fn parse(field: &'a syn::Field) -> syn::Result<Self> {
         let ident =
-            field.ident.as_ref().ok_or_else(|| Error::new_spanned(field, "an option needs a name"))?;
-        let (is_optional, inner) = peel(&field.ty, "Option");
-        let (is_or_default, inner) = peel(inner, "OrDefault");
-        let (is_list, element) = peel(inner, "Vec");
-        let mut read = Self {
+            field.ident.as_ref().ok_or_else(|| Error::new_spanned(field, "an option must be a named field"))?;
+        let (is_optional, inner) = unwrap_type(&field.ty, "Option");
+        let (is_or_default, inner) = unwrap_type(inner, "OrDefault");
+        let (is_list, element) = unwrap_type(inner, "Vec");
+        let mut parsed = Self {
             ident,
             name: ident.unraw().to_string(),
             description: paragraphs(&field.attrs),
@@ -42,44 +43,44 @@ impl<'a> Field<'a> {
             choices: None,
             options: None,
             like: None,
-            rest: Vec::new(),
+            builder_calls: Vec::new(),
         };
         for attribute in field.attrs.iter().filter(|attribute| attribute.path().is_ident("option")) {
-            attribute.parse_nested_meta(|meta| read.take(&meta))?;
+            attribute.parse_nested_meta(|meta| parsed.parse_attribute(&meta))?;
         }
-        if read.like.is_some() != read.description.is_empty() {
-            return Err(Error::new_spanned(ident, "an option has either a doc comment or `like`"));
+        if parsed.like.is_some() != parsed.description.is_empty() {
+            return Err(Error::new_spanned(ident, "an option must have either a doc comment or `like`, but not both"));
         }
-        Ok(read)
+        Ok(parsed)
     }
 
-    fn take(&mut self, meta: &ParseNestedMeta<'_>) -> syn::Result<()> {
-        let word = meta.path.require_ident()?;
-        match word.to_string().as_str() {
+    fn parse_attribute(&mut self, meta: &ParseNestedMeta<'_>) -> syn::Result<()> {
+        let key = meta.path.require_ident()?;
+        match key.to_string().as_str() {
             "kind" => self.kind = Some(meta.value()?.parse()?),
             "choices" => self.choices = Some(meta.value()?.parse()?),
             "options" => self.options = Some(meta.value()?.parse()?),
             "like" => self.like = Some(meta.value()?.parse()?),
-            "no_log" | "not_secret" => self.rest.push(quote!(.#word())),
+            "no_log" | "not_secret" => self.builder_calls.push(quote!(.#key())),
             "range" | "most" | "shorthand" | "version_added" => {
                 let value: Expr = meta.value()?.parse()?;
-                self.rest.push(quote!(.#word(#value)));
+                self.builder_calls.push(quote!(.#key(#value)));
             }
-            "default" => self.rest.push(match meta.value()?.parse()? {
+            "default" => self.builder_calls.push(match meta.value()?.parse()? {
                 Expr::Lit(ExprLit { lit: Lit::Str(text), .. }) => quote!(.default_text(#text)),
                 other => {
                     let json = json(&other);
                     quote!(.default(#json))
                 }
             }),
-            _ => return Err(meta.error("no such attribute: see the trait `Options`")),
+            _ => return Err(meta.error("unknown attribute: see the `Options` trait for the supported ones")),
         }
         Ok(())
     }
 
-    /// Its `Opt`.
+    /// Generates the expression that builds the field's `Opt`.
     pub fn option(&self) -> TokenStream {
-        let Self { name, description, element, rest, .. } = self;
+        let Self { name, description, element, builder_calls, .. } = self;
         let kind = match (&self.kind, &self.choices, &self.options) {
             (Some(kind), ..) => Some(quote!(#kind)),
             (_, Some(_), _) => Some(quote!(Str)),
@@ -94,11 +95,11 @@ impl<'a> Field<'a> {
         let list = self.is_list.then(|| quote!(.list()));
         let required = (!self.is_optional).then(|| quote!(.required_without_default()));
         quote! {
-            ::ansible_module::Opt::#new #(.choices(&#choices))* #(.options(#options))* #list #(.like(#like))* #(#rest)* #required
+            ::ansible_module::Opt::#new #(.choices(&#choices))* #(.options(#options))* #list #(.like(#like))* #(#builder_calls)* #required
         }
     }
 
-    /// Its name, and as much of its value as ranges are about.
+    /// Generates a pair of the option's name and the part of its value that range checks need.
     pub fn numbers(&self) -> TokenStream {
         let Self { name, ident, .. } = self;
         let value = match (&self.kind, &self.choices, &self.options) {
@@ -109,26 +110,26 @@ impl<'a> Field<'a> {
         quote!((#name, #value))
     }
 
-    /// The statement that tells an `OrDefault` which of the two it is.
+    /// Generates the statement that records whether an `OrDefault` field was given. Returns `None` for any other field.
     pub fn note_given(&self) -> Option<TokenStream> {
         let Self { name, ident, .. } = self;
         self.is_or_default.then(|| quote!(self.#ident.is_given = given.iter().any(|name| name == #name);))
     }
 }
 
-/// Whether the type is `layer<T>`, and then `T`; else the type itself.
-fn peel<'a>(of: &'a Type, layer: &str) -> (bool, &'a Type) {
-    if let Type::Path(path) = of
-        && let Some(last) = path.path.segments.last().filter(|last| last.ident == layer)
+/// Returns `(true, T)` if the type is `wrapper<T>`, and otherwise `false` with the unchanged type.
+fn unwrap_type<'a>(outer: &'a Type, wrapper: &str) -> (bool, &'a Type) {
+    if let Type::Path(path) = outer
+        && let Some(last) = path.path.segments.last().filter(|last| last.ident == wrapper)
         && let PathArguments::AngleBracketed(arguments) = &last.arguments
         && let Some(GenericArgument::Type(inner)) = arguments.args.first()
     {
         return (true, inner);
     }
-    (false, of)
+    (false, outer)
 }
 
-/// Numbers, booleans, texts and lists of them are written alike in Rust and in JSON.
+/// Converts a literal to JSON text. Numbers, booleans, strings and lists of them have the same syntax in Rust and JSON.
 fn json(value: &Expr) -> String {
     match value {
         Expr::Array(list) => format!("[{}]", list.elems.iter().map(json).collect::<Vec<_>>().join(", ")),
@@ -136,7 +137,7 @@ fn json(value: &Expr) -> String {
     }
 }
 
-/// The doc comment; an empty line ends a paragraph.
+/// Splits the doc comment into paragraphs at empty lines.
 fn paragraphs(attributes: &[Attribute]) -> Vec<String> {
     let comments = attributes.iter().filter(|attribute| attribute.path().is_ident("doc"));
     let lines: Vec<String> = comments

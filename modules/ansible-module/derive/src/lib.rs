@@ -1,4 +1,5 @@
-//! `#[derive(Options)]` and `#[derive(Choices)]`. The traits that they implement, in `ansible-module`, say how they are used.
+//! Implements `#[derive(Options)]` and `#[derive(Choices)]`. Their usage is documented on the `Options` trait in
+//! `ansible-module`.
 
 mod field;
 
@@ -8,24 +9,24 @@ use syn::{Data, DeriveInput, Error, LitStr, Variant, parse_macro_input};
 
 use field::Field;
 
-/// The table of options of a struct, one for each field.
+/// Derives the option table of a struct, with one option for each field.
 #[proc_macro_derive(Options, attributes(option))]
 pub fn options(input: TokenStream) -> TokenStream {
-    of_struct(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
+    expand_options(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
 }
 
-/// The choices of an enum: the names of its variants in snake case, followed by their `#[serde(alias = "…")]` values.
+/// Derives the choices of an enum: its variant names in snake case, followed by their `#[serde(alias = "…")]` values.
 #[proc_macro_derive(Choices)]
 pub fn choices(input: TokenStream) -> TokenStream {
-    of_enum(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
+    expand_choices(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
 }
 
-fn of_struct(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
+fn expand_options(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
     let name = &input.ident;
     let Data::Struct(data) = &input.data else {
-        return Err(Error::new_spanned(name, "options are the fields of a struct"));
+        return Err(Error::new_spanned(name, "`Options` can only be derived for a struct"));
     };
-    let fields = data.fields.iter().map(Field::read).collect::<syn::Result<Vec<_>>>()?;
+    let fields = data.fields.iter().map(Field::parse).collect::<syn::Result<Vec<_>>>()?;
     let options = fields.iter().map(Field::option);
     let numbers = fields.iter().map(Field::numbers);
     let notes = fields.iter().map(Field::note_given);
@@ -49,10 +50,10 @@ fn of_struct(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
     })
 }
 
-fn of_enum(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
+fn expand_choices(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {
     let name = &input.ident;
     let Data::Enum(data) = &input.data else {
-        return Err(Error::new_spanned(name, "choices are the variants of an enum"));
+        return Err(Error::new_spanned(name, "`Choices` can only be derived for an enum"));
     };
     let mut words: Vec<String> =
         data.variants.iter().map(|variant| snake_case(&variant.ident.to_string())).collect();
@@ -84,12 +85,12 @@ fn aliases(variant: &Variant) -> syn::Result<Vec<String>> {
 }
 
 fn snake_case(name: &str) -> String {
-    let mut word = String::new();
+    let mut snake = String::new();
     for letter in name.chars() {
-        if letter.is_uppercase() && !word.is_empty() {
-            word.push('_');
+        if letter.is_uppercase() && !snake.is_empty() {
+            snake.push('_');
         }
-        word.extend(letter.to_lowercase());
+        snake.extend(letter.to_lowercase());
     }
-    word
+    snake
 }

@@ -1,20 +1,20 @@
-//! Python literals, as `ast.literal_eval` reads them: the form in which older templates hand over mappings.
+//! Parses Python literals as `ast.literal_eval` does. Older templates pass mappings in this form.
 //!
-//! Tuples and sets become lists, keys become text as `json.dumps` writes them. Bytes and complex numbers have no
-//! JSON form and are refused.
+//! Tuples and sets become lists, and keys become strings as in `json.dumps`. Bytes and complex numbers have no JSON
+//! representation and are rejected.
 
 use serde_json::{Map, Number, Value};
 
-/// Deeper than this is refused, as the JSON reader does.
+/// Maximum nesting depth. Like the JSON parser, this parser rejects input that is nested too deeply.
 const MAX_DEPTH: usize = 100;
 
-/// None where the text is no literal or has no JSON form.
+/// Parses a Python literal. Returns `None` if the text is not a literal or has no JSON representation.
 #[must_use]
 pub fn parse_literal(text: &str) -> Option<Value> {
-    // Leading blanks are indentation to Python's compiler, and `literal_eval` strips them.
+    // Python's compiler would treat leading spaces as indentation, so `literal_eval` strips them.
     let mut parser = Parser { rest: text.trim_start_matches([' ', '\t']), depth: 0 };
     let value = parser.value()?;
-    parser.blank();
+    parser.skip_whitespace();
     parser.rest.is_empty().then_some(value)
 }
 
@@ -24,8 +24,8 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    /// Blanks, comments and continued lines.
-    fn blank(&mut self) {
+    /// Skips white space, comments and line continuations.
+    fn skip_whitespace(&mut self) {
         loop {
             self.rest = self.rest.trim_start_matches([' ', '\t', '\n', '\r', '\x0c']);
             if let Some(comment) = self.rest.strip_prefix('#') {
@@ -39,7 +39,7 @@ impl<'a> Parser<'a> {
     }
 
     fn take(&mut self, c: char) -> bool {
-        self.blank();
+        self.skip_whitespace();
         match self.rest.strip_prefix(c) {
             Some(rest) => {
                 self.rest = rest;
@@ -50,13 +50,13 @@ impl<'a> Parser<'a> {
     }
 
     fn value(&mut self) -> Option<Value> {
-        self.blank();
+        self.skip_whitespace();
         if self.depth >= MAX_DEPTH {
             return None;
         }
         self.depth += 1;
         let value = match self.rest.chars().next()? {
-            '{' => self.braced(),
+            '{' => self.dict_or_set(),
             '[' => {
                 self.rest = &self.rest[1..];
                 self.items(']').map(|(items, _)| Value::Array(items))
@@ -64,7 +64,7 @@ impl<'a> Parser<'a> {
             '(' => {
                 self.rest = &self.rest[1..];
                 let (mut items, has_comma) = self.items(')')?;
-                // One item without a comma is that item in parentheses.
+                // A single item without a comma is a parenthesised value, not a tuple.
                 if items.len() == 1 && !has_comma { items.pop() } else { Some(Value::Array(items)) }
             }
             '+' | '-' | '.' | '0'..='9' => self.number(),
@@ -74,7 +74,7 @@ impl<'a> Parser<'a> {
         value
     }
 
-    /// The rest of a sequence, and whether it had a comma.
+    /// Parses the rest of a sequence. Returns its items and whether it contained a comma.
     fn items(&mut self, close: char) -> Option<(Vec<Value>, bool)> {
         let mut items = Vec::new();
         let mut has_comma = false;
@@ -94,7 +94,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn braced(&mut self) -> Option<Value> {
+    fn dict_or_set(&mut self) -> Option<Value> {
         self.rest = &self.rest[1..];
         if self.take('}') {
             return Some(Value::Object(Map::new()));
@@ -133,7 +133,7 @@ impl<'a> Parser<'a> {
         while let Some(sign) = self.rest.chars().next().filter(|c| matches!(c, '+' | '-')) {
             is_negative ^= sign == '-';
             self.rest = &self.rest[1..];
-            self.blank();
+            self.skip_whitespace();
         }
         let mut end = 0;
         let bytes = self.rest.as_bytes();
@@ -151,7 +151,7 @@ impl<'a> Parser<'a> {
         }
         let (token, rest) = self.rest.split_at(end);
         self.rest = rest;
-        number_of(token, is_negative)
+        parse_number(token, is_negative)
     }
 
     fn word(&mut self) -> Option<Value> {
@@ -169,7 +169,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Adjacent strings are one.
+    /// Parses adjacent string literals and concatenates them.
     fn strings(&mut self) -> Option<String> {
         let mut out = String::new();
         loop {
@@ -180,7 +180,7 @@ impl<'a> Parser<'a> {
             }
             self.rest = &self.rest[end..];
             self.string(&mut out, prefix == "r")?;
-            self.blank();
+            self.skip_whitespace();
             let next = self.rest.trim_start_matches(['u', 'U', 'r', 'R']);
             if !next.starts_with(['\'', '"']) {
                 return Some(out);
@@ -189,11 +189,11 @@ impl<'a> Parser<'a> {
     }
 
     fn string(&mut self, out: &mut String, is_raw: bool) -> Option<()> {
-        let triple = ["'''", "\"\"\""].into_iter().find(|mark| self.rest.starts_with(mark));
-        let mark = triple.unwrap_or(&self.rest[..1]);
-        self.rest = &self.rest[mark.len()..];
+        let triple = ["'''", "\"\"\""].into_iter().find(|delimiter| self.rest.starts_with(delimiter));
+        let delimiter = triple.unwrap_or(&self.rest[..1]);
+        self.rest = &self.rest[delimiter.len()..];
         loop {
-            if let Some(rest) = self.rest.strip_prefix(mark) {
+            if let Some(rest) = self.rest.strip_prefix(delimiter) {
                 self.rest = rest;
                 return Some(());
             }
@@ -205,7 +205,7 @@ impl<'a> Parser<'a> {
                 }
                 '\\' => self.escape(out)?,
                 '\n' | '\r' if triple.is_none() => return None,
-                // Source text knows one kind of line end.
+                // Python normalises all line endings in source code to `\n`.
                 '\r' => {
                     self.rest = self.rest.strip_prefix('\n').unwrap_or(self.rest);
                     out.push('\n');
@@ -235,10 +235,10 @@ impl<'a> Parser<'a> {
             'r' => '\r',
             't' => '\t',
             'v' => '\x0b',
-            'x' => self.code(2)?,
-            'u' => self.code(4)?,
-            'U' => self.code(8)?,
-            // Names of characters would need a table of them all.
+            'x' => self.hex_escape(2)?,
+            'u' => self.hex_escape(4)?,
+            'U' => self.hex_escape(8)?,
+            // Named escapes are not supported, because they would require a table of all character names.
             'N' => return None,
             '0'..='7' => {
                 let mut code = u32::from(c) - u32::from('0');
@@ -260,15 +260,15 @@ impl<'a> Parser<'a> {
         Some(())
     }
 
-    fn code(&mut self, length: usize) -> Option<char> {
+    fn hex_escape(&mut self, length: usize) -> Option<char> {
         let digits = self.rest.get(..length).filter(|text| text.bytes().all(|b| b.is_ascii_hexdigit()))?;
         self.rest = &self.rest[length..];
         char::from_u32(u32::from_str_radix(digits, 16).ok()?)
     }
 }
 
-fn number_of(token: &str, is_negative: bool) -> Option<Value> {
-    // One underscore between digits, or after a base prefix.
+fn parse_number(token: &str, is_negative: bool) -> Option<Value> {
+    // Only a single underscore is allowed, between digits or after a base prefix.
     let has_stray_underscore = token.contains("__") || token.starts_with('_') || token.ends_with('_');
     if has_stray_underscore {
         return None;
@@ -281,15 +281,15 @@ fn number_of(token: &str, is_negative: bool) -> Option<Value> {
         _ => 10,
     };
     let digits = if radix == 10 { plain.as_str() } else { &plain[2..] };
-    let is_whole = !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
-    if is_whole {
+    let is_integer = !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
+    if is_integer {
         // A leading zero is an error in Python, unless the number is zero.
         if radix == 10 && digits.len() > 1 && digits.starts_with('0') && digits.bytes().any(|b| b != b'0') {
             return None;
         }
-        let whole = i128::from(u64::from_str_radix(digits, radix).ok()?);
-        let whole = if is_negative { -whole } else { whole };
-        return i64::try_from(whole).map(Value::from).or_else(|_| u64::try_from(whole).map(Value::from)).ok();
+        let integer = i128::from(u64::from_str_radix(digits, radix).ok()?);
+        let integer = if is_negative { -integer } else { integer };
+        return i64::try_from(integer).map(Value::from).or_else(|_| u64::try_from(integer).map(Value::from)).ok();
     }
     if radix != 10 || !plain.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'+' | b'-')) {
         return None;

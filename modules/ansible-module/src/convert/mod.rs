@@ -1,7 +1,7 @@
-//! One value to one type, with ansible-core's results and its words when that fails.
+//! Converts a value to an option type, with the same results and error messages as ansible-core.
 //!
-//! Follows the `check_type_*` functions of ansible-core's `module_utils/common/validation.py`. Knows types, not
-//! options. Where it differs on purpose, `tests/differential/differences.md` says so and why.
+//! It follows the `check_type_*` functions in ansible-core's `module_utils/common/validation.py`, and deals only with
+//! types, not with options. Deliberate differences are explained in `tests/differential/differences.md`.
 
 mod literal;
 mod number;
@@ -14,10 +14,11 @@ use crate::spec::Kind;
 
 pub use literal::parse_literal;
 
-/// Converts, or says why not in the words that ansible-core puts after `unable to convert to …:`.
+/// Converts a value to the given type.
 ///
 /// # Errors
-/// The value does not fit the type.
+/// Fails if the value cannot be converted. The error is the text that ansible-core puts after `unable to convert to
+/// …:`.
 pub fn convert(kind: Kind, value: &Value) -> Result<Value, String> {
     match kind {
         Kind::Str => Ok(Value::String(string(value))),
@@ -36,15 +37,16 @@ pub fn convert(kind: Kind, value: &Value) -> Result<Value, String> {
     }
 }
 
-/// Null counts as empty, as ansible-core keeps it for templates that gave nothing.
+/// Converts a value to a string. Null becomes the empty string, as it does in ansible-core to support templates that
+/// produce no output.
 fn string(value: &Value) -> String {
     if value.is_null() { String::new() } else { text(value) }
 }
 
-/// A boolean or one of the boolean words.
+/// Converts a boolean, or one of the values that Ansible accepts as a boolean.
 ///
 /// # Errors
-/// Neither.
+/// Fails for any other value.
 pub fn boolean(value: &Value) -> Result<bool, String> {
     let word = match value {
         Value::Bool(flag) => return Ok(*flag),
@@ -59,7 +61,7 @@ pub fn boolean(value: &Value) -> Result<bool, String> {
     match word.as_str() {
         "y" | "yes" | "on" | "1" | "true" | "t" => Ok(true),
         "n" | "no" | "off" | "0" | "false" | "f" => Ok(false),
-        // ansible-core prints a set here, in an order that changes from run to run.
+        // ansible-core prints a set here, so its order varies from run to run.
         _ => Err(format!(
             "The value '{}' is not a valid boolean. Valid booleans include: \
              0, 1, 'y', 'yes', 'on', '1', 'true', 't', 'n', 'no', 'off', '0', 'false', 'f'",
@@ -79,10 +81,10 @@ fn list(value: &Value) -> Result<Value, String> {
     }
 }
 
-/// A mapping, or text that stands for one.
+/// Converts a mapping, or a string that represents one.
 ///
 /// # Errors
-/// Neither.
+/// Fails for any other value.
 pub fn dict(value: &Value) -> Result<Value, String> {
     match value {
         Value::Object(_) => Ok(value.clone()),

@@ -1,33 +1,33 @@
-//! Whole and other numbers out of text, as Python's `decimal.Decimal` and `float` read them.
+//! Converts values to integers and floats, parsing strings as Python's `decimal.Decimal` and `float` do.
 
 use serde_json::{Number, Value};
 
 use crate::python::strip;
 
-/// A whole number in 64 bits. `"7"`, `" 7.0 "`, `"7e3"` and `7.0` are whole; `"7.5"` is not.
+/// Converts a value to a 64-bit integer. `"7"`, `" 7.0 "`, `"7e3"` and `7.0` are accepted, but `"7.5"` is not.
 pub fn int(value: &Value) -> Option<Value> {
     match value {
         Value::Bool(flag) => Some(Value::from(u8::from(*flag))),
         Value::Number(number) if !number.is_f64() => Some(value.clone()),
-        Value::Number(number) => whole_float(number.as_f64()?),
-        Value::String(text) => whole_text(text),
+        Value::Number(number) => int_from_float(number.as_f64()?),
+        Value::String(text) => parse_int(text),
         _ => None,
     }
 }
 
-/// A finite number: JSON has no other.
+/// Converts a value to a finite float. JSON cannot represent infinity or NaN.
 pub fn float(value: &Value) -> Option<Value> {
     let float = match value {
         Value::Bool(flag) => f64::from(u8::from(*flag)),
         Value::Number(number) => number.as_f64()?,
-        Value::String(text) => text_float(text)?,
+        Value::String(text) => parse_float(text)?,
         _ => return None,
     };
     Number::from_f64(float).map(Value::Number)
 }
 
-fn whole_float(float: f64) -> Option<Value> {
-    // 2^63 and 2^64 are exact as floats, so the comparisons are too.
+fn int_from_float(float: f64) -> Option<Value> {
+    // 2^63 and 2^64 are exactly representable as floats, so these comparisons are exact.
     if float.fract() != 0.0 {
         None
     } else if (-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&float) {
@@ -39,8 +39,9 @@ fn whole_float(float: f64) -> Option<Value> {
     }
 }
 
-/// What `Decimal` takes: sign, digits, one point, exponent; underscores anywhere. Whole in value, not in form.
-fn whole_text(text: &str) -> Option<Value> {
+/// Parses the syntax that `Decimal` accepts: a sign, digits, one decimal point and an exponent, with underscores
+/// anywhere. The value must be an integer, but it need not be written as one.
+fn parse_int(text: &str) -> Option<Value> {
     let plain: String = strip(text).chars().filter(|c| *c != '_').collect();
     let (negative, rest) = match plain.as_bytes().first()? {
         b'-' => (true, &plain[1..]),
@@ -48,7 +49,7 @@ fn whole_text(text: &str) -> Option<Value> {
         _ => (false, plain.as_str()),
     };
     let (mantissa, exponent) = match rest.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, exponent_of(exponent)?),
+        Some((mantissa, exponent)) => (mantissa, parse_exponent(exponent)?),
         None => (rest, 0),
     };
     let (before, after) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -65,14 +66,14 @@ fn whole_text(text: &str) -> Option<Value> {
     if significant.is_empty() {
         return Some(Value::from(0));
     }
-    // A 64-bit number has 20 digits at most.
+    // A 64-bit integer has at most 20 digits.
     let zeros = usize::try_from(shift).ok().filter(|zeros| significant.len() + zeros <= 20)?;
-    let whole: i128 = format!("{significant}{}", "0".repeat(zeros)).parse().ok()?;
-    let whole = if negative { -whole } else { whole };
-    i64::try_from(whole).map(Value::from).or_else(|_| u64::try_from(whole).map(Value::from)).ok()
+    let integer: i128 = format!("{significant}{}", "0".repeat(zeros)).parse().ok()?;
+    let integer = if negative { -integer } else { integer };
+    i64::try_from(integer).map(Value::from).or_else(|_| u64::try_from(integer).map(Value::from)).ok()
 }
 
-fn exponent_of(text: &str) -> Option<i64> {
+fn parse_exponent(text: &str) -> Option<i64> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
@@ -80,9 +81,9 @@ fn exponent_of(text: &str) -> Option<i64> {
     text.parse().ok()
 }
 
-/// What `float` takes, without the infinities: underscores only between digits.
-fn text_float(text: &str) -> Option<f64> {
-    // Python takes a short cut for ASCII, which does not know the information separators as blanks.
+/// Parses the syntax that `float` accepts, except for infinities. Underscores are allowed only between digits.
+fn parse_float(text: &str) -> Option<f64> {
+    // Python has a fast path for ASCII strings, which does not treat the information separators as white space.
     let text = if text.is_ascii() {
         text.trim_matches([' ', '\t', '\n', '\x0b', '\x0c', '\r'])
     } else {

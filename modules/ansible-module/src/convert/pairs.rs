@@ -1,8 +1,9 @@
-//! Mappings written as `key=value` pairs, separated by commas or spaces, with quotes and backslashes.
+//! Parses mappings written as `key=value` pairs separated by commas or spaces. Quotes and backslash escapes are
+//! supported.
 
 use serde_json::{Map, Value};
 
-/// None where a field has no `=`.
+/// Parses the pairs into a mapping. Returns `None` if a field has no `=`.
 pub fn parse(text: &str) -> Option<Value> {
     let mut map = Map::new();
     for field in fields(crate::python::strip(text)) {

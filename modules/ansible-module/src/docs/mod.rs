@@ -1,13 +1,13 @@
-//! The documentation file of a module, out of its table: what `ansible-doc`, `ansible-test` and `antsibull-docs`
-//! read beside the binary.
+//! Generates a module's documentation file from its spec. The file is installed next to the binary and is read by
+//! `ansible-doc`, `ansible-test` and `antsibull-docs`.
 //!
-//! Only built for the build tool (feature `docs`).
+//! This code is only compiled for the build tool (feature `docs`).
 
 mod yaml;
 
 use serde_json::{Map, Value, json};
 
-use crate::argspec::type_and_values;
+use crate::argspec::shared_attributes;
 use crate::manual::{Ret, SeeAlso, Spec, Support};
 use crate::spec::Opt;
 
@@ -18,15 +18,15 @@ const HEADER: &str = "\
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Documentation only, generated from the table of the module: change it there. The module is the binary beside it.
+# Documentation only. Do not edit: it is generated from the module's spec. The module is the binary next to this file.
 
 from __future__ import annotations
 ";
 
 const INTERNAL: &str =
-    "This module is internal: it serves the collection's roles. Use those, or their playbooks, instead.";
+    "This module is internal to the collection's roles. Use the roles or their playbooks instead.";
 
-/// The text of `plugins/modules/NAME.py`: `DOCUMENTATION`, `EXAMPLES` and `RETURN`, nothing else.
+/// Returns the content of `plugins/modules/NAME.py`, which contains only `DOCUMENTATION`, `EXAMPLES` and `RETURN`.
 #[must_use]
 pub fn module_py(spec: &Spec) -> String {
     let sections = [
@@ -42,7 +42,7 @@ pub fn module_py(spec: &Spec) -> String {
     text
 }
 
-/// The fields of `DOCUMENTATION`.
+/// Returns the fields of `DOCUMENTATION`.
 #[must_use]
 pub fn documentation(spec: &Spec) -> Value {
     let mut map = Map::new();
@@ -83,7 +83,7 @@ fn attributes(spec: &Spec) -> Value {
     let mut set = |name: &str, description: &str, support: Support, details: &[&str]| {
         let mut entry = Map::new();
         entry.insert("description".to_owned(), description.into());
-        entry.insert("support".to_owned(), support.word().into());
+        entry.insert("support".to_owned(), support.as_str().into());
         if !details.is_empty() {
             entry.insert("details".to_owned(), details.into());
         }
@@ -91,7 +91,7 @@ fn attributes(spec: &Spec) -> Value {
     };
     set(
         "check_mode",
-        "Can run in check mode and tell what it would change, without changing anything.",
+        "Can run in check mode and report what would change, without changing anything.",
         support(spec.supports_check_mode),
         spec.check_mode_details,
     );
@@ -101,7 +101,7 @@ fn attributes(spec: &Spec) -> Value {
         support(spec.supports_diff),
         &[],
     );
-    set("platform", "The systems the module runs on.", Support::Full, &[]);
+    set("platform", "The platforms that the module supports.", Support::Full, &[]);
     for attribute in spec.attributes {
         set(attribute.name, attribute.description, attribute.support, attribute.details);
     }
@@ -123,7 +123,7 @@ fn option(opt: &Opt) -> Value {
         first.push_str(&format!(" At most {} entries.", most.count));
     }
     let mut map = Map::from_iter([("description".to_owned(), description.into())]);
-    map.extend(type_and_values(opt));
+    map.extend(shared_attributes(opt));
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     if let Some(version) = opt.version_added {
         set("version_added", version.into());
@@ -134,20 +134,20 @@ fn option(opt: &Opt) -> Value {
     Value::Object(map)
 }
 
-/// The fields of `RETURN`.
+/// Returns the fields of `RETURN`.
 #[must_use]
 pub fn returns(returns: &[Ret]) -> Value {
-    Value::Object(returns.iter().map(|ret| (ret.name.to_owned(), returned(ret))).collect())
+    Value::Object(returns.iter().map(|ret| (ret.name.to_owned(), return_value(ret))).collect())
 }
 
-fn returned(ret: &Ret) -> Value {
+fn return_value(ret: &Ret) -> Value {
     let mut map = Map::new();
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     set("description", ret.description.into());
     set("returned", ret.returned.into());
-    set("type", ret.kind.word().into());
+    set("type", ret.kind.as_str().into());
     if let Some(kind) = ret.elements {
-        set("elements", kind.word().into());
+        set("elements", kind.as_str().into());
     }
     if let Some(version) = ret.version_added {
         set("version_added", version.into());

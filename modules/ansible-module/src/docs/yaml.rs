@@ -1,11 +1,11 @@
-//! A structure as block YAML, written as a person would and read back the same by YAML 1.1 and 1.2.
+//! Writes a JSON value as readable block-style YAML that YAML 1.1 and 1.2 parse identically.
 
 use serde_json::{Map, Value};
 
-/// Columns of a line, where its words allow it.
+/// Maximum line width. It is exceeded only by text that cannot be folded.
 const WIDTH: usize = 120;
 
-/// A whole document. An empty mapping is one, too: `{}`.
+/// Renders a complete document. An empty mapping is rendered as `{}`.
 pub fn document(value: &Value) -> String {
     let mut out = String::new();
     match value {
@@ -63,22 +63,23 @@ fn sequence(out: &mut String, items: &[Value], indent: usize) {
     }
 }
 
-/// What fits on no line goes on further ones, indented so far: folded, each end of a line reads as a blank.
+/// Writes a scalar or an empty collection. A string that is too long for one line is written as a folded block at
+/// `indent`, in which each line break is read back as a space.
 fn leaf(out: &mut String, value: &Value, indent: usize) {
     let written = flow(value);
     match value.as_str().filter(|text| indent + written.chars().count() > WIDTH && can_fold(text)) {
         Some(text) => {
             out.push_str(">-");
-            let mut at = usize::MAX;
+            let mut column = usize::MAX;
             for word in text.split(' ') {
                 let width = word.chars().count();
-                if at.saturating_add(1 + width) > WIDTH {
+                if column.saturating_add(1 + width) > WIDTH {
                     out.push('\n');
                     out.push_str(&" ".repeat(indent));
-                    at = indent + width;
+                    column = indent + width;
                 } else {
                     out.push(' ');
-                    at += 1 + width;
+                    column += 1 + width;
                 }
                 out.push_str(word);
             }
@@ -88,7 +89,8 @@ fn leaf(out: &mut String, value: &Value, indent: usize) {
     out.push('\n');
 }
 
-/// Blanks beside each other, at an end, or at the beginning of a line would not be read back as they were.
+/// Returns whether the text survives folding. Consecutive, leading and trailing spaces would not be read back
+/// unchanged, and neither would other white space.
 fn can_fold(text: &str) -> bool {
     text.split(' ').all(|word| !word.is_empty())
         && text.chars().all(|c| !c.is_control() && !c.is_whitespace() || c == ' ')
@@ -101,16 +103,17 @@ fn flow(value: &Value) -> String {
     }
 }
 
-/// Plain where nothing can be misread, else in double quotes, whose escapes YAML shares with JSON.
+/// Renders a string as a plain scalar if that is unambiguous, and otherwise in double quotes, where YAML accepts JSON's
+/// escapes.
 fn scalar(text: &str) -> String {
-    const WORDS: [&str; 14] =
+    const KEYWORDS: [&str; 14] =
         ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "none", "nan", "inf", "t", "f"];
     let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.chars().all(|c| !c.is_control() && c != '\\' && (c.is_ascii() || c.is_alphanumeric()))
         && !text.ends_with([' ', ':'])
         && !text.contains(": ")
         && !text.contains(" #")
-        && !WORDS.contains(&text.to_ascii_lowercase().as_str());
+        && !KEYWORDS.contains(&text.to_ascii_lowercase().as_str());
     if is_plain { text.to_owned() } else { Value::from(text).to_string() }
 }
 
@@ -121,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn structures_are_blocks() {
+    fn structures_are_written_in_block_style() {
         let value = json!({"a": {"b": ["x", {"c": 1, "d": [[]]}, [true, [2]]], "e": {}}, "z": null});
         let expected = "\
 a:
@@ -141,7 +144,7 @@ z: null
     }
 
     #[test]
-    fn long_text_is_folded_and_no_line_is_too_wide() {
+    fn long_text_is_folded_to_the_line_width() {
         let text = "word: ".repeat(30);
         let document = document(&json!({"a": [text.trim_end()]}));
         let expected = format!(
@@ -153,7 +156,7 @@ z: null
     }
 
     #[test]
-    fn text_that_folding_would_change_is_left_on_its_line() {
+    fn text_that_folding_would_change_stays_on_one_line() {
         for text in ["two  blanks ", " a blank first ", "a\nline ", "a\u{a0}hard blank "] {
             let text = text.repeat(20);
             let written = Value::from(text.as_str()).to_string();
@@ -162,7 +165,7 @@ z: null
     }
 
     #[test]
-    fn text_that_could_be_misread_is_quoted() {
+    fn ambiguous_text_is_quoted() {
         for (text, written) in [
             ("plain text, as O(name) is", "plain text, as O(name) is"),
             ("yes", "\"yes\""),

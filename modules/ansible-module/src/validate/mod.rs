@@ -1,7 +1,8 @@
-//! Arguments against a table: what `ArgumentSpecValidator` of ansible-core does, in its order and its words.
+//! Validates arguments against a spec like ansible-core's `ArgumentSpecValidator`, in the same order and with the same
+//! messages.
 //!
-//! Only the first error reaches a user (as with `AnsibleModule`), so the order matters. Knows no internals of the
-//! task, no output.
+//! The order matters because, as with `AnsibleModule`, only the first error is shown to the user. This code handles
+//! neither the task's internal arguments nor output.
 
 mod lengths;
 mod ranges;
@@ -14,12 +15,12 @@ use serde_json::{Map, Value};
 
 use crate::spec::{Opt, Relations};
 
-pub(crate) use values::{in_type, in_type_of, preset};
+pub(crate) use values::{typed_literal, typed_literal_for, default_value};
 
 pub use crate::convert::boolean;
 pub use ranges::out_of_range;
 
-/// What kind of error, by the name of ansible-core's exception.
+/// The kind of a validation error, named after the corresponding ansible-core exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     /// `NoLogError`
@@ -42,81 +43,81 @@ pub enum Class {
     RequiredBy,
     /// `SubParameterTypeError`
     SubParameterType,
-    /// A number out of its range, which ansible-core does not check.
+    /// A number is out of range. ansible-core has no such check.
     Range,
-    /// A list with more entries than its limit, likewise.
+    /// A list is longer than its limit. ansible-core has no such check.
     Length,
 }
 
-/// One error.
+/// A validation error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Its kind.
+    /// The kind of error.
     pub class: Class,
-    /// Its text. May hold secrets until it is scrubbed.
+    /// The error message. It may contain secrets until it is redacted.
     pub msg: String,
 }
 
-/// The arguments after the check.
+/// The result of validating a module's arguments.
 #[derive(Clone, Debug, Default)]
 pub struct Checked {
-    /// Converted, with defaults; `null` where not given.
+    /// The converted arguments, with defaults applied. Unset options are `null`.
     pub params: Map<String, Value>,
-    /// Options that were given, as opposed to those that have their default.
+    /// The options that were given explicitly rather than filled in with their default.
     pub given: Vec<String>,
-    /// Every error, in ansible-core's order.
+    /// All errors, in the order in which ansible-core reports them.
     pub problems: Vec<Problem>,
-    /// Values of `no_log` options.
+    /// The values of `no_log` options.
     pub secrets: Vec<String>,
-    /// Options that the table does not know, with the names of the options they stand in.
+    /// The options that are not in the spec, each as a path that starts with its parent options.
     pub unsupported: Vec<Vec<String>>,
 }
 
-/// Checks and converts the arguments of a module.
+/// Validates and converts the arguments of a module.
 #[must_use]
 pub fn validate(options: &[Opt], relations: &Relations, params: Map<String, Value>) -> Checked {
-    let mut check = Check { checked: Checked::default(), context: Vec::new(), supported: Vec::new() };
+    let mut validator = Validator { checked: Checked::default(), context: Vec::new(), supported: Vec::new() };
     let mut params = params;
-    check.checked.given = params.keys().cloned().collect();
+    validator.checked.given = params.keys().cloned().collect();
 
-    check.level(options, relations, &mut params);
-    check.unsupported_error();
-    check.relation(out_of_range(options, &params), Class::Range);
-    // ansible-core knows the secret only as it was given; here also as it was converted.
-    secrets::collect(options, &params, &mut check.checked.secrets, &mut None);
-    check.checked.params = params;
-    check.checked
+    validator.validate_level(options, relations, &mut params);
+    validator.report_unsupported();
+    validator.report_if_some(out_of_range(options, &params), Class::Range);
+    // ansible-core only masks a secret in the form in which it was given. This also masks its converted form.
+    secrets::collect(options, &params, &mut validator.checked.secrets, &mut None);
+    validator.checked.params = params;
+    validator.checked
 }
 
-/// A check under way.
-struct Check {
+/// The state of a validation in progress.
+struct Validator {
     checked: Checked,
-    /// The options that the suboptions under check belong to.
+    /// The path of parent options above the suboptions being validated.
     context: Vec<String>,
-    /// For each unsupported option, what its place does support.
+    /// For each unsupported option, its path and the options that are supported at that level.
     supported: Vec<(Vec<String>, String)>,
 }
 
-impl Check {
-    fn problem(&mut self, class: Class, msg: String) {
+impl Validator {
+    fn report(&mut self, class: Class, msg: String) {
         self.checked.problems.push(Problem { class, msg });
     }
 
-    fn relation(&mut self, broken: Option<String>, class: Class) {
-        if let Some(msg) = broken {
-            self.problem(class, msg);
+    fn report_if_some(&mut self, violation: Option<String>, class: Class) {
+        if let Some(msg) = violation {
+            self.report(class, msg);
         }
     }
 
-    fn note_secrets(&mut self, options: &[Opt], params: &Map<String, Value>) {
+    fn collect_secrets(&mut self, options: &[Opt], params: &Map<String, Value>) {
         let mut error = None;
         secrets::collect(options, params, &mut self.checked.secrets, &mut error);
         if let Some(msg) = error {
-            self.problem(Class::NoLog, msg);
+            self.report(Class::NoLog, msg);
         }
     }
 
-    fn note_unsupported(&mut self, options: &[Opt], params: &Map<String, Value>) {
+    fn collect_unsupported(&mut self, options: &[Opt], params: &Map<String, Value>) {
         for key in params.keys().filter(|key| options.iter().all(|option| option.name != *key)) {
             let mut names: Vec<&str> = options.iter().map(|option| option.name).collect();
             names.sort_unstable();
@@ -127,40 +128,41 @@ impl Check {
         }
     }
 
-    /// Defaults, required options, types, choices and relations of one level, then the levels below it.
-    fn level(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
-        self.lengths(options, params);
-        values::write_out(options, params);
-        self.note_secrets(options, params);
-        self.note_unsupported(options, params);
-        self.relation(relations::mutually_exclusive(relations, params), Class::MutuallyExclusive);
+    /// Applies defaults and checks required options, types, choices and relations at one level, then validates the
+    /// suboptions.
+    fn validate_level(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
+        self.check_lengths(options, params);
+        values::expand_shorthands(options, params);
+        self.collect_secrets(options, params);
+        self.collect_unsupported(options, params);
+        self.report_if_some(relations::mutually_exclusive(relations, params), Class::MutuallyExclusive);
         values::set_defaults(options, params, &mut self.checked.secrets);
         let missing = relations::required(options, params, &self.context);
-        self.relation(missing, Class::Required);
+        self.report_if_some(missing, Class::Required);
         self.convert(options, params);
-        self.choices(options, params);
-        self.relation(relations::required_if(relations, options, params), Class::RequiredIf);
-        self.relation(relations::required_by(relations, params), Class::RequiredBy);
+        self.check_choices(options, params);
+        self.report_if_some(relations::required_if(relations, options, params), Class::RequiredIf);
+        self.report_if_some(relations::required_by(relations, params), Class::RequiredBy);
         for option in options {
             if !params.contains_key(option.name) {
                 params.insert(option.name.to_owned(), Value::Null);
             }
         }
-        self.suboptions(options, params);
+        self.check_suboptions(options, params);
     }
 
-    /// One error for all unsupported options. ansible-core names the supported ones of whichever its set gives
-    /// last; here it is the first by name.
-    fn unsupported_error(&mut self) {
-        let mut places: Vec<(String, &String)> =
+    /// Reports all unsupported options in one error. ansible-core lists the options that are supported alongside
+    /// whichever unsupported one its set yields last. This function uses the first one by name.
+    fn report_unsupported(&mut self) {
+        let mut entries: Vec<(String, &String)> =
             self.supported.iter().map(|(path, supported)| (path.join("."), supported)).collect();
-        places.sort();
-        places.dedup_by(|a, b| a.0 == b.0);
-        let Some((_, supported)) = places.first() else {
+        entries.sort();
+        entries.dedup_by(|a, b| a.0 == b.0);
+        let Some((_, supported)) = entries.first() else {
             return;
         };
-        let unsupported: Vec<&str> = places.iter().map(|(path, _)| path.as_str()).collect();
+        let unsupported: Vec<&str> = entries.iter().map(|(path, _)| path.as_str()).collect();
         let msg = format!("{}. Supported parameters include: {supported}.", unsupported.join(", "));
-        self.problem(Class::Unsupported, msg);
+        self.report(Class::Unsupported, msg);
     }
 }

@@ -1,16 +1,16 @@
-//! Numbers against their ranges, at any depth. ansible-core has no such check.
+//! Checks the ranges of numbers at any depth. ansible-core has no such check.
 
 use serde_json::{Map, Value};
 
 use crate::spec::Opt;
 
-/// The first number among converted arguments that is out of its range, as a message.
+/// Returns an error message for the first number in the converted arguments that is out of range.
 #[must_use]
 pub fn out_of_range(options: &[Opt], params: &Map<String, Value>) -> Option<String> {
-    params.iter().find_map(|(name, value)| fault(options.iter().find(|option| option.name == name)?, value))
+    params.iter().find_map(|(name, value)| range_error(options.iter().find(|option| option.name == name)?, value))
 }
 
-fn fault(option: &Opt, value: &Value) -> Option<String> {
+fn range_error(option: &Opt, value: &Value) -> Option<String> {
     match value {
         Value::Number(number) => {
             let (name, (lowest, highest)) = (option.name, option.range?);
@@ -18,7 +18,7 @@ fn fault(option: &Opt, value: &Value) -> Option<String> {
             (!is_within)
                 .then(|| format!("option {name:?} is {number}: it must be from {lowest} to {highest}"))
         }
-        Value::Array(values) => values.iter().find_map(|value| fault(option, value)),
+        Value::Array(values) => values.iter().find_map(|value| range_error(option, value)),
         Value::Object(map) => out_of_range(option.options, map),
         _ => None,
     }

@@ -1,25 +1,25 @@
-//! What options demand of each other. Each check gives ansible-core's message when broken.
+//! Checks the constraints between options. Each function returns ansible-core's message if its constraint is violated.
 
 use serde_json::{Map, Value};
 
-use super::values::in_type_of;
+use super::values::typed_literal_for;
 use crate::python::{equal, text};
 use crate::spec::{Opt, Relations};
 
 type Params = Map<String, Value>;
 
-/// At most one of each group; an explicit null counts as given.
+/// Checks that at most one option of each group is given. An explicit null counts as given.
 pub fn mutually_exclusive(relations: &Relations, params: &Params) -> Option<String> {
-    let broken: Vec<String> = relations
+    let violated: Vec<String> = relations
         .mutually_exclusive
         .iter()
         .filter(|group| count(group, params) > 1)
         .map(|group| group.join("|"))
         .collect();
-    (!broken.is_empty()).then(|| format!("parameters are mutually exclusive: {}", broken.join(", ")))
+    (!violated.is_empty()).then(|| format!("parameters are mutually exclusive: {}", violated.join(", ")))
 }
 
-/// Every required option, before types are looked at.
+/// Checks that every required option is present. This happens before type conversion.
 pub fn required(options: &[Opt], params: &Params, context: &[String]) -> Option<String> {
     let mut missing: Vec<&str> = options
         .iter()
@@ -27,24 +27,24 @@ pub fn required(options: &[Opt], params: &Params, context: &[String]) -> Option<
         .map(|option| option.name)
         .collect();
     missing.sort_unstable();
-    let place =
+    let location =
         if context.is_empty() { String::new() } else { format!(" found in {}", context.join(" -> ")) };
-    (!missing.is_empty()).then(|| format!("missing required arguments: {}{place}", missing.join(", ")))
+    (!missing.is_empty()).then(|| format!("missing required arguments: {}{location}", missing.join(", ")))
 }
 
-/// Required by a value of another option.
+/// Checks the options that are required when another option has a particular value.
 pub fn required_if(relations: &Relations, options: &[Opt], params: &Params) -> Option<String> {
     relations.required_if.iter().find_map(|rule| {
-        let wanted = in_type_of(options, rule.option, rule.value);
-        params.get(rule.option).filter(|given| equal(given, &wanted))?;
+        let trigger = typed_literal_for(options, rule.option, rule.value);
+        params.get(rule.option).filter(|given| equal(given, &trigger))?;
         let missing: Vec<&str> =
             rule.requires.iter().filter(|name| !params.contains_key(**name)).copied().collect();
-        let allowed = if rule.any { rule.requires.len() } else { 1 };
-        (!missing.is_empty() && missing.len() >= allowed).then(|| {
+        let threshold = if rule.any { rule.requires.len() } else { 1 };
+        (!missing.is_empty() && missing.len() >= threshold).then(|| {
             format!(
                 "{} is {} but {} of the following are missing: {}",
                 rule.option,
-                text(&wanted),
+                text(&trigger),
                 if rule.any { "any" } else { "all" },
                 missing.join(", ")
             )
@@ -52,7 +52,7 @@ pub fn required_if(relations: &Relations, options: &[Opt], params: &Params) -> O
     })
 }
 
-/// Required by the presence of another option; null counts as absent here.
+/// Checks the options that are required when another option is given. Here, null counts as not given.
 pub fn required_by(relations: &Relations, params: &Params) -> Option<String> {
     let is_given = |name: &str| params.get(name).is_some_and(|value| !value.is_null());
     relations.required_by.iter().filter(|(option, _)| is_given(option)).find_map(|(option, requires)| {

@@ -1,4 +1,4 @@
-//! Values of `no_log` options, wherever they stand.
+//! Collects the values of `no_log` options at any depth.
 
 use serde_json::{Map, Value};
 
@@ -6,8 +6,8 @@ use crate::convert::dict;
 use crate::python::{class_name, number_text, text};
 use crate::spec::{Kind, Opt};
 
-/// Adds every secret to `secrets`. The first thing that cannot be looked into goes to `error`; the search goes on,
-/// where ansible-core gives up and leaves the other secrets unmasked.
+/// Adds every secret to `secrets`, and stores the error for the first value that cannot be inspected in `error`. The
+/// search continues after an error, whereas ansible-core stops and leaves the remaining secrets unmasked.
 pub fn collect(
     options: &[Opt],
     params: &Map<String, Value>,
@@ -47,7 +47,7 @@ pub fn collect(
                             "Value '{}' in the sub parameter field '{}' must be a {}, not '{}'",
                             text(&parsed),
                             option.name,
-                            option.kind.word(),
+                            option.kind.as_str(),
                             class_name(&parsed).trim_start_matches("<class '").trim_end_matches("'>")
                         )
                     });
@@ -57,12 +57,12 @@ pub fn collect(
     }
 }
 
-/// A mapping or a list of mappings.
+/// Returns whether the option's type can have suboptions, that is, whether it is a mapping or a list of mappings.
 pub fn has_suboptions(option: &Opt) -> bool {
     option.kind == Kind::Dict || option.kind == Kind::List && option.elements == Some(Kind::Dict)
 }
 
-/// What Python counts as true.
+/// Returns whether Python treats the value as true.
 pub fn is_truthy(value: &Value) -> bool {
     match value {
         Value::Null => false,
@@ -74,7 +74,7 @@ pub fn is_truthy(value: &Value) -> bool {
     }
 }
 
-/// Every text and number in a structure, keys apart.
+/// Collects every string and number in a value, excluding keys.
 pub fn collect_texts(value: &Value, texts: &mut Vec<String>) {
     let mut add = |text: String| {
         if !text.is_empty() && !texts.contains(&text) {

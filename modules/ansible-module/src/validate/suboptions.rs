@@ -1,14 +1,14 @@
-//! Options of options, at any depth.
+//! Validates suboptions at any depth.
 
 use serde_json::{Map, Value};
 
 use super::secrets::has_suboptions;
-use super::{Check, Class};
+use super::{Validator, Class};
 use crate::spec::{Opt, Relations};
 
-impl Check {
+impl Validator {
     /// Checks the suboptions of every mapping and list of mappings.
-    pub(super) fn suboptions(&mut self, options: &[Opt], params: &mut Map<String, Value>) {
+    pub(super) fn check_suboptions(&mut self, options: &[Opt], params: &mut Map<String, Value>) {
         for option in options.iter().filter(|option| !option.options.is_empty() && has_suboptions(option)) {
             let Some(value) = params.get_mut(option.name).filter(|value| !value.is_null()) else {
                 continue;
@@ -21,10 +21,10 @@ impl Check {
             for element in elements {
                 let Value::Object(map) = element else {
                     let msg = format!("value of '{}' must be of type dict or list of dicts", option.name);
-                    self.problem(Class::SubParameterType, msg);
+                    self.report(Class::SubParameterType, msg);
                     continue;
                 };
-                self.level(option.options, &Relations::NONE, map);
+                self.validate_level(option.options, &Relations::NONE, map);
             }
             self.context.pop();
         }

@@ -1,38 +1,38 @@
-//! Values of one level: defaults, types, choices.
+//! Applies defaults, converts types and checks choices for the options at one level.
 
 use serde_json::{Map, Value};
 
 use super::secrets::{collect_texts, is_truthy};
-use super::{Check, Class};
+use super::{Validator, Class};
 use crate::convert::{boolean, convert};
 use crate::python::{equal, text, type_name};
-use crate::spec::{Kind, Opt, Preset};
+use crate::spec::{Kind, Opt, DefaultValue};
 
-/// The default as a value, before conversion.
-pub fn preset(preset: Preset) -> Value {
-    match preset {
-        Preset::Text(text) => Value::String(text.to_owned()),
-        Preset::Json(json) => serde_json::from_str(json).unwrap_or_else(|_| Value::String(json.to_owned())),
+/// Returns a default as a JSON value, before type conversion.
+pub fn default_value(default: DefaultValue) -> Value {
+    match default {
+        DefaultValue::Text(text) => Value::String(text.to_owned()),
+        DefaultValue::Json(json) => serde_json::from_str(json).unwrap_or_else(|_| Value::String(json.to_owned())),
     }
 }
 
-/// A word of the table (a choice, a condition) in the type of the option it is about.
-pub fn in_type(kind: Kind, word: &str) -> Value {
+/// Converts a literal from the spec, such as a choice or the value in a condition, to the given type.
+pub fn typed_literal(kind: Kind, literal: &str) -> Value {
     match kind {
         Kind::Int | Kind::Float | Kind::Bool => {
-            convert(kind, &Value::String(word.to_owned())).unwrap_or_else(|_| Value::String(word.to_owned()))
+            convert(kind, &Value::String(literal.to_owned())).unwrap_or_else(|_| Value::String(literal.to_owned()))
         }
-        _ => Value::String(word.to_owned()),
+        _ => Value::String(literal.to_owned()),
     }
 }
 
-/// The same for an option found by name.
-pub fn in_type_of(options: &[Opt], name: &str, word: &str) -> Value {
+/// Converts a literal from the spec to the type of the option called `name`.
+pub fn typed_literal_for(options: &[Opt], name: &str, literal: &str) -> Value {
     let kind = options.iter().find(|option| option.name == name).map_or(Kind::Str, |option| option.kind);
-    in_type(kind, word)
+    typed_literal(kind, literal)
 }
 
-/// Sets defaults where nothing was given; a secret default is masked too.
+/// Fills in the defaults of options that were not given. The default of a secret option is masked too.
 pub fn set_defaults(options: &[Opt], params: &mut Map<String, Value>, secrets: &mut Vec<String>) {
     for option in options {
         let Some(default) = option.default else {
@@ -41,7 +41,7 @@ pub fn set_defaults(options: &[Opt], params: &mut Map<String, Value>, secrets: &
         if params.contains_key(option.name) {
             continue;
         }
-        let value = preset(default);
+        let value = default_value(default);
         if option.no_log == Some(true) && is_truthy(&value) {
             collect_texts(&value, secrets);
         }
@@ -49,8 +49,9 @@ pub fn set_defaults(options: &[Opt], params: &mut Map<String, Value>, secrets: &
     }
 }
 
-impl Check {
-    /// Converts every value that is there. What does not fit stays as it was and is an error.
+impl Validator {
+    /// Converts every value that is present. A value that cannot be converted is left unchanged and reported as an
+    /// error.
     pub(super) fn convert(&mut self, options: &[Opt], params: &mut Map<String, Value>) {
         for option in options {
             let Some(value) = params.get(option.name) else {
@@ -63,7 +64,7 @@ impl Check {
             match converted {
                 Ok(mut converted) => {
                     if let (Some(kind), Value::Array(items)) = (option.elements, &mut converted) {
-                        *items = self.elements(option.name, kind, std::mem::take(items));
+                        *items = self.convert_elements(option.name, kind, std::mem::take(items));
                     }
                     params.insert(option.name.to_owned(), converted);
                 }
@@ -73,15 +74,15 @@ impl Check {
                         "argument '{}' is of type {}{found} and we were unable to convert to {}: {why}",
                         option.name,
                         type_name(value),
-                        option.kind.word()
+                        option.kind.as_str()
                     );
-                    self.problem(Class::ArgumentType, msg);
+                    self.report(Class::ArgumentType, msg);
                 }
             }
         }
     }
 
-    fn elements(&mut self, option: &str, kind: Kind, items: Vec<Value>) -> Vec<Value> {
+    fn convert_elements(&mut self, option: &str, kind: Kind, items: Vec<Value>) -> Vec<Value> {
         let mut converted = Vec::with_capacity(items.len());
         for item in items {
             match convert(kind, &item) {
@@ -91,16 +92,17 @@ impl Check {
                     let msg = format!(
                         "Elements value for option '{option}'{found} is of type {} and we were unable to convert to {}: {why}",
                         type_name(&item),
-                        kind.word()
+                        kind.as_str()
                     );
-                    self.problem(Class::Element, msg);
+                    self.report(Class::Element, msg);
                 }
             }
         }
         converted
     }
 
-    /// ansible-core ends this with a full stop for an option and without for an element.
+    /// Returns the "found in" clause for a suboption. ansible-core ends it with a full stop for an option, but not for
+    /// a list element.
     fn found_in(&self, end: &str) -> String {
         if self.context.is_empty() {
             String::new()
@@ -109,31 +111,31 @@ impl Check {
         }
     }
 
-    /// Checks choices: every element of a list, else the value.
-    pub(super) fn choices(&mut self, options: &[Opt], params: &mut Map<String, Value>) {
+    /// Checks that each value, or each element of a list, is one of the option's choices.
+    pub(super) fn check_choices(&mut self, options: &[Opt], params: &mut Map<String, Value>) {
         for option in options.iter().filter(|option| !option.choices.is_empty()) {
             let Some(value) = params.get(option.name) else {
                 continue;
             };
             let kind = option.elements.unwrap_or(option.kind);
-            let choices: Vec<Value> = option.choices.iter().map(|choice| in_type(kind, choice)).collect();
+            let choices: Vec<Value> = option.choices.iter().map(|choice| typed_literal(kind, choice)).collect();
             let is_choice = |value: &Value| choices.iter().any(|choice| equal(choice, value));
             let listed = || choices.iter().map(text).collect::<Vec<_>>().join(", ");
             let msg = if let Value::Array(items) = value {
-                let others: Vec<String> = items.iter().filter(|item| !is_choice(item)).map(text).collect();
-                if others.is_empty() {
+                let invalid: Vec<String> = items.iter().filter(|item| !is_choice(item)).map(text).collect();
+                if invalid.is_empty() {
                     continue;
                 }
                 format!(
                     "value of {} must be one or more of: {}. Got no match for: {}",
                     option.name,
                     listed(),
-                    others.join(", ")
+                    invalid.join(", ")
                 )
             } else if is_choice(value) {
                 continue;
-            } else if let Some(meant) = meant_choice(value, &choices) {
-                params.insert(option.name.to_owned(), meant);
+            } else if let Some(intended) = intended_choice(value, &choices) {
+                params.insert(option.name.to_owned(), intended);
                 continue;
             } else {
                 format!("value of {} must be one of: {}, got: {}", option.name, listed(), text(value))
@@ -143,13 +145,14 @@ impl Check {
             } else {
                 format!("{msg} found in {}", self.context.join(" -> "))
             };
-            self.problem(Class::ArgumentValue, msg);
+            self.report(Class::ArgumentValue, msg);
         }
     }
 }
 
-/// Makes mappings of the words in lists that take them. Text with `=` or `{` is a mapping already, as ansible-core reads it.
-pub fn write_out(options: &[Opt], params: &mut Map<String, Value>) {
+/// Expands plain strings into mappings in lists that have a shorthand. A string that contains `=` or `{` is left alone,
+/// because ansible-core already reads it as a mapping.
+pub fn expand_shorthands(options: &[Opt], params: &mut Map<String, Value>) {
     let is_word = |text: &str| !text.contains(['=', '{']);
     for option in options {
         let (Some(name), Some(value)) = (option.shorthand, params.get_mut(option.name)) else { continue };
@@ -164,19 +167,20 @@ pub fn write_out(options: &[Opt], params: &mut Map<String, Value>) {
     }
 }
 
-/// YAML made a boolean of a word such as `on`, and `str` made text of that: undone where only one choice fits.
-fn meant_choice(value: &Value, choices: &[Value]) -> Option<Value> {
+/// Recovers the intended choice after YAML has parsed a word such as `on` as a boolean and `str` has turned that into
+/// `True` or `False`. This only works if exactly one choice matches.
+fn intended_choice(value: &Value, choices: &[Value]) -> Option<Value> {
     let is_true = match value.as_str()? {
         "True" => true,
         "False" => false,
         _ => return None,
     };
-    // Only words as they stand count here, not with blanks or capitals.
+    // Only exact boolean words count here, not variants with spaces or capital letters.
     let is_plain = |choice: &Value| {
         choice.as_str().is_none_or(|word| word.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit()))
     };
-    let mut fitting: Vec<&Value> =
+    let mut matching: Vec<&Value> =
         choices.iter().filter(|choice| is_plain(choice) && boolean(choice) == Ok(is_true)).collect();
-    fitting.dedup();
-    if fitting.len() == 1 { fitting.pop().cloned() } else { None }
+    matching.dedup();
+    if matching.len() == 1 { matching.pop().cloned() } else { None }
 }

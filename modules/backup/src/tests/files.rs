@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use fake::forming::{assert_unchanged, records, state};
+use fake::fixtures::{assert_unchanged, records, state};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 

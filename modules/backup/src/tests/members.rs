@@ -36,7 +36,7 @@ fn a_node_is_refused_for_its_reason() {
         ("pve3", &new(4), "pve4", "pve4 was never a member"),
         ("pve3", &used, "pve2", "900"),
         ("pve3", &foreign, "pve2", "pve2 is in another cluster"),
-        ("pve3", &fake::forming::fresh("pve2", "10.88.0.22"), "pve2", "10.88.0.12"),
+        ("pve3", &fake::fixtures::fresh_node("pve2", "10.88.0.22"), "pve2", "10.88.0.12"),
     ] {
         let refusal = joins(&["pve1", online], &[node], &[name], 5).unwrap_err();
         assert!(refusal.contains(reason), "{reason}: {refusal}");
@@ -53,7 +53,7 @@ fn only_the_former_keys_of_the_named_members_are_revoked() {
     }
     let revoke = |keys: Value| {
         let args = json!({"cluster_name": "oracle", "step": "revoke", "names": ["pve2"], "root_keys": keys});
-        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     };
     assert_says(&revoke(json!([])), "the present keys would be revoked too");
     assert_eq!(revoke(json!(["AAAAnew"]))["changed"], true);
@@ -63,7 +63,7 @@ fn only_the_former_keys_of_the_named_members_are_revoked() {
 
 fn step(fake: &Fake, mut args: Value) -> Map<String, Value> {
     args["cluster_name"] = json!("oracle");
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
     let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
     for (status, is_postponed) in [("", true), ("tank zfspool active 9 9 9 1%\n", false)] {
         fake.answer("pvesm status", 0, status);
-        let outcome = called(servicing::modules::pve_start::run, &fake.node(), &start).unwrap();
+        let outcome = run_module(servicing::modules::pve_start::run, &fake.node(), &start).unwrap();
         assert_eq!(
             outcome.warnings.concat().contains("stays off, because storage tank is not active"),
             is_postponed

@@ -6,7 +6,7 @@ mod members;
 mod restoring;
 mod single;
 
-use fake::calling::{called, fields, invocation};
+use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, golden};
 use formats::base64;
 use formats::inventory::WantedNode;
@@ -69,7 +69,7 @@ fn member() -> Fake {
 
 fn back_up(fake: &Fake, password: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "password": password});
-    fields(called(pve_backup::run, &fake.node(), &invocation(&pve_backup::MODULE, args)))
+    fields(run_module(pve_backup::run, &fake.node(), &invocation(&pve_backup::MODULE, args)))
 }
 
 /// The text of the file.
@@ -89,7 +89,7 @@ fn described(fake: &Fake) -> Value {
 }
 
 fn new(number: u8) -> Fake {
-    fake::forming::fresh(&format!("pve{number}"), &format!("10.88.0.1{number}"))
+    fake::fixtures::fresh_node(&format!("pve{number}"), &format!("10.88.0.1{number}"))
 }
 
 fn wanted(fakes: &[&Fake]) -> Vec<WantedNode> {

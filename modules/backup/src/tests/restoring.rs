@@ -1,7 +1,7 @@
 //! The first node of a restored cluster, and single things in one that lives.
 
-use fake::calling::tree;
-use fake::forming::{CONTROLLER_KEY, assert_unchanged, checked, killed_at, records, state};
+use fake::harness::read_tree;
+use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, records, state};
 use host::paths::HELD_HA;
 use servicing::outage::Hold;
 
@@ -16,7 +16,7 @@ fn arguments(text: &str, more: &Value) -> Value {
 }
 
 pub(super) fn restore(fake: &Fake, text: &str, more: &Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, arguments(text, more))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, arguments(text, more))))
 }
 
 pub(super) fn inventory(first: &Fake) -> Value {
@@ -51,7 +51,7 @@ fn a_new_node_becomes_the_cluster_once_and_holds_its_guests() {
     let (former, fake) = (member(), new(1));
     let (text, nodes, before) = (sealed(&former), inventory(&fake), state(&fake));
     let preview =
-        fields(called(run, &fake.node(), &checked(invocation(&MODULE, arguments(&text, &nodes)), true)));
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &nodes)), true)));
     assert_says(&preview, "pve1 would get cluster \"oracle\"");
     assert_unchanged(&fake, &before);
 
@@ -73,7 +73,7 @@ fn a_restore_that_was_killed_anywhere_is_finished_by_the_next() {
     for number in 1.. {
         let fake = new(1);
         let call = invocation(&MODULE, arguments(&text, &inventory(&fake)));
-        if killed_at(&fake, number, |node| called(run, node, &call)).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &call)).is_some() {
             assert!(number > 5, "{number}");
             break;
         }
@@ -116,7 +116,7 @@ fn a_cluster_comes_back_without_a_member_and_at_other_addresses() {
     let former = member();
     former.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n");
     let (text, fake) = (sealed(&former), new(1));
-    let moved = fake::forming::fresh("pve2", "10.88.0.22");
+    let moved = fake::fixtures::fresh_node("pve2", "10.88.0.22");
     for place in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
         fake.machine().ports.insert(place.parse().unwrap(), fake::Port::Silent);
     }
@@ -144,7 +144,7 @@ fn single_things_come_back_and_nothing_else() {
     }
     assert_says(&restore(&fake, &text, &named), "100 runs on pve1 with another configuration");
     fake.machine().guests.running.clear();
-    let preview = called(run, &fake.node(), &checked(invocation(&MODULE, arguments(&text, &named)), true));
+    let preview = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &named)), true));
     let shown = format!("{:?}", preview.unwrap());
     assert!(shown.contains("memory: 512") && !shown.contains("$5$") && !shown.contains("of far"), "{shown}");
 
@@ -155,7 +155,7 @@ fn single_things_come_back_and_nothing_else() {
         fake.machine().read("/etc/pve/storage.cfg").trim(),
         "nfs: later\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
     );
-    assert!(tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|kept| kept == b"name: web\n"));
+    assert!(read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|kept| kept == b"name: web\n"));
     assert_eq!(restore(&fake, &text, &named)["changed"], false);
 }
 

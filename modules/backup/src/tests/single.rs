@@ -1,6 +1,6 @@
 //! A single guest or storage comes back only where it belongs.
 
-use fake::forming::{assert_unchanged, state};
+use fake::fixtures::{assert_unchanged, state};
 
 use super::restoring::restore;
 use super::*;

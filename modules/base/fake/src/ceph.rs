@@ -1,6 +1,8 @@
-//! A node of a cluster with Ceph, which answers as real daemons did in the lab: three nodes, each with a monitor, a manager and an OSD,
-//! the pool `ceph-vm` and the CephFS `files`. Ceph 20 was upgraded from 18, and has its old keys. `ceph/RELEASE.json` has each answer by
-//! its question, without the descriptions of the managers' modules, and without what keys may do.
+//! A member of a cluster with Ceph, which replays responses recorded from real daemons in the lab.
+//!
+//! The recorded cluster has the pool `ceph-vm`, the CephFS `files` and three nodes, each with a monitor, a manager and
+//! an OSD. The Ceph 20 cluster was upgraded from 18 and still has its old keys. `ceph/RELEASE.json` maps each command
+//! to its response, without the descriptions of manager modules or the capabilities of keys.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,13 +11,13 @@ use serde_json::Value;
 
 use crate::{Fake, golden};
 
-/// The releases that were recorded.
+/// The Ceph releases for which responses were recorded.
 pub const RELEASES: [u32; 2] = [18, 20];
 
-/// Each answer by its question, as `osd dump`. A test may change them.
+/// The responses, keyed by command, such as `osd dump`. A test can modify them.
 pub type Answers = Arc<Mutex<Value>>;
 
-/// pve1 with that release.
+/// Creates the node pve1 with the given Ceph release.
 pub fn member(release: u32) -> (Fake, Answers) {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -24,12 +26,12 @@ pub fn member(release: u32) -> (Fake, Answers) {
         fake.write(&format!("/var/lib/ceph/{data}/keyring"), "");
     }
     let path = format!("{}/ceph/{release}.json", env!("CARGO_MANIFEST_DIR"));
-    let text = std::fs::read_to_string(path).expect("the release was recorded");
-    let answers: Answers = Arc::new(Mutex::new(serde_json::from_str(&text).expect("the record is JSON")));
+    let text = std::fs::read_to_string(path).expect("the release should have a recording");
+    let answers: Answers = Arc::new(Mutex::new(serde_json::from_str(&text).expect("the recording should be valid JSON")));
     let known = answers.clone();
     fake.on(move |_, cmd| {
-        let words = cmd.args.get(4..).filter(|_| cmd.program == "ceph")?.join(" ");
-        let stdout = known.lock().ok()?.get(words.trim_end_matches(" --format json"))?.to_string();
+        let command = cmd.args.get(4..).filter(|_| cmd.program == "ceph")?.join(" ");
+        let stdout = known.lock().ok()?.get(command.trim_end_matches(" --format json"))?.to_string();
         Some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
     });
     (fake, answers)

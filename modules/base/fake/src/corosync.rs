@@ -1,4 +1,4 @@
-//! What corosync's tools and pmxcfs say of a fake node's membership.
+//! Simulates the membership information that the corosync tools and pmxcfs report on a fake node.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -8,24 +8,24 @@ use formats::corosync_conf::ConfNode;
 use formats::facts::Quorum;
 
 use super::Machine;
-use super::parsed::Parsed;
+use super::conf_cache::ParsedConf;
 
 impl Machine {
-    /// Votes, while corosync runs.
+    /// Returns the quorum state, or `None` if corosync is not running.
     pub(super) fn quorum(&self) -> Option<Quorum> {
         self.quorum_with(&*self.local_conf()?)
     }
 
-    /// The same, given the local configuration.
-    pub(super) fn quorum_with(&self, local: &Parsed) -> Option<Quorum> {
+    /// Like `quorum`, but takes a local configuration that is already parsed.
+    pub(super) fn quorum_with(&self, local: &ParsedConf) -> Option<Quorum> {
         let started = self.corosync_started.filter(|_| self.is_active("corosync.service"))?;
-        let settled = self.clock >= started + self.settles;
+        let has_found_peers = self.clock >= started + self.discovery_delay;
         let is_present =
-            |node: &&ConfNode| node.name == self.hostname || (settled && self.is_online(&node.name));
+            |node: &&ConfNode| node.name == self.hostname || (has_found_peers && self.is_online(&node.name));
         let present: Vec<&ConfNode> = local.nodes.iter().filter(is_present).collect();
-        let expected = self.expected.unwrap_or(local.votes);
-        let cast = if self.is_device_voting() { local.conf.qdevice_votes() } else { 0 };
-        let total = present.iter().map(|node| node.votes).sum::<u32>() + cast;
+        let expected = self.expected_votes.unwrap_or(local.votes);
+        let device_votes = if self.is_device_voting() { local.conf.qdevice_votes() } else { 0 };
+        let total = present.iter().map(|node| node.votes).sum::<u32>() + device_votes;
         let quorum = expected / 2 + 1;
         Some(Quorum {
             quorate: total >= quorum,
@@ -36,7 +36,7 @@ impl Machine {
         })
     }
 
-    fn running_corosync(&self) -> Option<(Quorum, Rc<Parsed>)> {
+    fn running_corosync(&self) -> Option<(Quorum, Rc<ParsedConf>)> {
         let local = self.local_conf()?;
         Some((self.quorum_with(&local)?, local))
     }
@@ -45,7 +45,7 @@ impl Machine {
         self.online.as_ref().is_none_or(|online| online.contains(name))
     }
 
-    /// `corosync-quorumtool -s`, with what it prints when corosync is down.
+    /// Returns the output of `corosync-quorumtool -s`, or its error message if corosync is not running.
     pub(super) fn quorumtool(&self) -> Result<String, &'static str> {
         let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Cannot initialize CMAP service\n");
@@ -74,20 +74,20 @@ impl Machine {
             let _ = writeln!(text, "{:>10} {:>10} {device}{}{local}", node.nodeid, node.votes, node.name);
         }
         if daemons.is_some() {
-            let cast = if self.is_device_voting() { parsed.conf.qdevice_votes() } else { 0 };
-            let _ = writeln!(text, "{:>10} {cast:>10}            Qdevice", 0);
+            let device_votes = if self.is_device_voting() { parsed.conf.qdevice_votes() } else { 0 };
+            let _ = writeln!(text, "{:>10} {device_votes:>10}            Qdevice", 0);
         }
         Ok(text)
     }
 
-    /// `corosync-cmapctl runtime.members`.
+    /// Returns the output of `corosync-cmapctl runtime.members`.
     pub(super) fn cmapctl_members(&self) -> Result<String, &'static str> {
         let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n");
         };
         let mut text = String::new();
         for id in quorum.members {
-            let version = self.behind.get(&id).copied().or(parsed.version).unwrap_or_default();
+            let version = self.stale_config_versions.get(&id).copied().or(parsed.version).unwrap_or_default();
             let _ = writeln!(
                 text,
                 "runtime.members.{id}.config_version (u64) = {version}\nruntime.members.{id}.status (str) = joined"
@@ -96,7 +96,7 @@ impl Machine {
         Ok(text)
     }
 
-    /// `corosync-cfgtool -s` on a member.
+    /// Returns the output of `corosync-cfgtool -s` on the given member.
     pub(super) fn cfgtool(&self, name: &str) -> Result<String, &'static str> {
         let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Could not initialize corosync configuration API error 2\n");
@@ -106,7 +106,7 @@ impl Machine {
         for (number, address) in &own.links {
             let _ = writeln!(text, "LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:");
             for node in &parsed.nodes {
-                let up = quorum.members.contains(&node.nodeid) && !self.cut.contains(&(*number, node.nodeid));
+                let up = quorum.members.contains(&node.nodeid) && !self.down_links.contains(&(*number, node.nodeid));
                 let state = match (node.nodeid == own.nodeid, up) {
                     (true, _) => "localhost",
                     (false, true) => "connected",
@@ -118,8 +118,8 @@ impl Machine {
         Ok(text)
     }
 
-    /// `/etc/pve/.members`.
-    pub(super) fn members_text(&self, shared: Option<&Parsed>, quorum: Option<&Quorum>) -> String {
+    /// Returns the content of `/etc/pve/.members`.
+    pub(super) fn members_text(&self, shared: Option<&ParsedConf>, quorum: Option<&Quorum>) -> String {
         let Some(shared) = shared else {
             return format!("{{\n\"nodename\": {:?},\n\"version\": 0\n}}\n", self.hostname);
         };

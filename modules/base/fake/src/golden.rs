@@ -1,28 +1,29 @@
-//! Transcripts of a genuine PVE 9.1 cluster, which the emulator answers by as well: header lines, then sections.
+//! Reads transcripts recorded on a real PVE 9.1 cluster, which the emulator is also based on. A transcript consists of
+//! header lines followed by sections.
 
 use std::path::PathBuf;
 
-/// The standard output of a case, such as `12-three-nodes/pve1/quorumtool-s`.
+/// Returns the standard output of a case, such as `12-three-nodes/pve1/quorumtool-s`.
 pub fn stdout(case: &str) -> String {
     section(case, "stdout")
 }
 
-/// The standard error of a case.
+/// Returns the standard error of a case.
 pub fn stderr(case: &str) -> String {
     section(case, "stderr")
 }
 
-/// The exit code of a case.
+/// Returns the exit code of a case.
 pub fn exit(case: &str) -> i32 {
     let text = text(case);
     let line = text.lines().find_map(|line| line.strip_prefix("# exit: "));
     line.and_then(|code| code.trim().parse().ok()).unwrap_or_else(|| panic!("{case} has no exit code"))
 }
 
-/// The file that a case's `cat` printed, without what its command printed after it.
+/// Returns the file that a case printed with `cat`, without any output that follows it.
 pub fn file_in(case: &str) -> String {
     let text = stdout(case);
-    // corosync.conf ends with an empty line, which nothing printed behind it holds a second time.
+    // corosync.conf ends with a closing brace and an empty line, and that sequence never occurs in the output after it.
     match text.rfind("}\n\n") {
         Some(at) => text[..at + 3].to_owned(),
         None => text,
@@ -32,7 +33,7 @@ pub fn file_in(case: &str) -> String {
 fn section(case: &str, name: &str) -> String {
     let text = text(case);
     let head = format!("===== {name} =====\n");
-    let start = text.find(&head).unwrap_or_else(|| panic!("{case} has no {name}")) + head.len();
+    let start = text.find(&head).unwrap_or_else(|| panic!("{case} has no {name} section")) + head.len();
     let rest = &text[start..];
     let body = &rest[..rest.find("\n===== ").map_or(rest.len(), |at| at + 1)];
     let body = if rest.starts_with("===== ") { "" } else { body };

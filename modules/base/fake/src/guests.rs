@@ -1,5 +1,5 @@
-//! `qm`, `pct` and `ha-manager` on a fake node: guests that run, migrate and shut down at once, and a manager that takes up a wish
-//! when somebody looks the next time but one.
+//! Simulates `qm`, `pct` and `ha-manager` on a fake node. Guests start, migrate and shut down instantly. The HA manager
+//! acts on a request only after its status has been polled.
 
 use std::collections::BTreeMap;
 
@@ -7,42 +7,42 @@ use host::{Cmd, Output};
 use serde_json::{Value, json};
 
 use super::Machine;
-use super::printed;
+use super::success;
 
-/// Guests and high availability of the cluster, as this node's programs see them.
+/// The cluster's guests and HA state, as seen by the programs on this node.
 #[derive(Clone, Debug, Default)]
 pub struct Guests {
-    /// Guests of this node that run.
+    /// The guests that are running on this node.
     pub running: Vec<u32>,
-    /// Guests whose migration is aborted.
+    /// The guests whose migration is aborted.
     pub stuck: Vec<u32>,
-    /// Guests that start on no other node.
-    pub homebound: Vec<u32>,
-    /// Virtual machines that are paused, wherever they are.
+    /// The guests that fail to start on any other node.
+    pub unstartable_elsewhere: Vec<u32>,
+    /// The virtual machines that are paused, on any node.
     pub paused: Vec<u32>,
-    /// Resources of high availability, with their nodes.
+    /// The HA resources, each with the node that it is on.
     pub managed: BTreeMap<String, String>,
-    /// Nodes in maintenance mode.
+    /// The nodes that are in maintenance mode.
     pub maintenance: Vec<String>,
-    /// How many looks it takes until the guests of such a node have left.
-    pub looks: u32,
+    /// The number of status queries until the HA resources have left a node in maintenance mode.
+    pub polls_until_evacuated: u32,
 }
 
 const TASKS: &str = "/var/log/pve/tasks/active";
 const VMLIST: &str = "/etc/pve/.vmlist";
 
 impl Machine {
-    /// Puts a guest on a node; here it runs.
+    /// Creates a guest on the given node. If that is this node, the guest is also started.
     pub fn put_guest(&mut self, vmid: u32, kind: &str, node: &str, config: &str) {
         let directory = if kind == "lxc" { "lxc" } else { "qemu-server" };
         self.write(&format!("/etc/pve/nodes/{node}/{directory}/{vmid}.conf"), config);
-        self.place(vmid, kind, node);
+        self.update_vmlist(vmid, kind, node);
         if node == self.hostname {
             self.guests.running.push(vmid);
         }
     }
 
-    /// Has a task of Proxmox VE run, and returns the path of its log.
+    /// Simulates a running Proxmox VE task and returns the path of its log.
     pub fn begin_task(&mut self, pid: u32, kind: &str, id: &str) -> String {
         let upid = format!("UPID:{}:{pid:08X}:0000002A:6944A3C5:{kind}:{id}:root@pam:", self.hostname);
         self.write(TASKS, format!("{upid} 0\n{}", self.read(TASKS)));
@@ -50,17 +50,17 @@ impl Machine {
         format!("/var/log/pve/tasks/5/{upid}")
     }
 
-    /// Has a process run that began 42 ticks after the boot.
+    /// Simulates a running process that started 42 ticks after boot.
     pub fn begin_process(&mut self, pid: u32) {
         self.write(&format!("/proc/{pid}/stat"), format!("{pid} (task (a) b) S {}42 0\n", "0 ".repeat(18)));
     }
 
-    /// Ends the process of a task.
+    /// Simulates the exit of a task's process.
     pub fn end_task(&mut self, pid: u32) {
         self.write(&format!("/proc/{pid}/stat"), "");
     }
 
-    fn place(&mut self, vmid: u32, kind: &str, node: &str) {
+    fn update_vmlist(&mut self, vmid: u32, kind: &str, node: &str) {
         let mut list: Value = serde_json::from_str(&self.read(VMLIST)).unwrap_or_default();
         list["ids"][vmid.to_string()] = json!({"node": node, "type": kind, "version": 1});
         self.write(VMLIST, list.to_string());
@@ -70,32 +70,32 @@ impl Machine {
 pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Output> {
     let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
     match (cmd.program.as_str(), args.as_slice()) {
-        ("ha-manager", ["status"]) => Some(printed(ha_status(machine))),
+        ("ha-manager", ["status"]) => Some(success(ha_status(machine))),
         ("ha-manager", ["crm-command", "node-maintenance", verb, node]) => {
             machine.guests.maintenance.retain(|name| name != node);
             if *verb == "enable" {
                 machine.guests.maintenance.push((*node).to_owned());
             }
-            Some(printed(String::new()))
+            Some(success(String::new()))
         }
-        ("qm" | "pct", [verb, rest @ ..]) => Some(guest(machine, cmd.program == "pct", verb, rest)),
+        ("qm" | "pct", [verb, rest @ ..]) => Some(guest_command(machine, cmd.program == "pct", verb, rest)),
         ("lxc-stop", ["-n", vmid, "--nokill", ..]) => {
             machine.guests.running.retain(|running| running.to_string() != *vmid);
-            Some(printed(String::new()))
+            Some(success(String::new()))
         }
         ("ssh", [.., "qm" | "pct", "status", vmid]) => {
-            let is_off = machine.guests.homebound.iter().any(|one| one.to_string() == *vmid);
+            let is_off = machine.guests.unstartable_elsewhere.iter().any(|id| id.to_string() == *vmid);
             let is_paused = machine.guests.paused.contains(&vmid.parse().ok()?);
             let state = if is_paused { "paused" } else { "running" };
-            Some(printed(format!("status: {}\n", if is_off { "stopped" } else { state })))
+            Some(success(format!("status: {}\n", if is_off { "stopped" } else { state })))
         }
         ("ssh", [.., "qm", "resume", vmid]) => {
-            machine.guests.paused.retain(|one| one.to_string() != *vmid);
-            Some(printed(String::new()))
+            machine.guests.paused.retain(|id| id.to_string() != *vmid);
+            Some(success(String::new()))
         }
         ("ssh", [.., program @ ("qm" | "pct"), "migrate", vmid, to]) => {
-            machine.place(vmid.parse().ok()?, if *program == "pct" { "lxc" } else { "qemu" }, to);
-            Some(printed(String::new()))
+            machine.update_vmlist(vmid.parse().ok()?, if *program == "pct" { "lxc" } else { "qemu" }, to);
+            Some(success(String::new()))
         }
         _ => None,
     }
@@ -114,17 +114,17 @@ fn ha_status(machine: &mut Machine) -> String {
         text.push_str(&format!("lrm {node} ({mode}, watchdog active, Thu Dec 17 18:55:02 2026)\n"));
     }
     let guests = &mut machine.guests;
-    let is_leaving = !guests.maintenance.is_empty();
-    guests.looks = if is_leaving { guests.looks.saturating_sub(1) } else { guests.looks };
+    let is_evacuating = !guests.maintenance.is_empty();
+    guests.polls_until_evacuated = if is_evacuating { guests.polls_until_evacuated.saturating_sub(1) } else { guests.polls_until_evacuated };
     for (sid, node) in &mut guests.managed {
         let vmid = sid.split(':').next_back().and_then(|id| id.parse::<u32>().ok());
         if *node == machine.hostname && !guests.running.iter().any(|running| Some(*running) == vmid) {
             text.push_str(&format!("service {sid} ({node}, stopped)\n"));
             continue;
         }
-        let must_go = guests.maintenance.contains(node);
-        text.push_str(&format!("service {sid} ({node}, {})\n", if must_go { "migrate" } else { "started" }));
-        if must_go && guests.looks == 0 {
+        let must_migrate = guests.maintenance.contains(node);
+        text.push_str(&format!("service {sid} ({node}, {})\n", if must_migrate { "migrate" } else { "started" }));
+        if must_migrate && guests.polls_until_evacuated == 0 {
             *node = "pve1".to_owned();
             guests.running.retain(|running| Some(*running) != vmid);
         }
@@ -132,8 +132,8 @@ fn ha_status(machine: &mut Machine) -> String {
     text
 }
 
-fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) -> Output {
-    let vmid: u32 = words.first().and_then(|id| id.parse().ok()).unwrap_or_default();
+fn guest_command(machine: &mut Machine, is_container: bool, verb: &str, args: &[&str]) -> Output {
+    let vmid: u32 = args.first().and_then(|id| id.parse().ok()).unwrap_or_default();
     let is_running = machine.guests.running.contains(&vmid);
     let refused = |text: &str| Output { code: Some(255), stdout: String::new(), stderr: text.to_owned() };
     let directory = if is_container { "lxc" } else { "qemu-server" };
@@ -141,16 +141,17 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
     let config = machine.read(&file);
     let mut settings = config.lines().take_while(|line| !line.starts_with('['));
     let lock =
-        settings.find_map(|line| line.strip_prefix("lock: ")).filter(|_| !words.contains(&"--skiplock"));
+        settings.find_map(|line| line.strip_prefix("lock: ")).filter(|_| !args.contains(&"--skiplock"));
     match verb {
         "unlock" => {
             machine.write(&file, config.replacen(&format!("lock: {}\n", lock.unwrap_or_default()), "", 1));
-            printed(String::new())
+            success(String::new())
         }
-        // A backup runs a stopped VM in a paused state, and a start resumes it (PVE/QemuServer.pm, `vm_start`).
+        // A backup starts a stopped VM in a paused state, and starting the VM then resumes it (PVE/QemuServer.pm,
+        // `vm_start`).
         "start" | "resume" if is_running && (verb == "resume" || lock == Some("backup")) => {
             machine.guests.paused.retain(|paused| *paused != vmid);
-            printed(String::new())
+            success(String::new())
         }
         "start" | "shutdown" | "stop" if lock.is_some_and(|lock| lock != "suspended") => refused(&format!(
             "{} is locked ({})\n",
@@ -160,7 +161,7 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
         "list" => {
             let row = |vmid: &u32| match is_container {
                 true => format!("{vmid}        running                 ct{vmid}\n"),
-                false if words == ["--full"] && machine.guests.paused.contains(vmid) => {
+                false if args == ["--full"] && machine.guests.paused.contains(vmid) => {
                     format!(
                         "       {vmid} vm                   paused     512                0.00 77        \n"
                     )
@@ -173,27 +174,27 @@ fn guest(machine: &mut Machine, is_container: bool, verb: &str, words: &[&str]) 
             let list: Value = serde_json::from_str(&machine.read(VMLIST)).unwrap_or_default();
             let own =
                 machine.guests.running.iter().filter(|vmid| list["ids"][vmid.to_string()]["type"] == kind);
-            printed(own.map(row).collect())
+            success(own.map(row).collect())
         }
         "migrate" if machine.guests.stuck.contains(&vmid) => refused("migration aborted\n"),
         "migrate" => {
-            let target = words.get(1).copied().unwrap_or_default();
-            machine.place(vmid, if is_container { "lxc" } else { "qemu" }, target);
+            let target = args.get(1).copied().unwrap_or_default();
+            machine.update_vmlist(vmid, if is_container { "lxc" } else { "qemu" }, target);
             machine.guests.running.retain(|running| *running != vmid);
-            match machine.guests.homebound.contains(&vmid) {
+            match machine.guests.unstartable_elsewhere.contains(&vmid) {
                 true => refused("start container on target node\nmigration problems\n"),
-                false => printed(String::new()),
+                false => success(String::new()),
             }
         }
         "shutdown" if machine.guests.paused.contains(&vmid) => refused("VM is paused - cannot shutdown\n"),
         "shutdown" | "stop" => {
             machine.guests.running.retain(|running| *running != vmid);
-            printed(String::new())
+            success(String::new())
         }
         "start" if !is_running => {
             machine.guests.running.push(vmid);
-            printed(String::new())
+            success(String::new())
         }
-        _ => refused("it can't be\n"),
+        _ => refused("invalid command for this guest\n"),
     }
 }

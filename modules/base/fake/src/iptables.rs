@@ -1,14 +1,14 @@
-//! `iptables` of a fake node: no rules but those that sddc-pve-firewall.service loads.
+//! Simulates `iptables` on a fake node. The only rules are those that sddc-pve-firewall.service loads.
 
 use host::Output;
 
 use super::Machine;
-use super::printed;
+use super::success;
 
 const UNIT: &str = "sddc-pve-firewall.service";
 const POLICIES: &str = "-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-P OUTPUT ACCEPT\n";
 
-/// `-w -S`, and `-w -C INPUT -j SDDC-PVE`.
+/// Handles `-w -S` and `-w -C INPUT -j SDDC-PVE`.
 pub(super) fn run(machine: &Machine, is_ipv6: bool, args: &[&str]) -> Output {
     let is_loaded = machine.is_active(UNIT);
     if args != ["-w", "-S"] {
@@ -33,5 +33,5 @@ pub(super) fn run(machine: &Machine, is_ipv6: bool, args: &[&str]) -> Output {
             }
         }
     }
-    printed(text)
+    success(text)
 }

@@ -1,24 +1,24 @@
-//! A stateful fake of one node, for tests of everything above the host seam: files below a temporary root,
-//! and a machine behind it that answers as the node's tools do and changes as they change it.
+//! A stateful fake of one node, for testing everything above the `Host` trait. Its files are stored under a temporary
+//! root, and a simulated machine responds to commands and changes state as the real tools would.
 //!
-//! It is a model, not a script: starting corosync makes quorumtool answer, stopping pve-cluster empties
-//! /etc/pve. What it does not model, a test adds with [`Fake::on`] or [`Fake::answer`]. Only tests
-//! depend on it; nothing of it is in the binary. A hook that panics stands for a process that is killed there: the
-//! locks of this file outlive it.
+//! The fake is a model rather than a script. For example, quorumtool responds once corosync is started, and stopping
+//! pve-cluster empties /etc/pve. A test adds any behaviour that is not modelled with [`Fake::on`] or [`Fake::answer`].
+//! A hook that panics simulates the process being killed at that point, and the locks in this file remain usable
+//! afterwards. Only tests depend on this crate, so it is not part of the binary.
 //!
-//! Work that a real node does in several threads is done in order here, and time is virtual, so a test makes the same calls
-//! in the same order on every run.
+//! Work that a real node does in several threads runs sequentially here, and time is virtual, so a test makes the same
+//! calls in the same order on every run.
 
-pub mod calling;
+pub mod harness;
 pub mod ceph;
 mod corosync;
-pub mod forming;
+pub mod fixtures;
 pub mod golden;
 mod guests;
 mod iptables;
 mod machine;
 mod network;
-mod parsed;
+mod conf_cache;
 mod programs;
 mod pve;
 mod qdevice;
@@ -35,10 +35,11 @@ use host::{Cmd, Host, Node, Output, Partner, RunError};
 pub use guests::Guests;
 pub use machine::{FakeUnit, Machine, Port};
 
-/// What a hook makes of a program: `None` leaves it to the next hook and the model.
+/// A function that intercepts commands. It returns `None` to pass a command on to the next hook, and finally to the
+/// model.
 pub type Hook = Box<dyn FnMut(&mut Machine, &Cmd) -> Option<Result<Output, RunError>> + Send>;
 
-/// One fake node: keep it as long as its [`Node`]s live, for its root is removed with it.
+/// A fake node. It must outlive the [`Node`]s created from it, because dropping it removes the root directory.
 pub struct Fake {
     root: tempfile::TempDir,
     shared: Arc<Shared>,
@@ -47,60 +48,62 @@ pub struct Fake {
 struct Shared {
     machine: Mutex<Machine>,
     hooks: Mutex<Vec<Hook>>,
-    web: Mutex<Vec<WebHook>>,
+    https_hooks: Mutex<Vec<HttpsHook>>,
 }
 
-/// What a hook makes of an HTTPS exchange: `None` leaves it to the next hook and the model, which shows the
-/// node's own certificate on its own port 8006 and refuses everything else.
-pub type WebHook = Box<dyn FnMut(&mut Machine, &Exchange) -> Option<Result<Reply, HttpsError>> + Send>;
+/// A function that intercepts HTTPS requests. It returns `None` to pass a request on to the next hook, and finally to
+/// the model, which presents the node's certificate on the node's own port 8006 and refuses all other connections.
+pub type HttpsHook = Box<dyn FnMut(&mut Machine, &Exchange) -> Option<Result<Reply, HttpsError>> + Send>;
 
 struct FakeHost(Arc<Shared>);
 
 impl Fake {
-    /// A freshly installed PVE 9 node in no cluster: services up, name resolving, time synchronised.
+    /// Creates a freshly installed standalone PVE 9 node. Its services are running, its name resolves and its clock is
+    /// synchronised.
     pub fn standalone(name: &str, address: &str) -> Self {
-        let root = tempfile::tempdir().expect("a temporary directory can be made");
+        let root = tempfile::tempdir().expect("a temporary directory should be available");
         let machine = Machine::new(root.path().to_owned(), name, address);
         let fake = Self {
             root,
             shared: Arc::new(Shared {
                 machine: Mutex::new(machine),
                 hooks: Mutex::new(Vec::new()),
-                web: Mutex::new(Vec::new()),
+                https_hooks: Mutex::new(Vec::new()),
             }),
         };
         fake.machine().install();
         fake
     }
 
-    /// A member of a cluster with this corosync.conf, corosync running and all listed nodes online.
+    /// Creates a cluster member with the given corosync.conf. Corosync is running and all configured nodes are online.
     pub fn member(name: &str, address: &str, corosync_conf: &str) -> Self {
         let fake = Self::standalone(name, address);
         fake.machine().become_member(corosync_conf);
         fake
     }
 
-    /// The node, as the code under test takes it.
+    /// Returns a `Node` to pass to the code under test.
     pub fn node(&self) -> Node {
         Node::new(Box::new(FakeHost(self.shared.clone())), self.root.path().to_owned())
     }
 
-    /// The machine, to look at or to change. Do not hold it while the code under test runs.
+    /// Locks the machine state so that a test can inspect or change it. Release the guard before running the code under
+    /// test.
     pub fn machine(&self) -> MutexGuard<'_, Machine> {
         self.shared.machine.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Where an absolute path of the node lies.
+    /// Maps an absolute path on the node to its location under the temporary root.
     pub fn path(&self, path: &str) -> PathBuf {
         self.machine().path(path)
     }
 
-    /// Writes a file and the directories above it.
+    /// Writes a file, creating its parent directories.
     pub fn write(&self, path: &str, content: impl AsRef<[u8]>) {
         self.machine().write(path, content);
     }
 
-    /// Answers a program before the model does; the last hook added is asked first.
+    /// Adds a hook that handles commands before the model does. The most recently added hook runs first.
     pub fn on(
         &self,
         hook: impl FnMut(&mut Machine, &Cmd) -> Option<Result<Output, RunError>> + Send + 'static,
@@ -108,15 +111,15 @@ impl Fake {
         self.shared.hooks.lock().unwrap_or_else(PoisonError::into_inner).insert(0, Box::new(hook));
     }
 
-    /// Answers an HTTPS exchange before the model does.
+    /// Adds a hook that handles HTTPS requests before the model does.
     pub fn on_https(
         &self,
         hook: impl FnMut(&mut Machine, &Exchange) -> Option<Result<Reply, HttpsError>> + Send + 'static,
     ) {
-        self.shared.web.lock().unwrap_or_else(PoisonError::into_inner).insert(0, Box::new(hook));
+        self.shared.https_hooks.lock().unwrap_or_else(PoisonError::into_inner).insert(0, Box::new(hook));
     }
 
-    /// Answers one exact command line with a text and an exit code.
+    /// Makes one exact command line return the given exit code and output.
     pub fn answer(&self, line: &str, code: i32, stdout: &str) {
         let (line, stdout) = (line.to_owned(), stdout.to_owned());
         self.on(move |_, cmd| {
@@ -125,18 +128,18 @@ impl Fake {
         });
     }
 
-    /// Has another node's API give this date.
-    pub fn date_of_peer(&self, address: &'static str, date: &str) {
+    /// Sets the date that the API of the node at `address` reports.
+    pub fn set_peer_date(&self, address: &'static str, date: &str) {
         let date = date.to_owned();
         self.on_https(move |_, exchange| {
-            let is_asked = matches!(exchange.ask, Ask::Date) && exchange.address.ip().to_string() == address;
+            let is_match = matches!(exchange.ask, Ask::Date) && exchange.address.ip().to_string() == address;
             let certificate = Fingerprint([0; 32]);
             let reply = Reply { certificate, status: None, date: Some(date.clone()), body: String::new() };
-            is_asked.then_some(Ok(reply))
+            is_match.then_some(Ok(reply))
         });
     }
 
-    /// Every command line run so far.
+    /// Returns every command line that has been run so far.
     pub fn calls(&self) -> Vec<String> {
         self.machine().calls.clone()
     }
@@ -148,12 +151,12 @@ impl Host for FakeHost {
         machine.calls.push(cmd.line());
         for hook in self.0.hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             if let Some(answer) = hook(&mut machine, cmd) {
-                machine.settle();
+                machine.sync_pmxcfs();
                 return answer;
             }
         }
         let answer = programs::run(&mut machine, cmd);
-        machine.settle();
+        machine.sync_pmxcfs();
         answer
     }
 
@@ -162,12 +165,12 @@ impl Host for FakeHost {
         machine.calls.push(cmd.line());
         for hook in self.0.hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             if let Some(answer) = hook(&mut machine, cmd) {
-                machine.settle();
+                machine.sync_pmxcfs();
                 return answer;
             }
         }
         let answer = pve::converse(&mut machine, cmd, partner);
-        machine.settle();
+        machine.sync_pmxcfs();
         answer
     }
 
@@ -185,7 +188,7 @@ impl Host for FakeHost {
 
     fn https(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
-        for hook in self.0.web.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+        for hook in self.0.https_hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             if let Some(answer) = hook(&mut machine, exchange) {
                 return answer;
             }
@@ -212,22 +215,23 @@ impl Host for FakeHost {
 
     fn is_terminating(&self) -> bool {
         let machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
-        machine.is_terminating && !machine.has_heard_end
+        machine.is_terminating && !machine.is_termination_acknowledged
     }
 
     fn hear_end(&self) {
-        self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).has_heard_end = true;
+        self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).is_termination_acknowledged = true;
     }
 
     fn sleep(&self, duration: Duration) {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
-        // A wait of nothing must still end: real time passes by itself, this clock does not.
+        // Even a zero-length sleep must advance the clock, or a wait would never time out. Virtual time does not pass
+        // on its own.
         machine.clock += duration.max(Duration::from_millis(1));
-        machine.settle();
+        machine.sync_pmxcfs();
     }
 }
 
-fn printed(stdout: String) -> Output {
+fn success(stdout: String) -> Output {
     Output { code: Some(0), stdout, stderr: String::new() }
 }
 

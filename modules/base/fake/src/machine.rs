@@ -1,4 +1,4 @@
-//! The state of a fake node and how it follows from what was done to it.
+//! The state of a fake node, and how that state changes in response to commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,80 +12,80 @@ use formats::corosync_conf::{ConfNode, CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::Address;
 use host::https::{Exchange, HttpsError, Reply};
 
-use super::parsed::{Parsed, parse};
+use super::conf_cache::{ParsedConf, parse};
 
-/// A node's state, files apart.
+/// The state of a node, other than its files.
 pub struct Machine {
     root: PathBuf,
-    /// Host name.
+    /// The node's host name.
     pub hostname: String,
-    /// Addresses, loopback apart.
+    /// The node's IP addresses, excluding loopback.
     pub addresses: Vec<Address>,
-    /// What names resolve to.
+    /// The addresses that each host name resolves to.
     pub names: BTreeMap<String, Vec<String>>,
-    /// systemd units; one that is not here is not installed.
+    /// The installed systemd units.
     pub units: BTreeMap<String, FakeUnit>,
-    /// TCP ports of the world that do not refuse.
+    /// The TCP ports, on any host, that do not refuse connections.
     pub ports: BTreeMap<SocketAddr, Port>,
-    /// Other nodes whose corosync runs; all listed ones when `None`.
+    /// The other nodes on which corosync is running. `None` means all configured nodes.
     pub online: Option<BTreeSet<String>>,
-    /// Links that are cut: number and the other node's id.
-    pub cut: BTreeSet<(u8, u32)>,
-    /// Members whose corosync has an older config version than the file, by node id, until all are told to read it again.
-    pub behind: BTreeMap<u32, u64>,
-    /// How long after its start corosync finds the others.
-    pub settles: Duration,
-    /// What chronyc and timedatectl say; neither is installed when `None`.
+    /// The corosync links that are down, as pairs of link number and peer node ID.
+    pub down_links: BTreeSet<(u8, u32)>,
+    /// The outdated config versions that members are running, by node ID. Reloading corosync.conf clears them.
+    pub stale_config_versions: BTreeMap<u32, u64>,
+    /// How long corosync takes to find the other nodes after it starts.
+    pub discovery_delay: Duration,
+    /// Whether chronyc and timedatectl report a synchronised clock. `None` means that neither is installed.
     pub synchronised: Option<bool>,
-    /// What pmxcfs shows after config.db was removed and corosync runs: the cluster's /etc/pve.
+    /// The cluster's /etc/pve, which pmxcfs presents once config.db has been removed and corosync is running.
     pub cluster_files: BTreeMap<String, Vec<u8>>,
-    /// What `.members` says, instead of what follows from the rest.
+    /// Overrides the content of `.members`, which is otherwise derived from the rest of the state.
     pub members: Option<String>,
-    /// Fingerprint of the certificate that the API shows, instead of the one in /etc/pve.
-    pub served: Option<String>,
-    /// Fingerprint that a peer's API shows to `pvecm add` at a terminal.
+    /// Overrides the fingerprint of the certificate that the API presents, which is otherwise taken from /etc/pve.
+    pub served_fingerprint: Option<String>,
+    /// The certificate fingerprint that a peer's API presents to an interactive `pvecm add`.
     pub peer_certificate: String,
-    /// Monotonic clock.
+    /// The monotonic clock.
     pub clock: Duration,
-    /// Wall clock at zero of the monotonic one.
+    /// The wall-clock time at which the monotonic clock was zero.
     pub booted: SystemTime,
-    /// Whether this program was sent SIGTERM.
+    /// Whether this program has received SIGTERM.
     pub is_terminating: bool,
-    /// Whether it heard that, and hears nothing more.
-    pub(super) has_heard_end: bool,
-    /// Every command line run so far.
+    /// Whether the program has acknowledged SIGTERM, after which the signal is ignored.
+    pub(super) is_termination_acknowledged: bool,
+    /// Every command line that has been run so far.
     pub calls: Vec<String>,
-    /// Votes that were told to be expected in place of the configured ones.
-    pub expected: Option<u32>,
-    /// This program's own file, where operations are to run apart from who asks for them.
+    /// The expected votes set with `pvecm expected`, which override the configured votes.
+    pub expected_votes: Option<u32>,
+    /// The path of this program's executable, if operations should run detached from their caller.
     pub own_program: Option<PathBuf>,
-    /// Other members whose corosync-qdevice runs.
-    pub devices: BTreeSet<String>,
-    /// Whether the QNetd host takes this member's certificate and gives its vote.
+    /// The other members on which corosync-qdevice is running.
+    pub qdevice_members: BTreeSet<String>,
+    /// Whether the QNetd host accepts this member's certificate and grants its vote.
     pub qnetd_votes: bool,
-    /// What was passed to `pvecm add` as root's password.
+    /// The root passwords that were passed to `pvecm add`.
     pub passwords: Vec<String>,
-    /// Guests and high availability.
+    /// The guests and the HA state.
     pub guests: super::Guests,
     pub(super) corosync_started: Option<Duration>,
     databases: u32,
 }
 
-/// A systemd unit.
+/// The state of a systemd unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FakeUnit {
-    /// `ActiveState`.
+    /// The `ActiveState` property.
     pub active: String,
-    /// `UnitFileState`.
+    /// The `UnitFileState` property.
     pub enabled: String,
 }
 
-/// A TCP port that does not refuse.
+/// The behaviour of a TCP port that does not refuse connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
-    /// It accepts.
+    /// The port accepts connections.
     Open,
-    /// Nothing comes back.
+    /// The port does not respond, so connections time out.
     Silent,
 }
 
@@ -128,22 +128,22 @@ impl Machine {
             units,
             ports: BTreeMap::new(),
             online: None,
-            cut: BTreeSet::new(),
-            behind: BTreeMap::new(),
-            settles: Duration::ZERO,
+            down_links: BTreeSet::new(),
+            stale_config_versions: BTreeMap::new(),
+            discovery_delay: Duration::ZERO,
             synchronised: Some(true),
             cluster_files: BTreeMap::new(),
             members: None,
-            served: None,
+            served_fingerprint: None,
             peer_certificate: String::new(),
             clock: Duration::ZERO,
             booted: SystemTime::UNIX_EPOCH + Duration::from_secs(1_795_359_600),
             calls: Vec::new(),
-            expected: None,
+            expected_votes: None,
             is_terminating: false,
-            has_heard_end: false,
+            is_termination_acknowledged: false,
             own_program: None,
-            devices: BTreeSet::new(),
+            qdevice_members: BTreeSet::new(),
             qnetd_votes: true,
             passwords: Vec::new(),
             guests: super::Guests::default(),
@@ -152,15 +152,15 @@ impl Machine {
         }
     }
 
-    /// Where an absolute path of the node lies.
+    /// Maps an absolute path on the node to its location under the temporary root.
     pub fn path(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// Writes a file and the directories above it. A reader gets the old content or the new one, never a part. An existing
-    /// file keeps its owner and mode, and a link is followed.
+    /// Writes a file atomically, creating its parent directories. An existing file keeps its owner and mode, and
+    /// symbolic links are followed.
     pub fn write(&self, path: &str, content: impl AsRef<[u8]>) {
-        self.replace(&self.path(path), content.as_ref()).expect("the fake root can be written");
+        self.replace(&self.path(path), content.as_ref()).expect("the fake root should be writable");
     }
 
     fn replace(&self, path: &Path, content: &[u8]) -> io::Result<()> {
@@ -168,20 +168,21 @@ impl Machine {
         if old.as_ref().is_some_and(fs::Metadata::is_symlink) {
             return self.replace(&path.with_file_name(fs::read_link(path)?), content);
         }
-        // Outside every directory that the product lists. One name is enough, since writers hold the machine's lock.
-        let draft = self.root.join(".draft");
-        fs::write(&draft, content)?;
+        // The temporary file is outside every directory that the product lists. A fixed name is safe, because writers
+        // hold the machine's lock.
+        let temporary = self.root.join(".draft");
+        fs::write(&temporary, content)?;
         if let Some(old) = old {
-            chown(&draft, Some(old.uid()), Some(old.gid()))?;
-            fs::set_permissions(&draft, old.permissions())?;
+            chown(&temporary, Some(old.uid()), Some(old.gid()))?;
+            fs::set_permissions(&temporary, old.permissions())?;
         }
-        fs::rename(&draft, path).or_else(|_| {
+        fs::rename(&temporary, path).or_else(|_| {
             fs::create_dir_all(path.parent().unwrap_or(&self.root))?;
-            fs::rename(&draft, path)
+            fs::rename(&temporary, path)
         })
     }
 
-    /// The content of a file, empty when there is none.
+    /// Returns the content of a file, or an empty string if the file does not exist.
     pub fn read(&self, path: &str) -> String {
         fs::read_to_string(self.path(path)).unwrap_or_default()
     }
@@ -210,11 +211,11 @@ impl Machine {
         self.write("/sys/class/net/vmbr0/operstate", "up\n");
         self.write("/proc/self/status", "Name:\tpve\nUid:\t0\t0\t0\t0\n");
         self.write("/var/lib/pve-cluster/config.db", "sqlite");
-        for folder in ["/etc/corosync", "/etc/systemd/system", "/var/lock"] {
-            fs::create_dir_all(self.path(folder)).expect("the fake root can be written");
+        for directory in ["/etc/corosync", "/etc/systemd/system", "/var/lock"] {
+            fs::create_dir_all(self.path(directory)).expect("the fake root should be writable");
         }
         self.fill_pmxcfs();
-        self.settle();
+        self.sync_pmxcfs();
     }
 
     pub(super) fn become_member(&mut self, corosync_conf: &str) {
@@ -222,10 +223,10 @@ impl Machine {
         self.write("/etc/corosync/corosync.conf", corosync_conf);
         self.write("/etc/corosync/authkey", [7; 256]);
         self.start("corosync.service");
-        self.settle();
+        self.sync_pmxcfs();
     }
 
-    /// What pmxcfs and the first `pvecm updatecerts` make of an empty database.
+    /// Creates the files that pmxcfs and the first `pvecm updatecerts` generate from an empty database.
     fn fill_pmxcfs(&mut self) {
         let own = format!("/etc/pve/nodes/{}", self.hostname);
         self.write("/etc/pve/pve-root-ca.pem", certificate("ca of", &self.hostname));
@@ -236,11 +237,11 @@ impl Machine {
             &format!("{own}/lrm_status"),
             r#"{"mode":"active","results":{},"state":"wait_for_agent_lock"}"#,
         );
-        fs::create_dir_all(self.path("/etc/pve/priv/lock")).expect("the fake root can be written");
+        fs::create_dir_all(self.path("/etc/pve/priv/lock")).expect("the fake root should be writable");
     }
 
-    /// Units whose files are in /etc/systemd/system, and no longer those of ours whose files are gone.
-    pub(super) fn find_units(&mut self) {
+    /// Loads the units in /etc/systemd/system, and removes any `sddc-` unit whose file no longer exists.
+    pub(super) fn reload_units(&mut self) {
         let entries = fs::read_dir(self.path("/etc/systemd/system")).into_iter().flatten().flatten();
         let names: Vec<String> =
             entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
@@ -252,8 +253,8 @@ impl Machine {
         }
     }
 
-    /// What makes a unit of /etc/systemd/system start with the node.
-    pub(super) fn link(&mut self, unit: &str, is_enabled: bool) {
+    /// Creates or removes the link that starts a unit from /etc/systemd/system at boot.
+    pub(super) fn set_boot_link(&mut self, unit: &str, is_enabled: bool) {
         let link = format!("/etc/systemd/system/multi-user.target.wants/{unit}");
         if !is_enabled {
             let _ = fs::remove_file(self.path(&link));
@@ -262,15 +263,15 @@ impl Machine {
         }
     }
 
-    /// Starts a unit as systemd would; returns whether it is then up.
+    /// Starts a unit as systemd would. Returns `false` if the unit is not installed or fails to start.
     pub fn start(&mut self, unit: &str) -> bool {
-        let is_fit = match unit {
+        let outcome = match unit {
             "corosync.service" if self.path("/etc/corosync/corosync.conf").exists() => {
-                let fit = self.local_conf().is_some_and(|local| local.conf.findings().is_empty());
-                self.corosync_started = fit.then_some(self.clock);
-                Some(fit)
+                let is_valid = self.local_conf().is_some_and(|local| local.conf.findings().is_empty());
+                self.corosync_started = is_valid.then_some(self.clock);
+                Some(is_valid)
             }
-            // ConditionPathExists: it is skipped, which is no failure.
+            // ConditionPathExists is not met, so the unit is skipped, which is not a failure.
             "corosync.service" => None,
             "pve-cluster.service" => {
                 self.mount_pmxcfs();
@@ -279,17 +280,17 @@ impl Machine {
             _ => Some(true),
         };
         let Some(state) = self.units.get_mut(unit) else { return false };
-        state.active = match is_fit {
+        state.active = match outcome {
             Some(true) => "active",
             Some(false) => "failed",
             None => "inactive",
         }
         .to_owned();
-        self.settle();
-        is_fit != Some(false)
+        self.sync_pmxcfs();
+        outcome != Some(false)
     }
 
-    /// Stops a unit.
+    /// Stops a unit. Stopping pve-cluster also unmounts /etc/pve.
     pub fn stop(&mut self, unit: &str) {
         if unit == "pve-cluster.service" && self.is_active(unit) {
             self.unmount_pmxcfs();
@@ -300,18 +301,18 @@ impl Machine {
         if let Some(state) = self.units.get_mut(unit) {
             "inactive".clone_into(&mut state.active);
         }
-        self.settle();
+        self.sync_pmxcfs();
     }
 
-    /// Whether a unit is active.
+    /// Returns whether a unit is active.
     pub fn is_active(&self, unit: &str) -> bool {
         self.units.get(unit).is_some_and(|unit| unit.active == "active")
     }
 
-    /// pveproxy of this node, as far as the certificate it shows.
+    /// Simulates this node's pveproxy. Only the certificate that it presents is modelled.
     pub(super) fn own_api(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
         let is_own = self.addresses.iter().any(|own| own.address == exchange.address.ip().to_string());
-        let served = self.served.clone().unwrap_or_else(|| {
+        let served = self.served_fingerprint.clone().unwrap_or_else(|| {
             let pem = self.read(&format!("/etc/pve/nodes/{}/pve-ssl.pem", self.hostname));
             formats::certificate::fingerprint_of_pem(&pem).unwrap_or_default()
         });
@@ -330,20 +331,21 @@ impl Machine {
         self.write(MEMBERS, text);
     }
 
-    /// Ends a `pmxcfs -l`.
+    /// Stops a `pmxcfs -l` process.
     pub(super) fn stop_local(&mut self) {
         self.unmount_pmxcfs();
     }
 
-    /// What /etc/pve showed belongs to the database that is there.
+    /// Unmounts /etc/pve and stores its content under the current database, so that mounting the same database restores
+    /// it.
     fn unmount_pmxcfs(&mut self) {
         let _ = fs::remove_file(self.path(MEMBERS));
-        fs::create_dir_all(self.path("/.pmxcfs")).expect("the fake root can be written");
-        fs::rename(self.path("/etc/pve"), self.store()).expect("the fake root can be written");
-        fs::create_dir_all(self.path("/etc/pve")).expect("the fake root can be written");
+        fs::create_dir_all(self.path("/.pmxcfs")).expect("the fake root should be writable");
+        fs::rename(self.path("/etc/pve"), self.stored_files_dir()).expect("the fake root should be writable");
+        fs::create_dir_all(self.path("/etc/pve")).expect("the fake root should be writable");
     }
 
-    fn store(&self) -> PathBuf {
+    fn stored_files_dir(&self) -> PathBuf {
         self.path("/.pmxcfs").join(self.read(DATABASE))
     }
 
@@ -352,9 +354,9 @@ impl Machine {
             return;
         }
         let has_database = self.path(DATABASE).exists();
-        if has_database && self.store().exists() {
-            fs::remove_dir_all(self.path("/etc/pve")).expect("the fake root can be written");
-            fs::rename(self.store(), self.path("/etc/pve")).expect("the fake root can be written");
+        if has_database && self.stored_files_dir().exists() {
+            fs::remove_dir_all(self.path("/etc/pve")).expect("the fake root should be writable");
+            fs::rename(self.stored_files_dir(), self.path("/etc/pve")).expect("the fake root should be writable");
             return;
         }
         self.databases += 1;
@@ -363,38 +365,38 @@ impl Machine {
             for (path, content) in self.cluster_files.clone() {
                 self.write(&path, content);
             }
-            fs::create_dir_all(self.path("/etc/pve/priv/lock")).expect("the fake root can be written");
+            fs::create_dir_all(self.path("/etc/pve/priv/lock")).expect("the fake root should be writable");
         } else {
             self.fill_pmxcfs();
         }
     }
 
-    /// The configuration corosync would start with.
+    /// Returns the configuration that corosync would start with.
     pub fn corosync_conf(&self) -> Option<CorosyncConf> {
         self.local_conf().map(|local| local.conf.clone())
     }
 
-    /// The same, from the cache.
-    pub(super) fn local_conf(&self) -> Option<Rc<Parsed>> {
+    /// Like `corosync_conf`, but returns the cached entry instead of a copy.
+    pub(super) fn local_conf(&self) -> Option<Rc<ParsedConf>> {
         parse(&self.read(LOCAL_CONF))
     }
 
-    /// Brings what pmxcfs shows in line with the rest.
-    pub(super) fn settle(&mut self) {
+    /// Updates the files that pmxcfs maintains to match the rest of the state.
+    pub(super) fn sync_pmxcfs(&mut self) {
         if !self.is_active("pve-cluster.service") {
             return;
         }
         let (shared_text, local_text) = (self.read(SHARED_CONF), self.read(LOCAL_CONF));
         let (shared, local) = (parse(&shared_text).filter(|_| !shared_text.is_empty()), parse(&local_text));
         let quorum = local.as_ref().and_then(|local| self.quorum_with(local));
-        // A local file that is newer stays (pve-cluster `src/pmxcfs/dcdb.c`).
-        let version = |conf: &Option<Rc<Parsed>>| conf.as_ref().and_then(|conf| conf.version);
-        let is_due =
+        // A newer local file is not overwritten (pve-cluster `src/pmxcfs/dcdb.c`).
+        let version = |conf: &Option<Rc<ParsedConf>>| conf.as_ref().and_then(|conf| conf.version);
+        let needs_update =
             !shared_text.is_empty() && shared_text != local_text && version(&local) <= version(&shared);
-        if is_due && quorum.as_ref().is_none_or(|quorum| quorum.quorate) {
+        if needs_update && quorum.as_ref().is_none_or(|quorum| quorum.quorate) {
             let listed =
-                |conf: &Option<Rc<Parsed>>| conf.as_ref().map(|conf| conf.nodes.clone()).unwrap_or_default();
-            // Whoever was listed is online as before; a new node is not up yet.
+                |conf: &Option<Rc<ParsedConf>>| conf.as_ref().map(|conf| conf.nodes.clone()).unwrap_or_default();
+            // Nodes that were already configured stay online, but a new node is not up yet.
             let before = listed(&local);
             let is_new = |node: &ConfNode| before.iter().all(|listed| listed.nodeid != node.nodeid);
             if !before.is_empty() && listed(&shared).iter().any(is_new) {
@@ -413,12 +415,12 @@ impl Machine {
         let local = self.path("/etc/pve/local");
         if fs::symlink_metadata(&local).is_err() {
             let target = Path::new("nodes").join(&self.hostname);
-            std::os::unix::fs::symlink(target, local).expect("the fake root can be written");
+            std::os::unix::fs::symlink(target, local).expect("the fake root should be writable");
         }
     }
 }
 
-/// Not a certificate, but PEM of bytes of its own, which is all that a fingerprint is taken of.
+/// Returns a PEM block with unique content. It is not a valid certificate, but it is enough to compute a fingerprint.
 pub(super) fn certificate(what: &str, name: &str) -> String {
     let body = formats::base64::encode(format!("{what} {name}").as_bytes());
     format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")

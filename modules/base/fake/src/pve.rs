@@ -1,5 +1,5 @@
-//! PVE's own programs on a fake node, as far as forming a cluster needs them: they change the fake as PVE
-//! changes a node, and like PVE's they end with 0 whatever came of it.
+//! Simulates the Proxmox VE programs that are needed to form a cluster. They change the fake as the real ones change a
+//! node and, like the real ones, exit with status 0 regardless of the outcome.
 
 use std::fs;
 
@@ -8,12 +8,12 @@ use host::{Cmd, Output, Partner, RunError, Turn};
 
 use super::Machine;
 use super::machine::certificate;
-use super::printed;
+use super::success;
 
 const SHARED: &str = "/etc/pve/corosync.conf";
 const LOCAL: &str = "/etc/corosync/corosync.conf";
 
-/// Runs one of them; `None` for any other program.
+/// Runs one of the simulated programs. Returns `None` for any other command.
 pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, RunError>> {
     let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
     let text = match (cmd.program.as_str(), args.as_slice()) {
@@ -22,7 +22,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, Run
         ("pvecm", ["updatecerts", options @ ..]) => updatecerts(machine, options.contains(&"--force")),
         ("pvecm", ["delnode", name]) => delnode(machine, name),
         ("pvecm", ["expected", "1"]) => {
-            machine.expected = Some(1);
+            machine.expected_votes = Some(1);
             String::new()
         }
         ("pvesh", ["create", path, options @ ..]) => admit(machine, path, options)?,
@@ -56,10 +56,11 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, Run
         ("journalctl", ["-u", "corosync", ..]) => "  [KNET  ] host: host: 1 has no active links\n".to_owned(),
         _ => return None,
     };
-    Some(Ok(printed(text)))
+    Some(Ok(success(text)))
 }
 
-/// `pvecm add` at a terminal: asks for the password, shows the peer's certificate, asks for a yes.
+/// Simulates an interactive `pvecm add`, which prompts for the password, shows the peer's fingerprint and asks for
+/// confirmation.
 pub(super) fn converse(
     machine: &mut Machine,
     cmd: &Cmd,
@@ -83,10 +84,10 @@ pub(super) fn converse(
     let Some(answer) = ask(&question) else { return killed };
     assert_eq!(secrecy::ExposeSecret::expose_secret(&answer), "yes");
     let password = format!("{}\n", secrecy::ExposeSecret::expose_secret(&password));
-    Ok(printed(add(machine, options, &password)))
+    Ok(success(add(machine, options, &password)))
 }
 
-/// Options `--linkN address[,priority=P]` and others by name.
+/// Parses the `--linkN address[,priority=P]` options and ignores all others.
 fn links(options: &[&str]) -> Vec<LinkAddress> {
     let pairs = options.chunks(2).filter_map(|pair| Some((pair[0].strip_prefix("--link")?, *pair.get(1)?)));
     pairs
@@ -101,7 +102,7 @@ fn links(options: &[&str]) -> Vec<LinkAddress> {
         .collect()
 }
 
-fn number(options: &[&str], name: &str) -> Option<u32> {
+fn numeric_option(options: &[&str], name: &str) -> Option<u32> {
     let at = options.iter().position(|option| *option == name)?;
     options.get(at + 1)?.parse().ok()
 }
@@ -110,8 +111,8 @@ fn create(machine: &mut Machine, name: &str, options: &[&str]) -> String {
     let conf = CorosyncConf::create(&NewCluster {
         cluster_name: name.to_owned(),
         node: machine.hostname.clone(),
-        nodeid: number(options, "--nodeid").unwrap_or(1),
-        votes: number(options, "--votes").unwrap_or(1),
+        nodeid: numeric_option(options, "--nodeid").unwrap_or(1),
+        votes: numeric_option(options, "--votes").unwrap_or(1),
         links: links(options),
         token_coefficient: Some(125),
     });
@@ -127,12 +128,12 @@ fn admit(machine: &mut Machine, path: &str, options: &[&str]) -> Option<String> 
     let name = path.strip_prefix("/cluster/config/nodes/")?;
     let mut conf = CorosyncConf::parse(&machine.read(SHARED)).ok()?;
     let listed = conf.nodes().into_iter().map(|node| node.name);
-    // Whoever was listed is online as before; the new node is not up yet.
+    // Nodes that were already configured stay online, but the new node is not up yet.
     machine.online = Some(machine.online.take().unwrap_or_else(|| listed.collect()));
     conf.put_node(&ConfNode {
         name: name.to_owned(),
-        nodeid: number(options, "--nodeid").unwrap_or_else(|| conf.free_nodeid()),
-        votes: number(options, "--votes").unwrap_or(1),
+        nodeid: numeric_option(options, "--nodeid").unwrap_or_else(|| conf.free_nodeid()),
+        votes: numeric_option(options, "--votes").unwrap_or(1),
         links: links(options).into_iter().map(|link| (link.number, link.address)).collect(),
     });
     conf.increase_version();
@@ -182,7 +183,7 @@ fn updatecerts(machine: &mut Machine, is_forced: bool) -> String {
     "(re)generate node files\ngenerate new node certificate\n".to_owned()
 }
 
-/// Root's key, the link to the cluster's authorised keys, and the key among them.
+/// Creates root's key and the link to the cluster's authorised keys, and adds the key to that file.
 fn share_root_keys(machine: &mut Machine, name: &str) {
     const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
     let public = machine.path("/root/.ssh/id_rsa.pub");
@@ -210,7 +211,7 @@ fn delnode(machine: &mut Machine, name: &str) -> String {
     {
         let id = |name: &str| conf.node(name).map(|node| node.nodeid);
         if id(name) == id(&machine.hostname) {
-            // It kills by id and writes afterwards.
+            // pvecm kills corosync by node ID before it writes the configuration.
             machine.stop("corosync.service");
             return "Killing node 1\n".to_owned();
         }
@@ -218,7 +219,7 @@ fn delnode(machine: &mut Machine, name: &str) -> String {
         conf.increase_version();
         machine.write(SHARED, conf.render());
         machine.write(LOCAL, conf.render());
-        machine.expected = None;
+        machine.expected_votes = None;
     }
     "Killing node 2\n".to_owned()
 }

@@ -1,9 +1,9 @@
-//! `systemctl` of a fake node.
+//! Simulates `systemctl` on a fake node.
 
 use host::Output;
 
 use super::Machine;
-use super::printed;
+use super::success;
 
 pub(super) fn run(machine: &mut Machine, args: &[&str]) -> Output {
     let verb = args.iter().find(|arg| !arg.starts_with('-')).copied().unwrap_or_default();
@@ -16,11 +16,11 @@ pub(super) fn run(machine: &mut Machine, args: &[&str]) -> Output {
         "show" => return show(machine, &units),
         "is-active" => return is_active(machine, &units),
         "daemon-reload" => {
-            machine.find_units();
-            return printed(String::new());
+            machine.reload_units();
+            return success(String::new());
         }
-        "enable" => machine.find_units(),
-        "reset-failed" => return printed(String::new()),
+        "enable" => machine.reload_units(),
+        "reset-failed" => return success(String::new()),
         _ => {}
     }
     let mut failed = String::new();
@@ -41,9 +41,9 @@ pub(super) fn run(machine: &mut Machine, args: &[&str]) -> Output {
                 true
             }
             "enable" | "disable" => {
-                let state = machine.units.get_mut(unit).expect("looked up above");
+                let state = machine.units.get_mut(unit).expect("the unit's existence was checked above");
                 state.enabled = format!("{verb}d");
-                machine.link(unit, verb == "enable");
+                machine.set_boot_link(unit, verb == "enable");
                 match (verb, args.contains(&"--now")) {
                     ("enable", true) => machine.start(unit),
                     ("disable", true) => {
@@ -63,7 +63,7 @@ pub(super) fn run(machine: &mut Machine, args: &[&str]) -> Output {
     Output { code: Some(code), stdout: String::new(), stderr: failed }
 }
 
-/// One block a unit, in the order asked, with an empty line between.
+/// Prints one block per unit, in the requested order and separated by empty lines.
 fn show(machine: &Machine, units: &[String]) -> Output {
     let blocks: Vec<String> = units
         .iter()
@@ -75,7 +75,7 @@ fn show(machine: &Machine, units: &[String]) -> Output {
             None => format!("Id={unit}\nLoadState=not-found\nActiveState=inactive\nUnitFileState=\n"),
         })
         .collect();
-    printed(blocks.join("\n"))
+    success(blocks.join("\n"))
 }
 
 fn is_active(machine: &Machine, units: &[String]) -> Output {

@@ -1,4 +1,4 @@
-//! Holds the fake node to what the genuine tools print.
+//! Checks that the fake node behaves like the real tools and matches their recorded output.
 
 use std::fs::{self, File};
 use std::io;
@@ -27,7 +27,7 @@ fn corosync_starts_only_with_a_configuration() {
 }
 
 #[test]
-fn a_member_answers_as_the_real_one_did() {
+fn member_output_matches_the_recorded_output() {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
     let text = |case: &str| {
         let text = golden::stdout(case);
@@ -44,12 +44,12 @@ fn a_member_answers_as_the_real_one_did() {
 }
 
 #[test]
-fn quorum_is_lost_with_the_others_and_found_after_a_while() {
+fn quorum_is_lost_without_peers_and_regained_after_the_discovery_delay() {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
     fake.machine().online = Some(Default::default());
     assert!(run(&fake, "corosync-quorumtool -s").stdout.contains("Quorate:          No"));
     fake.machine().online = None;
-    fake.machine().settles = Duration::from_secs(3);
+    fake.machine().discovery_delay = Duration::from_secs(3);
     run(&fake, "systemctl restart corosync");
     assert!(fake.machine().read("/etc/pve/.members").contains("\"quorate\": 0"));
     fake.node().sleep(Duration::from_secs(3));
@@ -57,7 +57,7 @@ fn quorum_is_lost_with_the_others_and_found_after_a_while() {
 }
 
 #[test]
-fn a_removed_database_comes_back_as_the_clusters() {
+fn removed_database_is_replaced_by_the_clusters_files() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     run(&fake, "systemctl stop pve-cluster");
     assert!(!fake.path("/etc/pve/.members").exists());
@@ -70,9 +70,9 @@ fn a_removed_database_comes_back_as_the_clusters() {
     assert!(!fake.path("/etc/pve/pve-root-ca.pem").exists());
 }
 
-/// An open file stands for a reader that was preempted between its open and its read.
+/// The open file simulates a reader that was preempted between opening and reading it.
 #[test]
-fn a_reader_of_the_members_is_not_disturbed_by_a_change() {
+fn open_members_file_is_not_affected_by_an_update() {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
     let before = fake.machine().read("/etc/pve/.members");
     let reader = File::open(fake.path("/etc/pve/.members")).unwrap();
@@ -83,7 +83,7 @@ fn a_reader_of_the_members_is_not_disturbed_by_a_change() {
 }
 
 #[test]
-fn a_program_that_changes_nothing_writes_nothing() {
+fn read_only_command_writes_no_files() {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
     let files = ["/etc/pve/.members", "/etc/corosync/corosync.conf"].map(|path| fake.path(path));
     files.iter().for_each(|path| File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap());
@@ -93,7 +93,7 @@ fn a_program_that_changes_nothing_writes_nothing() {
 }
 
 #[test]
-fn a_replaced_file_keeps_its_mode_and_the_links_to_it() {
+fn replaced_file_keeps_its_mode_and_symlinks() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/root/key", "old");
     fs::set_permissions(fake.path("/root/key"), fs::Permissions::from_mode(0o400)).unwrap();
@@ -104,7 +104,7 @@ fn a_replaced_file_keeps_its_mode_and_the_links_to_it() {
 }
 
 #[test]
-fn parallel_work_is_done_in_order_by_the_calling_thread() {
+fn parallel_work_runs_sequentially_on_the_calling_thread() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let threads = fake.node().together(&["a", "b", "c"], 3, |word| {
         run(&fake, &format!("logger {word}"));

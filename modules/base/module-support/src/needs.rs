@@ -35,7 +35,7 @@ pub fn with_proxmox(
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::calling::fields;
+    use fake::harness::fields;
     use serde_json::{Map, Value, json};
 
     use super::*;

@@ -1,9 +1,9 @@
 //! The three steps, over what Ceph 20 really says of its keys, and a program that does as Proxmox's source says.
 
 use fake::Fake;
-use fake::calling::{called, fields, invocation};
+use fake::harness::{run_module, fields, invocation};
 use fake::ceph::{Answers, member};
-use fake::forming::checked;
+use fake::fixtures::with_check_mode;
 use serde_json::{Map, json};
 
 use super::*;
@@ -65,7 +65,7 @@ fn cluster() -> (Fake, Answers) {
 
 fn call(fake: &Fake, step: &str, is_check: bool) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "step": step});
-    fields(called(run, &fake.node(), &checked(invocation(&MODULE, args), is_check)))
+    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), is_check)))
 }
 
 fn refusal(fake: &Fake, step: &str) -> String {

@@ -6,8 +6,8 @@ mod releasing;
 
 use std::sync::{Arc, OnceLock};
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{checked, killed_at};
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{with_check_mode, killed_at};
 use fake::{Fake, golden};
 use host::Output;
 use host::paths::{HELD_HA, OUTAGE};
@@ -47,7 +47,7 @@ fn member() -> Fake {
             machine.write(ha::RESOURCES, format!("vm: 100\n\tstate {}\n", cmd.args[3]));
             match cmd.args[3].as_str() {
                 "disabled" => machine.write(STATUS, "{}"),
-                "started" if machine.guests.homebound.is_empty() => machine.guests.running.push(100),
+                "started" if machine.guests.unstartable_elsewhere.is_empty() => machine.guests.running.push(100),
                 _ => {}
             }
             ended(0, "")
@@ -99,12 +99,12 @@ fn groups(state: &str) -> String {
 
 fn shut_down(fake: &Fake, force: bool) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "state": "off", "force": force});
-    fields(called(pve_shutdown::run, &fake.node(), &invocation(&pve_shutdown::MODULE, args)))
+    fields(run_module(pve_shutdown::run, &fake.node(), &invocation(&pve_shutdown::MODULE, args)))
 }
 
 fn start(fake: &Fake, skip: &[&str]) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "skip": skip, "timeout": 9});
-    fields(called(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))
+    fields(run_module(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))
 }
 
 fn running(fake: &Fake) -> Vec<u32> {
@@ -149,7 +149,7 @@ fn the_cluster_goes_down_in_order_and_exactly_the_same_guests_come_back() {
     assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests are started");
     assert_eq!(running(&fake), [100, 101]);
     assert_in_order(&fake, &["pg stat --format json", "start 100", "start 101", "unset noout", " arm-ha"]);
-    let left = tree(&fake.path("/")).into_keys().filter(|path| {
+    let left = read_tree(&fake.path("/")).into_keys().filter(|path| {
         ["held", "outage.json", "sddc-pve-start"].iter().any(|word| path.to_string_lossy().contains(word))
     });
     assert_eq!(left.count(), 0);
@@ -280,14 +280,14 @@ fn a_shutdown_and_a_start_that_are_killed_anywhere_end_with_the_same_guests() {
         with_ha(&fake);
         with_ceph(&fake, "");
         let off = invocation(&pve_shutdown::MODULE, json!({"cluster_name": "oracle", "state": "off"}));
-        let is_off = killed_at(&fake, number, |node| called(pve_shutdown::run, node, &off)).is_some();
+        let is_off = killed_at(&fake, number, |node| run_module(pve_shutdown::run, node, &off)).is_some();
         if !is_off {
             let result = shut_down(&fake, false);
             assert!(result.contains_key("changed"), "at {number}: {result:?}");
         }
         assert!(running(&fake).is_empty(), "at {number}");
         let on = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
-        let is_on = killed_at(&fake, number, |node| called(pve_start::run, node, &on)).is_some();
+        let is_on = killed_at(&fake, number, |node| run_module(pve_start::run, node, &on)).is_some();
         let result = start(&fake, &[]);
         assert!(result.contains_key("changed"), "at {number}: {result:?}");
         assert_eq!(

@@ -51,7 +51,7 @@ pub enum Step {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::os::unix::fs::symlink;
 use std::sync::{Arc, Mutex};
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, golden};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -108,14 +108,14 @@ fn all() -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]
 fn all_of_it_is_made_once() {
     let (fake, _) = node();
     let before = state(&fake);
-    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, all()), true)));
+    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, all()), true)));
     assert_eq!(foretold["changed"], true, "{foretold:?}");
     assert_unchanged(&fake, &before);
     let did = json!([
@@ -152,13 +152,13 @@ fn a_pool_that_was_not_made_is_reported_whatever_pveceph_says() {
     let mut larger = all();
     larger["pools"][0]["size"] = json!(2);
     larger["pools"][0]["min_size"] = json!(2);
-    let result = fields(called(run, &fake.node(), &checked(invocation(&MODULE, larger), true)));
+    let result = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, larger), true)));
     assert_eq!(result["did"], json!(["set size 2, min_size 2 of pool vm"]));
     // It has one copy, and nobody asks for another number.
     let mut silent = all();
     silent["pools"] = json!([{"name": "vm"}]);
     assert_eq!(
-        fields(called(run, &fake.node(), &checked(invocation(&MODULE, silent), true)))["changed"],
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, silent), true)))["changed"],
         false
     );
 }
@@ -240,7 +240,7 @@ fn a_disk_that_got_an_osd_takes_no_database() {
 fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     for number in 1.. {
         let (fake, ceph) = node();
-        if killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, all()))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, all()))).is_some() {
             assert!(number > 10);
             break;
         }

@@ -34,7 +34,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::calling::{called, fields, invocation, tree};
+    use fake::harness::{run_module, fields, invocation, read_tree};
     use serde_json::json;
 
     use super::*;
@@ -44,11 +44,11 @@ mod tests {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let disks = r#"[{"devpath":"/dev/sda","size":100,"type":"ssd","used":"partitions","osdid":-1}]"#;
         fake.answer("pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json", 0, disks);
-        let before = tree(&fake.path("/"));
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))));
+        let before = read_tree(&fake.path("/"));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert_eq!(result["msg"], "pve1: Ceph is not installed; 0 of 1 disks are empty");
         assert_eq!(result["ceph"]["disks"][0]["fault"], "it has partitions");
         assert_eq!(result["ceph"]["missing"].as_array().map(Vec::len), Some(5));
-        assert_eq!(tree(&fake.path("/")), before);
+        assert_eq!(read_tree(&fake.path("/")), before);
     }
 }

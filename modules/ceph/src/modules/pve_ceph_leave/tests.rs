@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::sync::{Arc, Mutex};
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, Machine, golden};
 use host::Output;
 use serde_json::{Map, json};
@@ -229,7 +229,7 @@ fn args(more: Value) -> Value {
 }
 
 fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args(more))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args(more))))
 }
 
 fn is_empty(fake: &Fake) -> bool {
@@ -240,10 +240,10 @@ fn is_empty(fake: &Fake) -> bool {
 fn an_osd_goes_when_its_data_is_elsewhere_and_leaves_an_empty_disk() {
     let (fake, ceph) = node(Ceph::new(4, 3));
     let before = state(&fake);
-    let foretold = fields(called(
+    let foretold = fields(run_module(
         run,
         &fake.node(),
-        &checked(invocation(&MODULE, args(json!({"services": ["mon"]}))), true),
+        &with_check_mode(invocation(&MODULE, args(json!({"services": ["mon"]}))), true),
     ));
     assert_eq!(foretold["msg"], "would remove from pve3: osd.2, its monitor", "{foretold:?}");
     assert_unchanged(&fake, &before);
@@ -297,7 +297,7 @@ fn an_osd_stays_where_its_successor_is_no_place_for_its_data() {
     );
     assert!(ceph.lock().unwrap().osds[&2].is_in);
     // Before it is made, that says nothing.
-    let look = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args(existing)), true)));
+    let look = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args(existing)), true)));
     assert!(!look.contains_key("refusals"), "{look:?}");
 }
 
@@ -387,7 +387,7 @@ fn what_a_node_had_that_is_gone_is_forgotten() {
 fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     for number in 1.. {
         let (fake, ceph) = node(Ceph::new(4, 3));
-        let work = |node: &Node| called(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
+        let work = |node: &Node| run_module(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
         if killed_at(&fake, number, work).is_some() {
             assert!(number > 15);
             break;

@@ -64,12 +64,12 @@ pub(crate) use spec::{OSDS, POOL, disks};
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::calling::{called, fields, invocation};
+    use fake::harness::{run_module, fields, invocation};
 
     use super::*;
 
     fn call(args: Value) -> Map<String, Value> {
-        fields(called(run, &Fake::standalone("pve1", "10.88.0.11").node(), &invocation(&MODULE, args)))
+        fields(run_module(run, &Fake::standalone("pve1", "10.88.0.11").node(), &invocation(&MODULE, args)))
     }
 
     fn node(disk: &str) -> Value {

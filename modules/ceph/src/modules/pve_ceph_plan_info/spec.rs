@@ -132,7 +132,7 @@ pub(crate) const POOL: &[Opt] = &[
 ];
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,

@@ -56,7 +56,7 @@ pub struct ToolLogin {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const LOGIN: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Makes the user C(NAME@pve), its role C(sddc-NAME) and its token C(NAME@pve!api)."]).required(),

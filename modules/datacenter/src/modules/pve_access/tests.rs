@@ -1,8 +1,8 @@
 //! Logins are made over a fake `pvesh`, which keeps user.cfg and token.cfg as the real one does.
 
 use ansible_module::Invocation;
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, Machine, golden};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -71,7 +71,7 @@ fn wanted(more: Value) -> Invocation {
 }
 
 fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &wanted(more)))
+    fields(run_module(run, &fake.node(), &wanted(more)))
 }
 
 fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
@@ -80,7 +80,7 @@ fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
     call.no_log = no_log;
     let result = fields(
         pve_access_info::ensure_hidden(&call)
-            .and_then(|()| called(pve_access_info::run, &fake.node(), &call)),
+            .and_then(|()| run_module(pve_access_info::run, &fake.node(), &call)),
     );
     result.get("secrets").map_or(&result["msg"], |secrets| &secrets[name]).clone()
 }
@@ -89,7 +89,7 @@ fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
 fn a_login_is_made_once_with_just_the_privileges_of_its_purpose() {
     let fake = member();
     let before = state(&fake);
-    let foretold = called(run, &fake.node(), &checked(wanted(json!({})), true)).unwrap();
+    let foretold = run_module(run, &fake.node(), &with_check_mode(wanted(json!({})), true)).unwrap();
     assert!(foretold.changed && foretold.diff.len() == 1);
     assert_unchanged(&fake, &before);
 
@@ -223,7 +223,7 @@ fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
         call(&fake, json!({"logins": [{"name": "old"}, {"name": "gone"}]}));
         let more =
             json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
-        if killed_at(&fake, number, |node| called(run, node, &wanted(more.clone()))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &wanted(more.clone()))).is_some() {
             assert!(number > 9);
             break;
         }

@@ -1,8 +1,8 @@
 //! The cluster's address on a fake member: what is refused, what is written, and when the node may have it.
 
 use ansible_module::Invocation;
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, golden};
 use formats::base64;
 use formats::certificate::fingerprint_of_pem;
@@ -51,7 +51,7 @@ fn member() -> Fake {
                 pem(&format!("{}\n{}", line.split_once("-subj").unwrap().1, cmd.input()))
             }
             line if line == "systemctl reload-or-restart pveproxy" => {
-                machine.served = fingerprint_of_pem(&machine.read(SERVED)).ok();
+                machine.served_fingerprint = fingerprint_of_pem(&machine.read(SERVED)).ok();
                 String::new()
             }
             _ => return None,
@@ -74,14 +74,14 @@ fn wanted(more: Value) -> Invocation {
 }
 
 fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &wanted(more)))
+    fields(run_module(run, &fake.node(), &wanted(more)))
 }
 
 #[test]
 fn it_is_set_up_once_and_removed_wholly() {
     let fake = member();
     let before = state(&fake);
-    assert!(called(run, &fake.node(), &checked(wanted(json!({})), true)).unwrap().changed);
+    assert!(run_module(run, &fake.node(), &with_check_mode(wanted(json!({})), true)).unwrap().changed);
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, json!({}));
@@ -231,7 +231,7 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     call(&whole, json!({}));
     for number in 1.. {
         let fake = member();
-        if killed_at(&fake, number, |node| called(run, node, &wanted(json!({})))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &wanted(json!({})))).is_some() {
             assert!(number > 5);
             break;
         }

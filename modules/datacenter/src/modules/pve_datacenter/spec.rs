@@ -57,7 +57,7 @@ pub struct Args {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const MAIL: &[Opt] = &[
     Opt::new("to", Kind::List, &["Addresses that get the mail."]).elements(Kind::Str).default("[]"),

@@ -3,8 +3,8 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use ansible_module::Invocation;
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, Machine, Port, golden};
 use formats::pmxcfs::DATACENTER;
 use host::Output;
@@ -110,7 +110,7 @@ fn all(more: Value) -> Invocation {
 }
 
 fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &all(more)))
+    fields(run_module(run, &fake.node(), &all(more)))
 }
 
 fn files(fake: &Fake) -> [String; 4] {
@@ -121,7 +121,7 @@ fn files(fake: &Fake) -> [String; 4] {
 fn all_of_it_is_set_once_and_the_password_is_in_no_command_line() {
     let fake = member();
     let before = state(&fake);
-    let foretold = called(run, &fake.node(), &checked(all(json!({})), true)).unwrap();
+    let foretold = run_module(run, &fake.node(), &with_check_mode(all(json!({})), true)).unwrap();
     let diff = format!("{:?}", foretold.diff);
     assert!(foretold.changed && diff.contains("backup prune-backups: keep-daily=7,keep-weekly=4"), "{diff}");
     assert_unchanged(&fake, &before);
@@ -292,7 +292,7 @@ fn what_is_not_named_stays_and_what_is_absent_goes() {
     let fake = member();
     call(&fake, json!({}));
     assert_eq!(
-        fields(called(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle"}))))["changed"],
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle"}))))["changed"],
         false
     );
     let absent =
@@ -308,7 +308,7 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     call(&whole, json!({}));
     for number in 1.. {
         let fake = member();
-        if killed_at(&fake, number, |node| called(run, node, &all(json!({})))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &all(json!({})))).is_some() {
             assert!(number > 5);
             break;
         }

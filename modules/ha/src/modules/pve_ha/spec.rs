@@ -50,7 +50,7 @@ pub struct Args {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const RULE: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Name of the rule."]).required(),

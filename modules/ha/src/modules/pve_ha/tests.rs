@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, Machine, golden};
 use formats::ha_config::{Section, parse};
 use host::Output;
@@ -79,14 +79,14 @@ fn all() -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]
 fn all_of_it_is_set_up_once() {
     let (fake, _) = member();
     let before = state(&fake);
-    let foretold = called(run, &fake.node(), &checked(invocation(&MODULE, all()), true)).unwrap();
+    let foretold = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, all()), true)).unwrap();
     assert!(foretold.changed);
     let paths: Vec<_> = foretold.diff.iter().filter_map(|diff| diff.after_header.as_deref()).collect();
     assert_eq!(paths, [crate::RESOURCES, crate::RULES, formats::pmxcfs::DATACENTER]);
@@ -191,7 +191,7 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     let wanted = state(&whole);
     for number in 1.. {
         let (fake, _) = member();
-        if killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, all()))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, all()))).is_some() {
             assert!(number > 4);
             break;
         }
@@ -213,7 +213,7 @@ fn nodes_to_avoid_are_not_given_to_a_manager_that_would_prefer_them() {
     let (fake, _) = member();
     let rule = json!({"name": "away", "resources": ["vm:100"], "nodes": ["pve2"], "affinity": "negative"});
     let args = json!({"cluster_name": "oracle", "resources": ["vm:100"], "rules": [rule]});
-    let call = || fields(called(run, &fake.node(), &invocation(&MODULE, args.clone())));
+    let call = || fields(run_module(run, &fake.node(), &invocation(&MODULE, args.clone())));
     assert!(call()["msg"].as_str().unwrap().contains("needs pve-manager 9.2.6, and pve1 has 9.1.10"));
     let packages = fake.machine().read("/var/lib/dpkg/status");
     fake.write("/var/lib/dpkg/status", packages.replace("9.1.10", "9.2.11"));

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, conf_with_second, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, conf_with_second_node, killed_at, state};
 use fake::{Fake, Machine};
 use host::Output;
 use host::paths::HA_DISARMED;
@@ -31,7 +31,7 @@ fn manage(machine: &mut Machine, words: &[&str]) {
 
 /// A member that would reset itself.
 fn member() -> Fake {
-    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.write(
         "/var/lib/dpkg/status",
         "Package: pve-ha-manager\nStatus: install ok installed\nVersion: 5.2.0\n",
@@ -52,7 +52,7 @@ fn member() -> Fake {
 
 fn call(fake: &Fake, state: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "state": state});
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 fn is_disarmed(fake: &Fake) -> bool {
@@ -80,7 +80,7 @@ fn it_is_disarmed_and_armed_once_and_nothing_is_left() {
     let fake = member();
     let before = state(&fake);
     let args = invocation(&MODULE, json!({"cluster_name": "oracle"}));
-    assert!(called(run, &fake.node(), &checked(args, true)).unwrap().changed);
+    assert!(run_module(run, &fake.node(), &with_check_mode(args, true)).unwrap().changed);
     assert_unchanged(&fake, &before);
     assert_eq!(call(&fake, "present")["changed"], true);
     assert!(is_disarmed(&fake) && fake.path(HA_DISARMED).exists());
@@ -192,7 +192,7 @@ fn killed_at_any_program_it_is_armed_again() {
     for number in 1.. {
         let fake = member();
         let args = invocation(&MODULE, json!({"cluster_name": "oracle"}));
-        let is_over = killed_at(&fake, number, |node| called(run, node, &args)).is_some();
+        let is_over = killed_at(&fake, number, |node| run_module(run, node, &args)).is_some();
         // What the unit runs in time, or at the next boot.
         assert!(!is_disarmed(&fake) || ARM.is_due(&fake.node()), "killed at {number}, nobody arms it");
         arm_as_unit(&fake.node()).unwrap();
@@ -206,7 +206,7 @@ fn killed_at_any_program_it_is_armed_again() {
 
 #[test]
 fn it_stays_disarmed_while_a_member_that_may_run_its_guests_is_cut_off() {
-    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second()).unwrap();
+    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
     conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
     for (home, is_armed) in [("pve3", false), ("pve2", true)] {
@@ -230,7 +230,7 @@ fn it_stays_disarmed_while_a_member_that_may_run_its_guests_is_cut_off() {
 
 #[test]
 fn resources_that_stay_frozen_after_arming_are_reported_with_what_recovers_them() {
-    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second()).unwrap();
+    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
     conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
     let fake = member();
@@ -250,7 +250,7 @@ fn resources_that_stay_frozen_after_arming_are_reported_with_what_recovers_them(
     assert!(logged.contains("vm:100 on pve3"), "{logged}");
     let warnings = || {
         let args = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "absent"}));
-        called(run, &fake.node(), &args).unwrap().warnings.concat()
+        run_module(run, &fake.node(), &args).unwrap().warnings.concat()
     };
     assert!(
         warnings().contains("vm:100 on pve3") && warnings().contains("--state started"),

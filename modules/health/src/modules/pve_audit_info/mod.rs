@@ -54,7 +54,7 @@ fn sentence(found: &trail::Trail) -> String {
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::calling::{called, fields, invocation};
+    use fake::harness::{run_module, fields, invocation};
     use operation::audit::{Entry, LOG, append};
     use serde_json::json;
 
@@ -66,7 +66,7 @@ mod tests {
         for operation in ["create", "admit", "join"] {
             append(&fake.node(), Entry { operation: operation.into(), ..Entry::default() }).unwrap();
         }
-        let look = || fields(called(run, &fake.node(), &invocation(&MODULE, json!({"count": 2}))));
+        let look = || fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"count": 2}))));
         let found = look();
         assert_eq!(
             (&found["ok"], &found["lines"], &found["changed"]),

@@ -129,7 +129,7 @@ fn passed(seen: &[Observed]) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
-    use fake::calling::{called, fields, invocation};
+    use fake::harness::{run_module, fields, invocation};
     use fake::{Fake, golden};
 
     use super::*;
@@ -143,7 +143,7 @@ mod tests {
             &crate::modules::pve_cluster_validate::MODULE,
             json!({"cluster_name": "oracle", "report_only": true}),
         );
-        let look = fields(called(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
+        let look = fields(run_module(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
         let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": look["info"]})];
         let mut seen = json!({"pve1": {"checks": look["checks"], "view": look["view"], "ok": true}});
         for (host, report) in others.as_object().unwrap() {
@@ -152,7 +152,7 @@ mod tests {
         }
         let mut args = json!({"cluster_name": "oracle", "hosts": hosts, "seen": seen, "timeout": 1});
         args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     }
 
     #[test]

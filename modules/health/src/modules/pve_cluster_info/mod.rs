@@ -51,7 +51,7 @@ pub fn sentence(info: &NodeFacts) -> String {
 
 #[cfg(test)]
 mod tests {
-    use fake::calling::{called, fields, invocation};
+    use fake::harness::{run_module, fields, invocation};
     use fake::{Fake, golden};
     use serde_json::json;
 
@@ -60,14 +60,14 @@ mod tests {
     #[test]
     fn reports_a_standalone_node_and_of_a_member() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert_eq!(result["msg"], "node \"pve1\" is not in a cluster");
         assert_eq!(result["info"]["state"], "standalone");
         assert_eq!((&result["changed"], &result["steps"][0]["status"]), (&json!(false), &json!("ok")));
 
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert_eq!(result["msg"], "node \"pve1\" is a member of \"oracle\", which is quorate");
         assert_eq!(result["info"]["cluster"]["nodes"][2]["links"]["0"], "10.88.0.13");
     }
@@ -76,7 +76,7 @@ mod tests {
     fn every_fact_is_documented_and_nothing_else() {
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         let info = MODULE.spec.returns.iter().find(|ret| ret.name == "info").unwrap();
         assert_documented("info", &result["info"], info);
     }
@@ -107,7 +107,7 @@ mod tests {
             fake.answer(tool, 0, &golden::stdout(&format!("{dual}/{leaf}")));
         }
         let fields_of = |args: serde_json::Value| {
-            let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+            let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
             let of =
                 |link: usize, peer: usize| result["info"]["links"][link]["peers"][peer]["latency"].clone();
             [of(0, 0), of(1, 0), of(0, 1), of(1, 1)]
@@ -124,15 +124,15 @@ mod tests {
     fn what_could_not_be_read_is_a_warning() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.answer("ip -json address", 1, "");
-        let outcome = called(run, &fake.node(), &invocation(&MODULE, json!({"timeout": 2}))).unwrap();
+        let outcome = run_module(run, &fake.node(), &invocation(&MODULE, json!({"timeout": 2}))).unwrap();
         assert_eq!(outcome.warnings.len(), 1);
     }
 
     #[test]
     fn nothing_on_the_node_changes() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let before = fake::calling::tree(&fake.path("/"));
-        called(run, &fake.node(), &invocation(&MODULE, json!({}))).unwrap();
-        assert_eq!(fake::calling::tree(&fake.path("/")), before);
+        let before = fake::harness::read_tree(&fake.path("/"));
+        run_module(run, &fake.node(), &invocation(&MODULE, json!({}))).unwrap();
+        assert_eq!(fake::harness::read_tree(&fake.path("/")), before);
     }
 }

@@ -1,18 +1,18 @@
 //! A cluster that was made by hand, as an inventory.
 
 use fake::Fake;
-use fake::calling::{called, fields, invocation};
-use fake::forming::conf_with_second;
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::conf_with_second_node;
 
 use super::*;
 
 fn call(fake: &Fake) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))))
 }
 
 #[test]
 fn nodes_links_device_and_rules_are_written_down() {
-    let mut conf = CorosyncConf::parse(&conf_with_second().replace("10.88.0.11", "pve1")).unwrap();
+    let mut conf = CorosyncConf::parse(&conf_with_second_node().replace("10.88.0.11", "pve1")).unwrap();
     let mut links = conf.whole_links();
     links.entry(2).or_default().addresses =
         [1, 2].map(|id| (format!("pve{id}"), format!("fd00::{id}"))).into();
@@ -48,7 +48,7 @@ fn nodes_links_device_and_rules_are_written_down() {
 
 #[test]
 fn a_template_of_a_node_does_not_get_into_the_inventory() {
-    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.write("/etc/pve/ha/resources.cfg", "vm: {{lookup('pipe','id')}}\n");
     let result = call(&fake);
     assert!(!result["inventory"].to_string().contains("lookup"), "{result:?}");

@@ -165,7 +165,7 @@ fn sentence(look: &Look) -> String {
 
 #[cfg(test)]
 mod tests {
-    use fake::calling::{called, fields, invocation, tree};
+    use fake::harness::{run_module, fields, invocation, read_tree};
     use fake::{Fake, golden};
     use serde_json::json;
 
@@ -183,9 +183,9 @@ mod tests {
     #[test]
     fn a_good_cluster_gives_a_view_for_the_others_to_compare() {
         let fake = member();
-        let before = tree(&fake.path("/"));
+        let before = read_tree(&fake.path("/"));
         let call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": ["pve1"]}));
-        let result = fields(called(run, &fake.node(), &call));
+        let result = fields(run_module(run, &fake.node(), &call));
         assert_eq!(
             result["msg"],
             "cluster \"oracle\" has 1 members, all online: 16 checks passed on \"pve1\""
@@ -194,18 +194,18 @@ mod tests {
             (&result["ok"], &result["looks"], &result["changed"]),
             (&json!(true), &json!(1), &json!(false))
         );
-        let mut after = tree(&fake.path("/"));
+        let mut after = read_tree(&fake.path("/"));
         assert!(after.remove(&fake.path("/etc/pve/priv/sddc-pve-seen/pve1")).is_some());
         assert_eq!(after, before);
         let args = json!({"cluster_name": "oracle", "count": 1, "views": [result["view"]]});
-        assert_eq!(fields(called(run, &fake.node(), &invocation(&MODULE, args)))["ok"], true);
+        assert_eq!(fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))["ok"], true);
     }
 
     #[test]
     fn a_failure_says_what_was_seen_last_and_how_long_was_waited() {
         let fake = member();
         let args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 3});
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert_eq!(result["failed"], true);
         let lines: Vec<&str> = result["msg"].as_str().unwrap().lines().collect();
         assert!(
@@ -226,7 +226,7 @@ mod tests {
         let fake = member();
         let run = |skip: &str| {
             let args = json!({"cluster_name": "oracle", "nodes": ["pve1"], "skip": [skip]});
-            fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+            fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
         };
         let result = run("certificates");
         let check = result["checks"].as_array().unwrap().iter().find(|check| check["id"] == "certificates");
@@ -252,7 +252,7 @@ mod tests {
             assert_eq!(validate::expand_groups(vec![group.to_owned(), "quorate".to_owned()]), expected);
         }
         let args = json!({"cluster_name": "oracle", "nodes": ["pve1"], "skip": ["ceph", "ha"]});
-        let result = fields(called(run, &member().node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
         assert_eq!(result["ok"], true, "{result:?}");
     }
 
@@ -262,7 +262,7 @@ mod tests {
         let run = |more: serde_json::Value| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
             args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-            fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+            fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
         };
         let ignored = run(json!({"ignore": ["members-complete"]}));
         assert_eq!((&ignored["ok"], ignored.get("warnings")), (&json!(true), None), "{ignored:?}");
@@ -274,7 +274,7 @@ mod tests {
     #[test]
     fn the_clusters_name_is_read_and_nodes_are_taken_as_an_inventory_has_them() {
         for args in [json!({}), json!({"nodes": ["pve1.example.org"]}), json!({"nodes": ["10.88.0.11"]})] {
-            let result = fields(called(run, &member().node(), &invocation(&MODULE, args)));
+            let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
             assert_eq!(
                 (&result["ok"], &result["view"]["cluster"]),
                 (&json!(true), &json!("oracle")),
@@ -282,7 +282,7 @@ mod tests {
             );
         }
         let alone = Fake::standalone("pve1", "10.88.0.11");
-        let result = fields(called(run, &alone.node(), &invocation(&MODULE, json!({}))));
+        let result = fields(run_module(run, &alone.node(), &invocation(&MODULE, json!({}))));
         assert!(result["msg"].as_str().unwrap().starts_with("this node is not in a cluster"), "{result:?}");
     }
 
@@ -291,7 +291,7 @@ mod tests {
         let call = |more: &str| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
             args[more] = json!(true);
-            fake::forming::checked(invocation(&MODULE, args), true)
+            fake::fixtures::with_check_mode(invocation(&MODULE, args), true)
         };
         for (fake, warning) in [
             (member(), "does not list pve2 yet"),
@@ -299,10 +299,10 @@ mod tests {
         ] {
             let mut plain = call("backups");
             plain.params["backups"] = json!(false);
-            let result = fields(called(run, &fake.node(), &plain));
+            let result = fields(run_module(run, &fake.node(), &plain));
             assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)), "{result:?}");
             assert!(result["warnings"].to_string().contains(warning), "{result:?}");
-            let report = fields(called(run, &fake.node(), &call("report_only")));
+            let report = fields(run_module(run, &fake.node(), &call("report_only")));
             assert!(report["msg"].as_str().unwrap().contains("is not healthy"), "{report:?}");
         }
     }
@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn a_time_to_stay_good_that_cannot_pass_is_refused() {
         let args = json!({"cluster_name": "oracle", "stable_for": 5, "timeout": 5});
-        let result = fields(called(run, &member().node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
         assert_eq!(result["msg"], "option \"stable_for\" is 5: it must be less than \"timeout\", which is 5");
     }
 
@@ -330,7 +330,7 @@ mod tests {
         let fake = member();
         let args =
             json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "views": [null], "timeout": 1});
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert!(
             result["msg"].as_str().unwrap().contains("[ERROR views-complete] no view of pve2"),
             "{result:?}"

@@ -77,8 +77,8 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use fake::Fake;
-    use fake::calling::{called, fields, invocation};
-    use fake::forming::{assert_unchanged, checked, state};
+    use fake::harness::{run_module, fields, invocation};
+    use fake::fixtures::{assert_unchanged, with_check_mode, state};
     use serde_json::json;
 
     use super::*;
@@ -87,13 +87,13 @@ mod tests {
     fn without_the_exporter_nothing_is_written() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let before = state(&fake);
-        let refused = fields(called(run, &fake.node(), &invocation(&MODULE, json!({}))));
+        let refused = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert!(refused["msg"].as_str().unwrap().contains("prometheus-node-exporter"), "{refused:?}");
-        let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, json!({})), true)));
+        let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, json!({})), true)));
         assert_eq!(foretold["changed"], true);
         assert_unchanged(&fake, &before);
         assert_eq!(
-            fields(called(run, &fake.node(), &invocation(&MODULE, json!({"state": "absent"}))))["changed"],
+            fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"state": "absent"}))))["changed"],
             false
         );
     }
@@ -112,7 +112,7 @@ mod tests {
     }
 
     fn changed(fake: &Fake, args: serde_json::Value) -> bool {
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         result.get("changed").and_then(serde_json::Value::as_bool).unwrap_or_else(|| panic!("{result:?}"))
     }
 
@@ -139,7 +139,7 @@ mod tests {
         let fake = with_exporter();
         for interval in [0, 9, 121, -60] {
             let refused =
-                fields(called(run, &fake.node(), &invocation(&MODULE, json!({"interval": interval}))));
+                fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"interval": interval}))));
             assert!(refused["msg"].as_str().unwrap().contains("10 to 120"), "{refused:?}");
         }
     }
@@ -205,7 +205,7 @@ mod tests {
         store.lock().unwrap().settings.extend([earlier]);
         let fake = with_manager(&store);
         let wanted = json!({"clients": ["10.88.0.30", "10.99.0.0/24"]});
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, wanted.clone())));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, wanted.clone())));
         assert_eq!(result.get("ceph_port"), Some(&json!(9283)), "{result:?}");
         assert!(!changed(&fake, wanted));
         let listens = BTreeMap::from([("mgr/prometheus/server_addr".to_owned(), "127.0.0.1".to_owned())]);
@@ -239,7 +239,7 @@ mod tests {
     fn a_client_that_is_no_address_is_refused() {
         let fake = with_exporter();
         for text in ["monitor1", "", "10.88.0.30\nUser=root", "10.88.0.30 any"] {
-            let refused = fields(called(run, &fake.node(), &invocation(&MODULE, json!({"clients": [text]}))));
+            let refused = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"clients": [text]}))));
             assert!(refused["msg"].as_str().unwrap().contains("give addresses"), "{refused:?}");
         }
     }

@@ -55,7 +55,7 @@ fn a_certificate_that_is_not_the_clusters_is_found() {
 #[test]
 fn clocks_of_members_are_compared() {
     fails(
-        |fake, _| fake.date_of_peer("10.88.0.12", "Sun, 22 Nov 2026 14:50:00 GMT"),
+        |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 14:50:00 GMT"),
         "clocks-agree",
         "the clock is at least 599.0 s ahead of that of pve2: tickets are refused from 300 s on",
     );

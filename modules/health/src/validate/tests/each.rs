@@ -27,7 +27,7 @@ const CASES: &[Case] = &[
         let old = golden::file_in(THREE).replace("config_version: 3", "config_version: 2");
         fake.write("/etc/corosync/corosync.conf", old);
     }),
-    Case("links-connected", |fake, _| _ = fake.machine().cut.insert((0, 2))),
+    Case("links-connected", |fake, _| _ = fake.machine().down_links.insert((0, 2))),
     Case("address-told", |fake, _| {
         let mut machine = fake.machine();
         let describe = machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.77");
@@ -64,7 +64,7 @@ const CASES: &[Case] = &[
         fake.write(tools::sdn::APPLIED, r#"{"version": 2, "vnets": {"ids": {"vn1": {}}}}"#)
     }),
     Case("time-synchronised", |fake, _| fake.machine().synchronised = Some(false)),
-    Case("clocks-agree", |fake, _| fake.date_of_peer("10.88.0.12", "Sun, 22 Nov 2026 14:50:00 GMT")),
+    Case("clocks-agree", |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 14:50:00 GMT")),
     Case("replicated", |fake, _| fake.write("/etc/pve/priv/sddc-pve-seen/pve3", "of yesterday\n")),
     Case("views-complete", |_, expected| _ = expected.views.as_mut().unwrap().pop()),
     Case("views-agree", |_, expected| expected.views.as_mut().unwrap()[0].config_version = 2),
@@ -73,7 +73,7 @@ const CASES: &[Case] = &[
 /// A healthy member with the views of the others, whose clocks answer.
 fn begin() -> (Fake, Expected) {
     let fake = healthy("pve1", "10.88.0.11");
-    fake.date_of_peer("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT");
+    fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT");
     let mut expected = expected(&ALL);
     let mut view = look(&fake.node(), &expected, Duration::from_secs(1)).view.unwrap();
     let mut views = Vec::new();

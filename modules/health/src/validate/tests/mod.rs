@@ -97,7 +97,7 @@ fn each_fault_fails_its_own_check() {
         "3 nodes are listed, 4 are expected",
     );
     fails(
-        |fake, _| _ = fake.machine().cut.insert((0, 3)),
+        |fake, _| _ = fake.machine().down_links.insert((0, 3)),
         "links-connected",
         "link 0 to pve3 is disconnected",
     );
@@ -123,7 +123,7 @@ fn each_fault_fails_its_own_check() {
 fn an_api_that_still_shows_its_old_certificate_is_seen() {
     let old = "00:".repeat(31) + "00";
     fails(
-        |fake, _| fake.machine().served = Some("00:".repeat(31) + "00"),
+        |fake, _| fake.machine().served_fingerprint = Some("00:".repeat(31) + "00"),
         "certificates",
         &format!("the API on 10.88.0.11 shows {old}, which is not the node's certificate"),
     );
@@ -161,7 +161,7 @@ fn a_corosync_that_kept_an_old_configuration_is_seen() {
 #[test]
 fn a_corosync_that_did_not_read_the_file_is_seen_on_every_member() {
     fails(
-        |fake, _| _ = fake.machine().behind.insert(2, 2),
+        |fake, _| _ = fake.machine().stale_config_versions.insert(2, 2),
         "config-current",
         "the file has config version 3, corosync of pve2 has 2",
     );
@@ -242,7 +242,7 @@ fn nothing_is_left_behind_and_check_mode_writes_nothing() {
 #[test]
 fn waiting_ends_when_it_is_good_and_stays_so() {
     let fake = healthy("pve1", "10.88.0.11");
-    fake.machine().settles = Duration::from_secs(4);
+    fake.machine().discovery_delay = Duration::from_secs(4);
     fake.machine().start("corosync.service");
     let node = fake.node();
     let wait = |stable: u64| {
@@ -278,8 +278,8 @@ fn what_was_good_and_then_was_not_must_be_good_for_as_long_again() {
             links += 1;
             // Once, after it was good for two looks.
             match links {
-                3 => _ = machine.cut.insert((0, 2)),
-                _ => machine.cut.clear(),
+                3 => _ = machine.down_links.insert((0, 2)),
+                _ => machine.down_links.clear(),
             }
         }
         None
@@ -327,7 +327,7 @@ fn the_look_at_the_deadline_leaves_programs_time_to_answer() {
 #[test]
 fn a_deadline_ends_with_what_was_seen_last() {
     let fake = healthy("pve1", "10.88.0.11");
-    fake.machine().cut.insert((0, 2));
+    fake.machine().down_links.insert((0, 2));
     let node = fake.node();
     let deadline = Deadline::after(&node, Duration::from_secs(5));
     let Waited { look, .. } = wait_until_good(&node, &expected(&ALL), Duration::ZERO, deadline).unwrap();

@@ -65,7 +65,7 @@ impl Args {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const AT_FIRST: &str = "before the first reboot";
 const MEANWHILE: &str = "until Proxmox VE is installed";

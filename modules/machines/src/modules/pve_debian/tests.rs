@@ -1,8 +1,8 @@
 //! The module over a machine whose programs do as they are asked, through all stages.
 
 use ansible_module::Invocation;
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, state};
 use fake::{Fake, Machine};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -99,7 +99,7 @@ fn arguments() -> Invocation {
 }
 
 fn call(fake: &Fake) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &arguments()))
+    fields(run_module(run, &fake.node(), &arguments()))
 }
 
 fn asks_for_a_reboot(fake: &Fake) {
@@ -158,7 +158,7 @@ fn a_kernel_that_does_not_start_or_lets_nobody_in_is_reported_and_tried_again() 
 }
 
 fn confirmed(fake: &Fake) -> Map<String, Value> {
-    fields(called(
+    fields(run_module(
         run,
         &fake.node(),
         &invocation(&MODULE, json!({"cluster_name": "oracle", "confirm": true})),
@@ -270,7 +270,7 @@ fn check_mode_shows_the_bridge_and_changes_nothing() {
     fake.write("/home/debian/.bashrc", "");
     let before = state(&fake);
     let named = json!({"cluster_name": "oracle", "name": "pve1.example.com", "first_bridge": "vmbr0", "ignore": ["debian-unused"]});
-    let foreseen = called(run, &fake.node(), &checked(invocation(&MODULE, named), true)).unwrap();
+    let foreseen = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, named), true)).unwrap();
     assert!(foreseen.changed && format!("{:?}", foreseen.diff).contains("bridge-ports eno1"));
     assert_eq!(foreseen.data["data"], json!(["/srv"]));
     assert_unchanged(&fake, &before);
@@ -392,7 +392,7 @@ fn a_url_with_a_login_is_refused_and_not_shown() {
         let fake = debian();
         let arguments =
             invocation(&MODULE, json!({"cluster_name": "oracle", "name": "pve1.example.com", option: url}));
-        let message = fields(called(run, &fake.node(), &checked(arguments, false)))["msg"].to_string();
+        let message = fields(run_module(run, &fake.node(), &with_check_mode(arguments, false)))["msg"].to_string();
         assert!(!message.contains("s3cret"), "{message}");
         message.contains("auth.conf.d") && fake.calls().is_empty()
     };

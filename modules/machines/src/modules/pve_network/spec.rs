@@ -31,7 +31,7 @@ pub struct Args {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const ROUTE: &[Opt] = &[
     Opt::new("to", Kind::Str, &["A network, as in V(10.20.0.0/16), or an address."]).required(),

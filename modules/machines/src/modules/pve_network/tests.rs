@@ -2,8 +2,8 @@
 
 use ansible_module::Invocation;
 use fake::Fake;
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, state};
 use host::Output;
 use serde_json::{Map, Value, json};
 
@@ -30,7 +30,7 @@ fn arguments(interface: &Value, attempt: &str) -> Invocation {
 }
 
 fn call(fake: &Fake, interface: &Value, attempt: &str) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &arguments(interface, attempt)))
+    fields(run_module(run, &fake.node(), &arguments(interface, attempt)))
 }
 
 fn beside() -> Value {
@@ -45,7 +45,7 @@ fn on_the_way() -> Value {
 fn a_bridge_beside_the_way_needs_no_second_connection() {
     let fake = node();
     let before = state(&fake);
-    let foreseen = called(run, &fake.node(), &checked(arguments(&beside(), ""), true)).unwrap();
+    let foreseen = run_module(run, &fake.node(), &with_check_mode(arguments(&beside(), ""), true)).unwrap();
     assert!(foreseen.changed && format!("{:?}", foreseen.diff).contains("bridge-ports eno2"));
     assert_unchanged(&fake, &before);
     let first = call(&fake, &beside(), "");
@@ -104,7 +104,7 @@ fn a_gateway_replaces_no_default_route_that_the_file_has_in_another_way() {
     ] {
         let fake = node().with_network(&text);
         fake.write(FILE, &text);
-        let result = fields(called(run, &fake.node(), &checked(arguments(&second, ""), true)));
+        let result = fields(run_module(run, &fake.node(), &with_check_mode(arguments(&second, ""), true)));
         assert_eq!(
             result["msg"].to_string().contains("would replace the default route over vmbr0"),
             is_refused,

@@ -66,7 +66,7 @@ pub enum State {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const NODE: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Node name."]).required(),

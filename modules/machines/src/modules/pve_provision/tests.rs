@@ -1,7 +1,7 @@
 //! Nodes are armed over a fake host, which runs the service as far as systemd reports.
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, state};
 use fake::{Fake, Port};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -52,14 +52,14 @@ fn wanted() -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]
 fn named_nodes_are_armed_and_their_answers_kept_from_everybody() {
     let fake = host();
     let before = state(&fake);
-    let foretold = called(run, &fake.node(), &checked(invocation(&MODULE, wanted()), true)).unwrap();
+    let foretold = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, wanted()), true)).unwrap();
     assert!(foretold.changed && foretold.msg.contains("node1, node2"), "{}", foretold.msg);
     assert_unchanged(&fake, &before);
     assert!(!unit::is_there(&fake.node()));

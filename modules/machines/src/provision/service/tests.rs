@@ -118,7 +118,7 @@ fn the_report_brings_host_keys_and_the_node_is_ready_when_its_api_answers() {
     assert_eq!(ask(&fake, &report("token1")).0, 403);
     look_for_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("\"installing\""));
-    fake.date_of_peer("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
+    fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
     look_for_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
     let orders = order::all(&fake.node()).unwrap();
@@ -182,7 +182,7 @@ fn a_machine_that_asks_again_has_broken_off_unless_it_reports_after_all() {
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"installing\"}"), "{}", phases(&fake));
     // It boots longer than it was given.
     fake.machine().clock += Duration::from_secs(61);
-    fake.date_of_peer("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
+    fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
     look_for_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
 }
@@ -279,7 +279,7 @@ fn a_machine_that_boots_the_medium_again_is_distinguished() {
     let detail = order::all(&fake.node()).unwrap().remove(0).detail(now);
     assert!(detail.contains("boots the installer's medium again: take the medium out"), "{detail}");
     // Once the medium is out, the node comes up.
-    fake.date_of_peer("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
+    fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
     look_for_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
 }

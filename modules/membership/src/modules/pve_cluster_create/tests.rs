@@ -1,8 +1,8 @@
 //! Creating a cluster over a fake node: the four promises of a changing module, and its refusals.
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{
-    CONTROLLER_KEY, assert_unchanged, checked, conf_with_second, fresh, killed_at, records, state,
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{
+    CONTROLLER_KEY, assert_unchanged, with_check_mode, conf_with_second_node, fresh_node, killed_at, records, state,
 };
 use fake::{Fake, golden};
 use host::RunError;
@@ -16,12 +16,12 @@ fn args() -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> serde_json::Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]
 fn the_first_run_creates_and_the_second_finds_it() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     let first = call(&fake, args());
     assert_eq!(
         (&first["changed"], &first["msg"]),
@@ -43,7 +43,7 @@ fn the_first_run_creates_and_the_second_finds_it() {
 
 #[test]
 fn a_refusal_of_cloud_init_stays_with_the_node_that_has_it() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     let refusal =
         "command=\"echo 'Please login as the user \\\"debian\\\"';exit 142\" ssh-ed25519 AAAAadmin admin\n";
     fake.write("/etc/pve/priv/authorized_keys", format!("{refusal}{CONTROLLER_KEY}\n"));
@@ -54,7 +54,7 @@ fn a_refusal_of_cloud_init_stays_with_the_node_that_has_it() {
 
 #[test]
 fn an_api_that_is_closed_to_its_own_node_is_not_waited_for() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     fake.write("/etc/default/pveproxy", "ALLOW_FROM=\"192.0.2.1\"\nDENY_FROM=\"all\"\n");
     fake.on_https(|_, exchange| {
         let reason = "the connection was closed".to_owned();
@@ -69,7 +69,7 @@ fn an_api_that_is_closed_to_its_own_node_is_not_waited_for() {
 
 #[test]
 fn a_node_that_another_controller_has_claimed_creates_nothing() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     let claim = |owner: &str, state: &str| {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
     };
@@ -101,7 +101,7 @@ fn a_node_that_another_controller_has_claimed_creates_nothing() {
 
 #[test]
 fn the_former_states_claimed_and_released_take_and_release_the_lock() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     let set = |owner: &str, state: &str| {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
     };
@@ -113,21 +113,21 @@ fn the_former_states_claimed_and_released_take_and_release_the_lock() {
 
 #[test]
 fn check_mode_shows_corosync_conf_and_touches_nothing() {
-    let fake = fresh("pve1", "10.88.0.11");
-    let before = fake::calling::tree(&fake.path("/"));
-    let outcome = called(run, &fake.node(), &checked(invocation(&MODULE, args()), true)).unwrap();
+    let fake = fresh_node("pve1", "10.88.0.11");
+    let before = fake::harness::read_tree(&fake.path("/"));
+    let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
     assert!(outcome.changed);
     let after = outcome.diff[0].after.as_ref().unwrap().as_str().unwrap();
     assert!(after.contains("cluster_name: prod") && after.contains("knet_link_priority: 20"), "{after}");
-    assert_eq!(fake::calling::tree(&fake.path("/")), before);
+    assert_eq!(fake::harness::read_tree(&fake.path("/")), before);
 }
 
 #[test]
 fn killed_at_any_program_a_rerun_converges() {
     for number in 1.. {
-        let fake = fresh("pve1", "10.88.0.11");
+        let fake = fresh_node("pve1", "10.88.0.11");
         let is_over =
-            killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args()))).is_some();
+            killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let rerun = call(&fake, args());
         assert_eq!(rerun["cluster"], "prod", "killed at program {number}: {rerun:?}");
         assert_eq!(call(&fake, args())["changed"], false);
@@ -141,13 +141,13 @@ fn killed_at_any_program_a_rerun_converges() {
 #[test]
 fn a_cluster_that_others_have_joined_since_is_not_taken_apart() {
     let killed = |number| {
-        let fake = fresh("pve1", "10.88.0.11");
+        let fake = fresh_node("pve1", "10.88.0.11");
         let is_over =
-            killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args()))).is_some();
+            killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         (!is_over).then_some(fake)
     };
     let fake = (1..).map_while(killed).last().unwrap();
-    let conf = conf_with_second().replace("oracle", "prod");
+    let conf = conf_with_second_node().replace("oracle", "prod");
     for path in ["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] {
         fake.write(path, &conf);
     }
@@ -159,7 +159,7 @@ fn a_cluster_that_others_have_joined_since_is_not_taken_apart() {
 
 #[test]
 fn a_cluster_without_quorum_is_separated_again_and_corosync_is_quoted() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     let before = state(&fake);
     fake.on(|_, cmd| {
         (cmd.line() == "corosync-quorumtool -s").then(|| Err(RunError::NotFound { program: "x".into() }))
@@ -174,7 +174,7 @@ fn a_cluster_without_quorum_is_separated_again_and_corosync_is_quoted() {
 
 #[test]
 fn the_controllers_key_is_kept_where_pmxcfs_does_not_own_it() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     call(&fake, args());
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{CONTROLLER_KEY}\n"));
 }
@@ -196,7 +196,7 @@ fn what_cannot_be_is_refused_before_anything_changes() {
         (json!({"votes": 0}), "at least one vote"),
     ];
     for (extra, reason) in cases {
-        let fake = fresh("pve1", "10.88.0.11");
+        let fake = fresh_node("pve1", "10.88.0.11");
         let before = state(&fake);
         let mut args = args();
         args.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
@@ -217,7 +217,7 @@ fn a_member_of_another_cluster_is_refused_and_differences_are_warnings() {
         "{result:?}"
     );
     let wanted = json!({"cluster_name": "oracle", "nodeid": 7, "token_coefficient": 650});
-    let outcome = called(run, &fake.node(), &invocation(&MODULE, wanted)).unwrap();
+    let outcome = run_module(run, &fake.node(), &invocation(&MODULE, wanted)).unwrap();
     assert!(!outcome.changed);
     assert!(outcome.warnings[0].starts_with("the node id is 1, not 7"), "{:?}", outcome.warnings);
     assert!(

@@ -12,9 +12,9 @@ mod ssh;
 mod turns;
 mod undone;
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{
-    CONTROLLER_KEY, assert_unchanged, checked, conf_with_second, joiner, killed_at, records, state,
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{
+    CONTROLLER_KEY, assert_unchanged, with_check_mode, conf_with_second_node, joiner, killed_at, records, state,
 };
 use fake::{Fake, golden};
 use host::ExposeSecret;
@@ -31,14 +31,14 @@ const FINGERPRINT: &str =
 const PASSWORD: &str = "Very-Secret-9!";
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 /// Asks the joiner for a key and a member for material, as a play does.
 fn brokered(fake: &Fake) -> Value {
     let asked = call(fake, json!({"cluster_name": "oracle", "state": "requested"}));
     assert_eq!((&asked["changed"], &asked["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
-    let member = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    let member = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     let key = asked["join_request"]["public_key"].as_str().unwrap();
     let material = sealed_material(&member.node(), "pve2", key).unwrap();
     json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}], "material": material})
@@ -57,7 +57,7 @@ fn a_node_keeps_its_own_files_and_reports_what_else_it_loses() {
         fake.write("/etc/pve/nodes/pve2/host.fw", "[OPTIONS]\n");
         fake.write("/etc/pve/storage.cfg", "dir: tank\n\tpath /srv/tank\n");
         let args = if method == "api" { api() } else { brokered(&fake) };
-        let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args.clone()), true)));
+        let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
         assert!(foretold["msg"].to_string().contains("and lose storage tank; a copy"), "{foretold:?}");
         let result = call(&fake, args);
         assert!(result["warnings"].to_string().contains("has lost by joining: storage tank."), "{result:?}");
@@ -124,7 +124,7 @@ fn brokered_joins_once_and_then_finds_the_member() {
     let args = brokered(&fake);
     let first = call(&fake, args.clone());
     assert_eq!((&first["changed"], &first["members"]), (&json!(true), &json!(["pve1", "pve2"])), "{first:?}");
-    assert_eq!(fake.machine().read("/etc/corosync/corosync.conf"), conf_with_second());
+    assert_eq!(fake.machine().read("/etc/corosync/corosync.conf"), conf_with_second_node());
     assert!(fake.path("/var/lib/pve-cluster/backup").read_dir().unwrap().count() == 1);
     // The key was good for one join.
     assert!(!fake.node().exists("/run/sddc-pve/join-key.json"));
@@ -165,20 +165,20 @@ fn api_joins_with_the_password_on_standard_input_only() {
 #[test]
 fn check_mode_touches_nothing_and_takes_absent_material() {
     let fake = api_joiner();
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     let node = fake.node();
-    let asked = called(
+    let asked = run_module(
         run,
         &node,
-        &checked(invocation(&MODULE, json!({"cluster_name": "oracle", "state": "requested"})), true),
+        &with_check_mode(invocation(&MODULE, json!({"cluster_name": "oracle", "state": "requested"})), true),
     );
     let asked = fields(asked);
     assert!(seal::parse_public_key(asked["join_request"]["public_key"].as_str().unwrap()).is_ok());
     for args in [json!({"cluster_name": "oracle"}), api()] {
-        let result = fields(called(run, &node, &checked(invocation(&MODULE, args), true)));
+        let result = fields(run_module(run, &node, &with_check_mode(invocation(&MODULE, args), true)));
         assert_eq!(result["changed"], true, "{result:?}");
     }
-    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(read_tree(&fake.path("/")), before);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn killed_at_any_program_a_rerun_converges_and_the_controller_is_never_locked_ou
             let fake = api_joiner();
             let args = if is_api { api() } else { brokered(&fake) };
             let ended =
-                killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args.clone())));
+                killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
             let may_log_in = |fake: &Fake| {
                 let own = fake.machine().read("/root/.ssh/authorized_keys2");
                 own.contains(CONTROLLER_KEY)
@@ -228,7 +228,7 @@ fn a_join_without_quorum_leaves_the_node_as_it_was() {
         assert!(!fake.machine().is_active("corosync.service"));
         assert!(
             !fake.path("/var/lib/sddc-pve/snapshots").exists()
-                || tree(&fake.path("/var/lib/sddc-pve/snapshots")).is_empty()
+                || read_tree(&fake.path("/var/lib/sddc-pve/snapshots")).is_empty()
         );
     }
 }
@@ -239,7 +239,7 @@ fn a_join_that_was_cut_off_long_ago_is_not_undone_on_a_node_with_guests() {
         let fake = joiner();
         let args = brokered(&fake);
         let is_over =
-            killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args))).is_some();
+            killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
         (!is_over).then_some(fake)
     };
     // In the midst of it: its files are there, and it is no member yet.
@@ -374,8 +374,8 @@ fn a_refused_join_is_in_the_audit_log_and_one_that_is_only_tried_is_not() {
     let fake = api_joiner();
     let mut args = api();
     args["password"] = json!("wrong");
-    let checked = checked(invocation(&MODULE, args.clone()), true);
-    assert!(called(run, &fake.node(), &checked).is_err());
+    let checked = with_check_mode(invocation(&MODULE, args.clone()), true);
+    assert!(run_module(run, &fake.node(), &checked).is_err());
     assert_eq!(fake.machine().read(operation::audit::LOG), "");
     call(&fake, args);
     let log = fake.machine().read(operation::audit::LOG);

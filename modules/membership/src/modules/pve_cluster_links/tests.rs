@@ -1,7 +1,7 @@
 //! Links of a fake cluster of three: the promises of a changing module, its refusals, and the way back.
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, golden};
 use formats::corosync_conf::CorosyncConf;
 use serde_json::{Map, Value, json};
@@ -22,7 +22,7 @@ fn args(links: &[(u8, u8)]) -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 /// The links of pve2 in the cluster's file.
@@ -42,7 +42,7 @@ fn links_are_added_moved_and_removed_once_and_a_priority_that_is_not_named_stays
     let mut second = args(&[(1, 89)]);
     second["hosts"][1]["links"][0]["priority"] = json!(20);
     let before = state(&fake);
-    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, second.clone()), true)));
+    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, second.clone()), true)));
     assert_eq!(
         foretold["new_links"]["pve3"],
         json!([{"number": 1, "address": "10.89.0.13"}]),
@@ -66,7 +66,7 @@ fn a_link_that_two_other_members_do_not_get_is_undone() {
     let fake = cluster();
     fake.on(|machine, cmd| {
         // Only pve2 misses pve3 there.
-        machine.cut = cmd.line().contains("HostKeyAlias=pve2").then_some((1, 3)).into_iter().collect();
+        machine.down_links = cmd.line().contains("HostKeyAlias=pve2").then_some((1, 3)).into_iter().collect();
         None
     });
     let result = call(&fake, args(&[(0, 90)]));
@@ -99,7 +99,7 @@ fn killed_at_any_program_the_next_run_ends_with_the_links_and_their_priority() {
         ranked["hosts"][0]["links"][0]["priority"] = json!(7);
         call(&fake, ranked);
         let moved = invocation(&MODULE, args(&[(0, 90)]));
-        let ended = killed_at(&fake, number, |node| called(run, node, &moved));
+        let ended = killed_at(&fake, number, |node| run_module(run, node, &moved));
         let again = call(&fake, args(&[(0, 90)]));
         assert_eq!(links(&fake), "0 10.90.0.12 7", "{number}: {again:?}");
         if ended.is_some() {
@@ -114,7 +114,7 @@ fn what_can_not_work_is_refused_and_changes_nothing() {
     type Spoil = fn(&Fake, &mut Value);
     let cases: [(Spoil, &str); 8] = [
         (|fake, _| fake.machine().online = Some(["pve2".to_owned()].into()), "pve3 not online"),
-        (|fake, _| _ = fake.machine().behind.insert(2, 1), "different versions"),
+        (|fake, _| _ = fake.machine().stale_config_versions.insert(2, 1), "different versions"),
         (
             |fake, _| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"mode":"active","state":"active"}"#),
             "armed on pve1",

@@ -1,8 +1,8 @@
 //! Admitting and withdrawing over a fake member: the four promises of a changing module, the quorum gate, and that
 //! the authkey leaves it sealed only.
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{assert_unchanged, checked, conf_with_second, fresh, killed_at, records, state};
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{assert_unchanged, with_check_mode, conf_with_second_node, fresh_node, killed_at, records, state};
 use fake::{Fake, golden};
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use operation::{Journal, audit};
@@ -24,12 +24,12 @@ fn asked(name: &str, last: u8, key: &str) -> Value {
 }
 
 fn call(fake: &Fake, nodes: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}))))
 }
 
 fn withdraw(fake: &Fake, name: &str, is_stopped: bool) -> Map<String, Value> {
     let nodes = json!([{"name": name, "proven_stopped": is_stopped}]);
-    fields(called(
+    fields(run_module(
         run,
         &fake.node(),
         &invocation(
@@ -49,7 +49,7 @@ fn conf(fake: &Fake) -> CorosyncConf {
 
 #[test]
 fn a_node_is_admitted_once_and_gets_material_whenever_it_makes_a_key() {
-    let (fake, joiner) = (single(), fresh("pve2", "10.88.0.12"));
+    let (fake, joiner) = (single(), fresh_node("pve2", "10.88.0.12"));
     let key = seal::request(&joiner.node(), "pve2").unwrap().public_key;
     let first = call(&fake, json!([asked("pve2", 12, &key)]));
     assert_eq!((&first["changed"], &first["admitted"]), (&json!(true), &json!(["pve2"])), "{first:?}");
@@ -83,13 +83,13 @@ fn a_node_is_admitted_once_and_gets_material_whenever_it_makes_a_key() {
 #[test]
 fn check_mode_shows_the_new_corosync_conf_and_touches_nothing() {
     let fake = single();
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     let nodes = json!([asked("pve2", 12, &sample_key())]);
     let args = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
-    let outcome = called(run, &fake.node(), &checked(args, true)).unwrap();
+    let outcome = run_module(run, &fake.node(), &with_check_mode(args, true)).unwrap();
     assert!(outcome.changed);
-    assert_eq!(outcome.diff[0].after.as_ref().unwrap().as_str().unwrap(), conf_with_second());
-    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(outcome.diff[0].after.as_ref().unwrap().as_str().unwrap(), conf_with_second_node());
+    assert_eq!(read_tree(&fake.path("/")), before);
 }
 
 #[test]
@@ -98,13 +98,13 @@ fn killed_at_any_program_a_rerun_converges() {
         let fake = three();
         let nodes = json!([asked("pve4", 14, &sample_key()), asked("pve5", 15, &sample_key())]);
         let args = || invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
-        let ended = killed_at(&fake, number, |node| called(run, node, &args()));
+        let ended = killed_at(&fake, number, |node| run_module(run, node, &args()));
         // One was listed and the other not: the first must come up before the second is admitted.
-        let rerun = fields(called(run, &fake.node(), &args()));
+        let rerun = fields(run_module(run, &fake.node(), &args()));
         if rerun.get("failed").is_some() {
             assert!(rerun["msg"].as_str().unwrap().contains("pve4 listed and never online"), "{rerun:?}");
             fake.machine().online = None;
-            assert!(fields(called(run, &fake.node(), &args())).get("failed").is_none());
+            assert!(fields(run_module(run, &fake.node(), &args())).get("failed").is_none());
         }
         assert!(conf(&fake).node("pve4").is_some() && conf(&fake).node("pve5").is_some());
         if ended.is_some() {
@@ -120,13 +120,13 @@ fn cut_off_while_it_is_reported_how_it_ended_it_is_reported_once_more_and_nothin
     let args = || invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
     let killed = |number| {
         let fake = three();
-        killed_at(&fake, number, |node| called(run, node, &args()));
+        killed_at(&fake, number, |node| run_module(run, node, &args()));
         fake
     };
     // The line is in the file, and its copy about to go to the system's journal.
     let fake = (1..).map(killed).find(|fake| !fake.machine().read(audit::LOG).is_empty()).unwrap();
     let after = conf(&fake).render();
-    let second = fields(called(run, &fake.node(), &args()));
+    let second = fields(run_module(run, &fake.node(), &args()));
     assert!(second["warnings"].to_string().contains("it was finished first"), "{second:?}");
     assert_eq!(conf(&fake).render(), after);
     let log = fake.machine().read(audit::LOG);
@@ -158,7 +158,7 @@ fn two_nodes_join_a_cluster_of_one_together_and_can_be_undone() {
     assert_eq!(conf(&fake).nodes().len(), 3);
     let names = ["pve2", "pve3"].map(|name| json!({"name": name, "proven_stopped": true}));
     let args = json!({"cluster_name": "oracle", "state": "absent", "only_pending": true, "nodes": names});
-    let gone = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+    let gone = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert_eq!(gone["removed"], json!(["pve2", "pve3"]), "{gone:?}");
     assert!(conf(&fake).nodes().len() == 1 && conf(&fake).config_version() > version);
 }
@@ -194,13 +194,13 @@ fn what_would_break_the_cluster_is_refused() {
     let alone = three();
     alone.machine().online = Some([].into());
     refused(&alone, json!([asked("pve4", 14, &key)]), "no quorum");
-    let foreign = fresh("pve9", "10.88.0.19");
+    let foreign = fresh_node("pve9", "10.88.0.19");
     refused(&foreign, json!([asked("pve4", 14, &key)]), "it is not in a cluster");
 }
 
 /// Two nodes, each of which may go on alone.
 fn two() -> Fake {
-    let text = conf_with_second().replace("quorum {\n", "quorum {\n  two_node: 1\n");
+    let text = conf_with_second_node().replace("quorum {\n", "quorum {\n  two_node: 1\n");
     Fake::member("pve1", "10.88.0.11", &CorosyncConf::parse(&text).unwrap().render())
 }
 
@@ -234,7 +234,7 @@ fn an_admission_that_fails_leaves_two_node_where_it_was() {
 fn corosync_conf_is_made_ready_for_who_joins_by_pvecm_add() {
     let prepare = |fake: &Fake| {
         let args = json!({"cluster_name": "oracle", "state": "prepared", "nodes": [{"name": "pve3", "address": "10.88.0.13"}]});
-        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     };
     let fake = two();
     let first = prepare(&fake);
@@ -292,7 +292,7 @@ fn a_node_that_comes_up_while_the_lock_is_waited_for_stays() {
 
 #[test]
 fn without_the_journal_of_the_admission_a_person_must_decide() {
-    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.machine().online = Some([].into());
     let result = withdraw(&fake, "pve2", true);
     assert!(result["msg"].as_str().unwrap().contains("no record of this node shows"), "{result:?}");
@@ -300,7 +300,7 @@ fn without_the_journal_of_the_admission_a_person_must_decide() {
     // Unless the joiner's own journal says that it was to be the second.
     let nodes = json!([{"name": "pve2", "proven_stopped": true, "nodes_before": 1}]);
     let args = json!({"cluster_name": "oracle", "state": "absent", "nodes": nodes});
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert_eq!(result["removed"], json!(["pve2"]), "{result:?}");
 }
 
@@ -359,7 +359,7 @@ fn nothing_is_withdrawn_while_another_node_of_the_wave_may_be_starting() {
     assert_unchanged(&fake, &before);
     let nodes = json!([{"name": "pve4", "proven_stopped": true}, {"name": "pve5", "proven_stopped": true}]);
     let args = json!({"cluster_name": "oracle", "state": "absent", "nodes": nodes});
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert_eq!(result["removed"], json!(["pve4", "pve5"]), "{result:?}");
 }
 
@@ -378,7 +378,7 @@ fn a_node_with_the_id_of_this_one_goes_and_nobody_is_killed() {
         }
         let nodes = json!([{"name": "pve2", "proven_stopped": true}]);
         let args = json!({"cluster_name": "oracle", "state": "absent", "nodes": nodes});
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert_eq!(result["removed"], json!(["pve2"]), "{result:?}");
         let left = conf(&fake);
         assert!(left.node("pve2").is_none() && left.node("pve1").is_some());

@@ -139,7 +139,7 @@ mod tests {
     use ansible_module::Invocation;
     use std::time::Duration;
 
-    use fake::calling::{self, called, invocation};
+    use fake::harness::{self, run_module, invocation};
     use fake::{Fake, golden};
     use observe::gather::gather;
 
@@ -160,7 +160,7 @@ mod tests {
     fn the_plan_of_fresh_nodes_is_reported_in_fields_and_words() {
         let (call, node, fake) =
             call(json!({"cluster_name": "oracle", "nodes": [fresh("pve1"), fresh("pve2")]}));
-        let result = calling::fields(called(run, &node, &call));
+        let result = harness::fields(run_module(run, &node, &call));
         assert_eq!(result["msg"], "pve1 creates \"oracle\"; pve2 joins");
         assert_eq!(
             result["plan"]["pve2"],
@@ -173,7 +173,7 @@ mod tests {
         assert_eq!(result["waves"], json!([["pve2"]]));
         let links = json!([{"number": 0, "address": "10.88.0.12"}]);
         let args = json!({"cluster_name": "oracle", "nodes": [fresh("pve2")], "link_networks": {"0": "10.88.0.0/24"}});
-        let chosen = calling::fields(called(run, &node, &invocation(&MODULE, args)));
+        let chosen = harness::fields(run_module(run, &node, &invocation(&MODULE, args)));
         assert_eq!(
             chosen["nodes"],
             json!([{"name": "pve2", "address": "10.88.0.12", "links": links,
@@ -189,7 +189,7 @@ mod tests {
         let nodes = json!([fresh("pve1"), fresh("pve2"), fresh("pve3")]);
         let (mut call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
         call.check_mode = true;
-        let outcome = called(run, &node, &call).unwrap();
+        let outcome = run_module(run, &node, &call).unwrap();
         assert!(outcome.changed);
         let text = |value: &Option<Value>| value.as_ref().and_then(Value::as_str).unwrap().to_owned();
         assert_eq!(
@@ -212,7 +212,7 @@ mod tests {
     fn a_refusal_fails_with_every_reason_and_the_same_fields() {
         let nodes = json!([fresh("pve1"), {"name": "pve2", "address": "10.88.0.12", "info": null}]);
         let (call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
-        let result = calling::fields(called(run, &node, &call));
+        let result = harness::fields(run_module(run, &node, &call));
         assert_eq!(result["failed"], true);
         let lines: Vec<&str> = result["msg"].as_str().unwrap().lines().collect();
         assert_eq!(lines.len(), 3);
@@ -229,7 +229,7 @@ mod tests {
         let nodes = json!([{"name": "pve2", "address": "10.88.0.12"}]);
         let args = json!({"cluster_name": "oracle", "nodes": nodes, "fail_on_refuse": false});
         let (call, node, _fake) = call(args);
-        let outcome = called(run, &node, &call).unwrap();
+        let outcome = run_module(run, &node, &call).unwrap();
         assert_eq!((outcome.changed, outcome.msg.as_str()), (false, "refused: pve2"));
     }
 
@@ -240,7 +240,7 @@ mod tests {
         let nodes = json!([{"name": "pve1", "address": "10.88.0.11", "info": info}]);
         let (mut call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
         call.check_mode = true;
-        let outcome = called(run, &node, &call).unwrap();
+        let outcome = run_module(run, &node, &call).unwrap();
         assert_eq!((outcome.changed, outcome.diff.len()), (false, 0));
         assert_eq!(outcome.msg, "\"oracle\" needs no change: pve1");
         assert_eq!(

@@ -1,6 +1,6 @@
 //! One of three is left.
 
-use fake::calling::{called, fields, invocation, tree};
+use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::{Fake, Port, golden};
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
@@ -26,16 +26,16 @@ fn call(answering: &[&Fake], gone: &str, is_check: bool) -> Map<String, Value> {
     let nodes = Vec::from_iter(answering.iter().map(described));
     let mut call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [gone]}));
     call.check_mode = is_check;
-    fields(called(run, &answering[0].node(), &call))
+    fields(run_module(run, &answering[0].node(), &call))
 }
 
 #[test]
 fn the_survivor_gets_quorum_once_and_keeps_the_guests_of_the_others() {
     let fake = member("pve1", &[]);
     fake.machine().put_guest(102, "qemu", "pve2", "memory: 64\n");
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     assert_eq!(call(&[&fake], "pve2,pve3", true)["msg"], "pve1 would go on without pve2, pve3");
-    assert!(before == tree(&fake.path("/")));
+    assert!(before == read_tree(&fake.path("/")));
 
     let result = call(&[&fake], "pve2,pve3", false);
     assert_eq!(result["msg"], "\"oracle\" has the members pve1, and quorum");
@@ -74,10 +74,10 @@ fn it_refuses_unless_exactly_the_named_are_silent_and_quorum_is_lost() {
         (&[&reachable], "pve2,pve3", "pve3 answers at 10.88.0.13 port 22"),
     ];
     for (answering, gone, words) in cases {
-        let before = tree(&answering[0].path("/"));
+        let before = read_tree(&answering[0].path("/"));
         let result = call(answering, gone, false);
         assert!(result["failed"] == true && result["msg"].to_string().contains(words), "{result:?}");
-        assert!(before == tree(&answering[0].path("/")), "{words}");
+        assert!(before == read_tree(&answering[0].path("/")), "{words}");
     }
 }
 

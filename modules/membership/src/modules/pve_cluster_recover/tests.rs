@@ -1,7 +1,7 @@
 //! Diagnosing and applying over a fake node that was given an older corosync.conf than its cluster has.
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, golden};
 use formats::corosync_conf::CorosyncConf;
 use observe::gather::gather;
@@ -33,7 +33,7 @@ fn args(fake: &Fake, newest: &str, apply: bool) -> Value {
 }
 
 fn call(fake: &Fake, newest: &str, apply: bool) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args(fake, newest, apply))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args(fake, newest, apply))))
 }
 
 /// Once it starts with the cluster's configuration, corosync finds the others.
@@ -65,7 +65,7 @@ fn without_apply_it_only_reports_and_check_mode_foretells() {
         ),
         "{report:?}"
     );
-    let outcome = called(run, &fake.node(), &checked(invocation(&MODULE, asked), true)).unwrap();
+    let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, asked), true)).unwrap();
     assert!(outcome.changed);
     assert_unchanged(&fake, &before);
 }
@@ -106,7 +106,7 @@ fn killed_at_any_program_the_next_run_repairs_it() {
     for number in 1.. {
         let (fake, newest) = stuck();
         finds_the_others(&fake);
-        let module = |node: &Node| called(run, node, &invocation(&MODULE, args(&fake, &newest, true)));
+        let module = |node: &Node| run_module(run, node, &invocation(&MODULE, args(&fake, &newest, true)));
         let is_over = killed_at(&fake, number, module).is_some();
         call(&fake, &newest, true);
         assert!(fake.machine().is_active("corosync.service"), "killed at program {number}");
@@ -125,7 +125,7 @@ fn a_newer_or_foreign_configuration_is_never_overwritten() {
     let newer = newest.replace("config_version: 4", "config_version: 9");
     fake.write(LOCAL, &newer);
     fake.write("/etc/pve/corosync.conf", &newer);
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, asked)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, asked)));
     assert!(result["msg"].as_str().unwrap().contains("belongs to another cluster or is newer"), "{result:?}");
     assert_eq!(fake.machine().read(LOCAL), newer);
 }
@@ -134,13 +134,13 @@ fn a_newer_or_foreign_configuration_is_never_overwritten() {
 fn a_corosync_that_did_not_read_the_file_reads_it_again() {
     let text = golden::file_in(THREE);
     let fake = Fake::member("pve2", "10.88.0.12", &text);
-    fake.machine().behind.insert(2, 2);
+    fake.machine().stale_config_versions.insert(2, 2);
     let own = json!({"name": "pve2", "address": "10.88.0.12", "info": gather(&fake.node(), Duration::from_secs(1))});
     let asked = json!({"cluster_name": "oracle", "nodes": [own], "apply": true});
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, asked)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, asked)));
     let message = "pve2 [not-reloaded]: corosync of every member runs with config version 3";
     assert_eq!((&result["changed"], &result["applied"]), (&json!(true), &json!([message])), "{result:?}");
-    assert!(fake.machine().behind.is_empty());
+    assert!(fake.machine().stale_config_versions.is_empty());
 }
 
 /// pveproxy runs `pvecm updatecerts` before it starts, which waits for quorum.
@@ -186,7 +186,7 @@ fn a_failed_join_with_a_duplicate_node_id_is_taken_out_of_both_files() {
         None
     });
     let args = json!({"cluster_name": "oracle", "nodes": nodes, "apply": true});
-    let result = fields(called(run, &member.node(), &invocation(&MODULE, args)));
+    let result = fields(run_module(run, &member.node(), &invocation(&MODULE, args)));
     let applied = ["pve2 [duplicate-nodeid]: corosync runs with config version 4, quorate"];
     assert_eq!(result["applied"], json!(applied), "{result:?}");
     let local = member.machine().read(LOCAL);

@@ -1,7 +1,7 @@
 //! Resetting over a fake node: the promises of a changing module, what is left, and its refusals.
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{CONTROLLER_KEY, assert_unchanged, checked, fresh, killed_at, state};
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, fresh_node, killed_at, state};
 use fake::{Fake, golden};
 use operation::Journal;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ fn args() -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> serde_json::Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 /// pve1 of three, with what the others have left on it.
@@ -84,10 +84,10 @@ fn copies_of_earlier_resets_are_few() {
 #[test]
 fn check_mode_shows_what_would_go_and_touches_nothing() {
     let fake = member();
-    let before = tree(&fake.path("/"));
-    let outcome = called(run, &fake.node(), &checked(invocation(&MODULE, args()), true)).unwrap();
+    let before = read_tree(&fake.path("/"));
+    let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
     assert!(outcome.changed && outcome.diff[0].before.as_ref().unwrap().as_str().unwrap().contains("pve3"));
-    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(read_tree(&fake.path("/")), before);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn killed_at_any_program_a_rerun_ends_it() {
     for number in 1.. {
         let fake = member();
         let is_over =
-            killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args()))).is_some();
+            killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let rerun = call(&fake, args());
         assert!(!rerun.contains_key("failed"), "killed at program {number}: {rerun:?}");
         let facts = observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1));
@@ -205,7 +205,7 @@ fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
     for number in 1.. {
         let fake = member();
         let is_over =
-            killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args()))).is_some();
+            killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let unended = operation::unended(&fake.node()).unwrap();
         if let Some(unended) = unended {
             let has_begun = unended.marks.contains_key("separating");
@@ -224,7 +224,7 @@ fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
 
 #[test]
 fn a_node_that_was_never_in_a_cluster_is_left_alone() {
-    let fake = fresh("pve1", "10.88.0.11");
+    let fake = fresh_node("pve1", "10.88.0.11");
     let before = state(&fake);
     assert_eq!(call(&fake, args())["changed"], false);
     assert_unchanged(&fake, &before);
@@ -298,7 +298,7 @@ fn a_node_may_leave_members_that_keep_quorum_and_take_it_off_the_list() {
 #[test]
 fn guests_below_a_former_name_are_named_and_stay() {
     let renamed = || {
-        let fake = fresh("pve1", "10.88.0.11");
+        let fake = fresh_node("pve1", "10.88.0.11");
         fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
         let list = r#"{"version": 1, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
         fake.write("/etc/pve/.vmlist", list);
@@ -394,7 +394,7 @@ fn a_node_that_leaves_loses_the_storages_that_the_others_go_on_with() {
     let mut check = invocation(&MODULE, leaving.clone());
     check.check_mode = true;
     check.diff_mode = true;
-    let foretold = fields(called(run, &fake.node(), &check));
+    let foretold = fields(run_module(run, &fake.node(), &check));
     assert_unchanged(&fake, &before);
     assert_eq!(
         foretold["warnings"][0],

@@ -37,7 +37,7 @@ impl From<Args> for Request {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,

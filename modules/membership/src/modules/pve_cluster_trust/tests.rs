@@ -5,8 +5,8 @@ mod cloud_init;
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use fake::calling::{called, fields, invocation};
-use fake::forming::{assert_unchanged, checked, killed_at, records, state};
+use fake::harness::{run_module, fields, invocation};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, records, state};
 use fake::{Fake, golden};
 use formats::base64;
 use host::Output;
@@ -42,7 +42,7 @@ fn member() -> Fake {
             |text: &str| Some(Ok(Output { code: Some(0), stdout: text.to_owned(), stderr: String::new() }));
         match cmd.program.as_str() {
             "systemctl" if line == "systemctl reload-or-restart pveproxy" => {
-                machine.served = None;
+                machine.served_fingerprint = None;
                 None
             }
             "openssl" if is("garbage") => refused("", "Could not find certificate"),
@@ -94,7 +94,7 @@ fn args() -> Value {
 }
 
 fn call(fake: &Fake, is_check: bool) -> Map<String, Value> {
-    let mut result = called(run, &fake.node(), &checked(invocation(&MODULE, args()), is_check));
+    let mut result = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), is_check));
     let diff = result.as_mut().map(|outcome| std::mem::take(&mut outcome.diff)).unwrap_or_default();
     let mut fields = fields(result);
     let diff: Vec<Value> =
@@ -168,7 +168,7 @@ fn the_own_certificate_is_renewed_for_each_fault_and_no_other() {
         let fake = repairs(
             |fake| {
                 fake.write("/etc/pve/nodes/pve1/pveproxy-ssl.pem", pem("garbage"));
-                fake.machine().served =
+                fake.machine().served_fingerprint =
                     Some(formats::certificate::fingerprint_of_pem(&pem("garbage")).unwrap());
                 fake.write(OWN_PEM, pem(what));
                 // What the API shows counts once the certificate is good.
@@ -177,7 +177,7 @@ fn the_own_certificate_is_renewed_for_each_fault_and_no_other() {
             &[expected],
         );
         assert!(!fake.machine().read(OWN_PEM).contains(&base64::encode(what.as_bytes())));
-        assert_eq!(fake.machine().served, None, "the API was not reloaded");
+        assert_eq!(fake.machine().served_fingerprint, None, "the API was not reloaded");
         for other in ["pve2", "pve3"] {
             assert_eq!(fake.machine().read(&format!("/etc/pve/nodes/{other}/pve-ssl.pem")), pem("garbage"));
             assert_eq!(fake.machine().read(&format!("/etc/pve/nodes/{other}/pve-ssl.key")), "broken");
@@ -217,14 +217,14 @@ fn a_readable_key_of_another_certificate_stays_and_gets_one() {
 fn an_api_that_shows_another_certificate_is_reloaded_and_no_certificate_made() {
     let shown = formats::certificate::fingerprint_of_pem(&pem("before")).unwrap();
     let message = format!("the API shows {shown}, which is not the node's certificate");
-    let fake = repairs(|fake| fake.machine().served = Some(shown.clone()), &[&message]);
+    let fake = repairs(|fake| fake.machine().served_fingerprint = Some(shown.clone()), &[&message]);
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 
 #[test]
 fn an_api_that_is_being_reloaded_is_not_waited_for() {
     let fake = member();
-    fake.machine().served = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
+    fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
     fake.machine().units.get_mut("pveproxy.service").unwrap().active = "reloading".to_owned();
     let result = call(&fake, false);
     assert_eq!((&result["changed"], &result["notes"]), (&json!(false), &json!([])));
@@ -235,7 +235,7 @@ fn a_custom_certificate_is_never_touched() {
     let fake = member();
     let custom = "/etc/pve/nodes/pve1/pveproxy-ssl.pem";
     fake.write(custom, pem("ended"));
-    fake.machine().served = Some(formats::certificate::fingerprint_of_pem(&pem("ended")).unwrap());
+    fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("ended")).unwrap());
     assert_eq!(call(&fake, false)["changed"], false);
     assert_eq!(fake.machine().read(custom), pem("ended"));
 }
@@ -299,13 +299,13 @@ fn without_quorum_or_with_facts_of_another_node_nothing_is_done() {
     fake.machine().online = None;
     let mut args = args();
     args["nodes"][1]["info"]["node"] = json!("pve3");
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert!(
         result["msg"].as_str().unwrap().contains("given for node \"pve2\" are those of \"pve3\""),
         "{result:?}"
     );
     let strange = json!({"cluster_name": "other", "nodes": []});
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, strange)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, strange)));
     assert!(
         result["msg"].as_str().unwrap().contains("is in cluster \"oracle\", not \"other\""),
         "{result:?}"
@@ -318,7 +318,7 @@ fn a_member_whose_facts_are_not_given_is_left_as_it_is() {
     let wrong = format!("pve2 ssh-ed25519 {}\n", KEYS[2]);
     fake.write("/root/.ssh/known_hosts", &wrong);
     let args = json!({"cluster_name": "oracle", "nodes": [{"name": "pve2", "address": "10.88.0.12"}]});
-    let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert_eq!((&result["changed"], &result["unverified"]), (&json!(false), &json!(["pve2", "pve3"])));
     assert_eq!(fake.machine().read("/root/.ssh/known_hosts"), wrong);
 }
@@ -376,8 +376,8 @@ fn killed_at_any_program_the_next_run_ends_well() {
         fake.write("/root/.ssh/known_hosts", format!("pve2 ssh-ed25519 {}\n", KEYS[2]));
         fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap();
         fake.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAdesk me@desk\n");
-        fake.machine().served = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
-        let ended = killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args())));
+        fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
+        let ended = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args())));
         // pmxcfs gives a dead process's lock back after 120 s.
         let _ = fs::remove_dir(fake.path("/etc/pve/priv/lock/sddc-pve-trust"));
         let result = ended.clone().unwrap_or_else(|| call(&fake, false));
@@ -406,7 +406,7 @@ fn a_line_that_could_not_be_written_is_reported() {
         });
         let mut args = args();
         args["audit"] = audit.into();
-        match called(run, &fake.node(), &invocation(&MODULE, args)) {
+        match run_module(run, &fake.node(), &invocation(&MODULE, args)) {
             Ok(outcome) => assert!(!is_failed && outcome.warnings.concat().contains("not audited")),
             Err(failure) => assert!(is_failed && failure.msg.contains("audit"), "{}", failure.msg),
         }

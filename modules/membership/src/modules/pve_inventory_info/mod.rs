@@ -99,14 +99,14 @@ mod tests {
     use std::time::Duration;
 
     use fake::Fake;
-    use fake::calling::{called, fields, invocation};
+    use fake::harness::{run_module, fields, invocation};
     use observe::gather::gather;
 
     use super::*;
 
     fn call(args: Value) -> Map<String, Value> {
         let fake = Fake::standalone("any", "10.88.0.1");
-        let result = fields(called(run, &fake.node(), &invocation(&MODULE, args)));
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert!(fake.calls().is_empty());
         result
     }

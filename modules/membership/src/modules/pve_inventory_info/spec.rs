@@ -79,7 +79,7 @@ impl From<Written> for Host {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,

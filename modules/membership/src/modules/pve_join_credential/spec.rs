@@ -71,7 +71,7 @@ pub enum State {
 }
 
 /// The module's specification.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 pub struct Args {}
 
 /// The module's specification.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,

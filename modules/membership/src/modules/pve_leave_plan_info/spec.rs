@@ -39,7 +39,7 @@ pub struct Args {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const fn names(name: &'static str, description: &'static [&'static str]) -> Ret {
     Ret::new(name, Kind::List, description).elements(Kind::Str)

@@ -1,6 +1,6 @@
 //! Plans for a cluster of four: pve1 to pve3 answer, pve4 is off.
 
-use fake::calling::{fields, invocation};
+use fake::harness::{fields, invocation};
 use serde_json::{Map, Value, json};
 
 use super::*;

@@ -83,7 +83,7 @@ fn sentence(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use fake::calling::{called, fields, invocation, tree};
+    use fake::harness::{run_module, fields, invocation, read_tree};
     use fake::{Fake, golden};
     use serde_json::{Value, json};
 
@@ -99,7 +99,7 @@ mod tests {
     }
 
     fn call(fake: &Fake, extra: Value) -> serde_json::Map<String, Value> {
-        fields(called(run, &fake.node(), &invocation(&MODULE, args(extra))))
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args(extra))))
     }
 
     fn status<'a>(result: &'a serde_json::Map<String, Value>, id: &str) -> &'a str {
@@ -110,11 +110,11 @@ mod tests {
     #[test]
     fn a_healthy_node_is_ready_and_untouched() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let before = tree(&fake.path("/"));
+        let before = read_tree(&fake.path("/"));
         let result = call(&fake, json!({}));
         assert_eq!((&result["ok"], &result["changed"]), (&json!(true), &json!(false)));
         assert!(result["msg"].as_str().unwrap().starts_with("node \"pve1\" is ready: "));
-        assert_eq!(tree(&fake.path("/")), before);
+        assert_eq!(read_tree(&fake.path("/")), before);
     }
 
     #[test]
@@ -140,7 +140,7 @@ mod tests {
     fn what_is_ignored_is_a_warning_that_stays_visible() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let call = invocation(&MODULE, args(json!({"bridges": ["vmbr9"], "ignore": ["bridge-up"]})));
-        let outcome = called(run, &fake.node(), &call).unwrap();
+        let outcome = run_module(run, &fake.node(), &call).unwrap();
         let hint = "see /etc/network/interfaces, then ifreload -a";
         assert_eq!(outcome.warnings, [format!("ignored: [ERROR bridge-up] there is no vmbr9 ({hint})")]);
         assert!(outcome.msg.ends_with(", 1 ignored"));
@@ -167,7 +167,7 @@ mod tests {
     fn plain(fake: &Fake, more: Value) -> serde_json::Map<String, Value> {
         let mut args = json!({"cluster_name": "prod"});
         args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     }
 
     #[test]

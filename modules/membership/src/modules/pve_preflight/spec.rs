@@ -95,7 +95,7 @@ fn purpose<'de, D: Deserializer<'de>>(deserializer: D) -> Result<OrDefault<Purpo
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const FILE: &[Opt] = &[
     Opt::new("path", Kind::Str, &["Path of the file."]).required(),

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{assert_unchanged, checked, conf_with_second, killed_at, state};
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{assert_unchanged, with_check_mode, conf_with_second_node, killed_at, state};
 use fake::{Fake, Port};
 use formats::corosync_conf::CorosyncConf;
 use serde_json::{Map, Value, json};
@@ -14,7 +14,7 @@ const HOST: &str = "10.88.0.30";
 const CONF: &str = "/etc/pve/corosync.conf";
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, with_cluster(args))))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, with_cluster(args))))
 }
 
 fn with_cluster(mut args: Value) -> Value {
@@ -29,7 +29,7 @@ fn open(fake: &Fake, host: &str) {
 
 /// pve1 of two, which reaches the QNetd host.
 fn member() -> Fake {
-    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second());
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.machine().install_qdevice();
     open(&fake, HOST);
     fake
@@ -87,16 +87,16 @@ fn the_first_run_sets_up_and_the_second_finds_nothing_to_do() {
 #[test]
 fn check_mode_shows_the_configuration_and_touches_nothing() {
     let (fake, host) = (member(), qnetd());
-    let before = (tree(&fake.path("/")), tree(&host.path("/")));
+    let before = (read_tree(&fake.path("/")), read_tree(&host.path("/")));
     let check = |fake: &Fake, args: Value| {
-        called(run, &fake.node(), &checked(invocation(&MODULE, with_cluster(args)), true)).unwrap()
+        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, with_cluster(args)), true)).unwrap()
     };
     assert!(check(&host, json!({"state": "serving"})).changed);
     assert!(check(&fake, json!({"state": "requested", "host": HOST})).changed);
     let outcome = check(&fake, json!({"state": "present", "host": HOST}));
     let after = outcome.diff[0].after.as_ref().unwrap().as_str().unwrap();
     assert!(outcome.changed && after.contains("host: 10.88.0.30"), "{after}");
-    assert!((tree(&fake.path("/")), tree(&host.path("/"))) == before, "check mode wrote something");
+    assert!((read_tree(&fake.path("/")), read_tree(&host.path("/"))) == before, "check mode wrote something");
 }
 
 /// A member of two, each of which may go on alone.
@@ -146,10 +146,10 @@ fn removal_leaves_what_was_before() {
     let (fake, host) = (member(), qnetd());
     let before = state(&fake);
     set_up(&fake, &host);
-    let shown = called(
+    let shown = run_module(
         run,
         &fake.node(),
-        &checked(invocation(&MODULE, with_cluster(json!({"state": "absent"}))), true),
+        &with_check_mode(invocation(&MODULE, with_cluster(json!({"state": "absent"}))), true),
     );
     assert!(shown.unwrap().changed && conf(&fake).qdevice_votes() == 1);
     let removed = call(&fake, json!({"state": "absent"}));
@@ -192,7 +192,7 @@ fn killed_at_any_program_a_rerun_removes() {
         let (fake, host) = (member(), qnetd());
         set_up(&fake, &host);
         let args = || invocation(&MODULE, with_cluster(json!({"state": "absent"})));
-        let is_over = killed_at(&fake, number, |node| called(run, node, &args())).is_some();
+        let is_over = killed_at(&fake, number, |node| run_module(run, node, &args())).is_some();
         let rerun = call(&fake, json!({"state": "absent"}));
         assert!(!rerun.contains_key("failed"), "program {number}: {rerun:?}");
         assert_eq!(
@@ -211,7 +211,7 @@ fn a_host_that_was_killed_while_it_made_its_authority_makes_it_again() {
     for number in 1.. {
         let host = qnetd();
         let args = || invocation(&MODULE, with_cluster(json!({"state": "serving"})));
-        let is_over = killed_at(&host, number, |node| called(run, node, &args())).is_some();
+        let is_over = killed_at(&host, number, |node| run_module(run, node, &args())).is_some();
         if number == 2 {
             // The tool itself was cut off.
             std::fs::remove_file(host.path("/etc/corosync/qnetd/nssdb/QNetd Cert")).unwrap();
@@ -247,14 +247,14 @@ fn a_device_that_gives_no_vote_is_undone() {
 fn the_device_stays_in_corosync_conf_while_another_member_uses_it() {
     let (fake, host) = (member(), qnetd());
     set_up(&fake, &host);
-    fake.machine().devices.insert("pve2".to_owned());
+    fake.machine().qdevice_members.insert("pve2".to_owned());
     let first = call(&fake, json!({"state": "absent"}));
     assert!(
         first["msg"].as_str().unwrap().contains("until corosync-qdevice of pve2 is stopped too"),
         "{first:?}"
     );
     assert_eq!(conf(&fake).qdevice_votes(), 1);
-    fake.machine().devices.clear();
+    fake.machine().qdevice_members.clear();
     call(&fake, json!({"state": "absent"}));
     assert_eq!(conf(&fake).qdevice_votes(), 0);
 }
@@ -356,7 +356,7 @@ fn another_cluster_and_a_name_for_the_host_are_mistakes() {
     let fake = member();
     let result = call(&fake, json!({"state": "present", "host": "qnetd.example.com"}));
     assert!(result["msg"].as_str().unwrap().contains("is not an IP address"), "{result:?}");
-    fake.machine().write(CONF, conf_with_second().replace("oracle", "prod"));
+    fake.machine().write(CONF, conf_with_second_node().replace("oracle", "prod"));
     let result = call(&fake, json!({"state": "absent"}));
     assert!(result["msg"].as_str().unwrap().contains("this node is in cluster \"prod\""), "{result:?}");
 }
@@ -364,7 +364,7 @@ fn another_cluster_and_a_name_for_the_host_are_mistakes() {
 /// The whole of it, whose calls may be killed.
 fn set_up_quietly(fake: &Fake, host: &Fake) -> Option<()> {
     let ask = |fake: &Fake, args: Value| {
-        called(run, &fake.node(), &invocation(&MODULE, with_cluster(args))).ok().map(|outcome| outcome.data)
+        run_module(run, &fake.node(), &invocation(&MODULE, with_cluster(args))).ok().map(|outcome| outcome.data)
     };
     let serving = ask(host, json!({"state": "serving"}))?;
     let requested = ask(fake, json!({"state": "requested", "host": HOST, "ca": serving["ca"]}))?;
@@ -401,7 +401,7 @@ fn a_package_that_will_be_installed_is_a_change_and_excuses_nothing_else() {
         let args = with_cluster(json!({"host": host, "will_install": will_install}));
         let mut call = invocation(&MODULE, args);
         call.check_mode = is_check;
-        fields(called(run, &fake.node(), &call))
+        fields(run_module(run, &fake.node(), &call))
     };
     assert_eq!(look(HOST, true, true)["changed"], true);
     for refused in [look(HOST, false, true), look(HOST, true, false), look("10.88.0.11", true, true)] {

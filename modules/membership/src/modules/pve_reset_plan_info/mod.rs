@@ -31,7 +31,7 @@ pub fn run(args: Args) -> Result<Outcome, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use fake::calling::{fields, invocation};
+    use fake::harness::{fields, invocation};
     use serde_json::{Map, Value, json};
 
     use super::*;

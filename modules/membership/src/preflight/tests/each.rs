@@ -77,8 +77,8 @@ const CASES: &[Case] = &[
     Case(
         "clock-agrees",
         Fresh,
-        |fake, _| fake.date_of_peer("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT"),
-        |fake, _| fake.date_of_peer("10.88.0.12", "Sun, 22 Nov 2026 15:10:00 GMT"),
+        |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT"),
+        |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:10:00 GMT"),
     ),
     Case("cluster-name-valid", Fresh, nothing, |_, wanted| wanted.cluster_name = "under_score".into()),
     Case("inventory-consistent", Fresh, nothing, |_, wanted| wanted.nodes[1].name = "pve3".into()),

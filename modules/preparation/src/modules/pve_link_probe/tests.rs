@@ -1,8 +1,8 @@
 //! The module over a fake node whose systemd starts a responder that a test makes up.
 
 use fake::Fake;
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::checked;
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::with_check_mode;
 use host::Output;
 use serde_json::{Map, Value, json};
 
@@ -13,7 +13,7 @@ const STATE: &str = "/run/sddc-pve/link-probe.json";
 const TRANSIENT: &str = "/run/systemd/transient/sddc-pve-link-probe.service";
 
 fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &checked(invocation(&MODULE, args), is_check)))
+    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), is_check)))
 }
 
 /// A node on which the responder says this, and what its systemd was asked.
@@ -88,19 +88,19 @@ fn the_responder_starts_again_each_time_and_stopping_reports_what_it_heard() {
 #[test]
 fn a_responder_that_cannot_listen_says_why_and_leaves_nothing() {
     let fake = node(json!({"error": "link 0: 10.88.0.11 is not an address of this node"}));
-    let before = tree(&fake.path("/run"));
+    let before = read_tree(&fake.path("/run"));
     let failed = call(&fake, listening(), false);
     assert_eq!(
         (&failed["failed"], &failed["msg"]),
         (&json!(true), &json!("link 0: 10.88.0.11 is not an address of this node"))
     );
-    assert_eq!(tree(&fake.path("/run")), before);
+    assert_eq!(read_tree(&fake.path("/run")), before);
 }
 
 #[test]
 fn check_mode_starts_nothing() {
     let fake = node(json!({}));
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     let foretold = call(&fake, listening(), true);
     assert_eq!((&foretold["changed"], &foretold["listener"]), (&json!(true), &Value::Null));
     assert_eq!(foretold["msg"], "pve1 would answer on 1 links for 300 s");
@@ -108,7 +108,7 @@ fn check_mode_starts_nothing() {
     assert_eq!((measured.get("failed"), &measured["row"]), (None, &Value::Null));
     let judged = call(&fake, json!({"state": "compared", "rows": [null]}), true);
     assert_eq!((&judged["ok"], &judged["report"]), (&json!(true), &json!([])));
-    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(read_tree(&fake.path("/")), before);
 }
 
 #[test]
@@ -136,11 +136,11 @@ fn the_modules_that_only_look_answer_as_the_former_states() {
     let rows = json!({"rows": [row("pve1", "pve2", 12.0), row("pve2", "pve1", 0.2)]});
     let judged = invocation(&pve_link_findings_info::MODULE, rows.clone());
     assert_eq!(
-        fields(called(pve_link_findings_info::run, &fake.node(), &judged)),
+        fields(run_module(pve_link_findings_info::run, &fake.node(), &judged)),
         call(&fake, json!({"state": "compared", "rows": rows["rows"]}), false)
     );
     let measured = invocation(&pve_link_probe_info::MODULE, json!({"key": KEY, "listeners": [null]}));
-    let message = fields(called(pve_link_probe_info::run, &fake.node(), &measured))["msg"].to_string();
+    let message = fields(run_module(pve_link_probe_info::run, &fake.node(), &measured))["msg"].to_string();
     assert!(message.contains("there is no listener"), "{message}");
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fake::Fake;
-use fake::calling::{called, fields, invocation, tree};
+use fake::harness::{run_module, fields, invocation, read_tree};
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
 
@@ -21,16 +21,16 @@ fn args(fake: &Fake) -> Value {
 fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
     let mut call = invocation(&MODULE, args);
     call.check_mode = is_check;
-    fields(called(run, &fake.node(), &call))
+    fields(run_module(run, &fake.node(), &call))
 }
 
 #[test]
 fn check_mode_reports_all_and_touches_nothing_then_the_first_run_changes_and_the_second_does_not() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/hosts", "127.0.1.1 pve1\n");
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     let foretold = call(&fake, args(&fake), true);
-    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(read_tree(&fake.path("/")), before);
     let files = json!(["/etc/hosts", "/etc/ssh/ssh_known_hosts2", "/etc/logrotate.d/sddc-pve"]);
     assert_eq!((&foretold["changed"], &foretold["supplied"]), (&json!(true), &files));
     assert!(foretold["msg"].as_str().unwrap().starts_with("to be supplied: /etc/hosts, "));
@@ -46,9 +46,9 @@ fn an_inventory_that_is_not_true_changes_nothing() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let mut args = args(&fake);
     args["nodes"][0]["address"] = "10.88.0.99".into();
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     let result = call(&fake, args, false);
-    assert_eq!(tree(&fake.path("/")), before);
+    assert_eq!(read_tree(&fake.path("/")), before);
     assert_eq!(
         result["msg"],
         "nothing was changed, since the inventory does not match the nodes: pve1: link 0 is 10.88.0.99, which the node does not \

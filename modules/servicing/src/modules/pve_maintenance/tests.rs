@@ -1,7 +1,7 @@
 //! A node of three goes out of service and comes back, over a fake node.
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, golden};
 use serde_json::{Map, Value, json};
 
@@ -22,7 +22,7 @@ fn member() -> Fake {
     machine.put_guest(102, "qemu", "pve3", "scsi0: nas:102/a\n");
     machine.write("/etc/pve/ha/resources.cfg", "vm: 102\n\tstate started\n");
     machine.guests.managed.insert("vm:102".to_owned(), "pve3".to_owned());
-    machine.guests.looks = 4;
+    machine.guests.polls_until_evacuated = 4;
     drop(machine);
     fake
 }
@@ -32,14 +32,14 @@ fn args(state: &str) -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]
 fn all_guests_leave_and_the_second_run_changes_nothing() {
     let fake = member();
     let before = state(&fake);
-    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args("present")), true)));
+    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
     assert_unchanged(&fake, &before);
     let result = call(&fake, args("present"));
     assert_eq!(result["changed"], true, "{result:?}");
@@ -120,9 +120,9 @@ fn only_a_node_that_leaves_asks_whether_ceph_can_do_without_it() {
 fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
     let fake = member();
     fake.machine().put_guest(103, "qemu", "pve3", "hostpci0: 0000:01:00.0\n");
-    let before = tree(&fake.path("/etc"));
+    let before = read_tree(&fake.path("/etc"));
     let refused = call(&fake, args("present"));
-    assert_eq!(tree(&fake.path("/etc")), before);
+    assert_eq!(read_tree(&fake.path("/etc")), before);
     assert_eq!(fake.machine().guests.running.len(), 4);
     let msg = refused["msg"].as_str().unwrap();
     assert!(
@@ -203,7 +203,7 @@ fn a_guest_that_can_t_move_runs_for_as_long_as_its_node_stays_on() {
 #[test]
 fn a_container_that_starts_nowhere_else_runs_on_its_own_node_again() {
     let fake = member();
-    fake.machine().guests.homebound = vec![101];
+    fake.machine().guests.unstartable_elsewhere = vec![101];
     let failed = call(&fake, args("present"));
     let msg = failed["msg"].as_str().unwrap();
     assert!(msg.contains("container 101 does not start on pve1, and runs on pve3 again: "), "{msg}");
@@ -217,7 +217,7 @@ fn a_node_that_high_availability_has_in_maintenance_gets_no_guest() {
     fake.write("/etc/pve/ha/manager_status", r#"{"node_status": {"pve1": "maintenance", "pve2": "online"}}"#);
     let mut wanted = args("present");
     wanted["ignore"] = json!(["maintenance-forecast"]);
-    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, wanted), true)));
+    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, wanted), true)));
     assert_eq!(foretold["report"][0], "VM 100 (web) migrates to pve2", "{foretold:?}");
 }
 
@@ -225,7 +225,7 @@ fn a_node_that_high_availability_has_in_maintenance_gets_no_guest() {
 fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
     for number in 1.. {
         let fake = member();
-        let call_it = |node: &Node| called(run, node, &invocation(&MODULE, args("present")));
+        let call_it = |node: &Node| run_module(run, node, &invocation(&MODULE, args("present")));
         if killed_at(&fake, number, call_it).is_some() {
             break;
         }

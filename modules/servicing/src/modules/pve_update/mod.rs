@@ -90,7 +90,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 #[cfg(test)]
 mod tests {
-    use fake::calling::{called, fields, invocation};
+    use fake::harness::{run_module, fields, invocation};
     use fake::{Fake, golden};
     use host::Output;
     use serde_json::Value;
@@ -124,7 +124,7 @@ mod tests {
 
     fn call(fake: &Fake, state: &str) -> serde_json::Map<String, Value> {
         let args = json!({"cluster_name": "oracle", "state": state});
-        fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!((&looked["changed"], &looked["is_due"]), (&json!(false), &json!(true)), "{looked:?}");
         assert_eq!(looked["packages"], json!([{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]));
         let asked = invocation(&pve_update_info::MODULE, json!({"cluster_name": "oracle"}));
-        let info = fields(called(pve_update_info::run, &fake.node(), &asked));
+        let info = fields(run_module(pve_update_info::run, &fake.node(), &asked));
         assert_eq!((&info["changed"], &info["packages"]), (&json!(false), &looked["packages"]));
         let updated = call(&fake, "present");
         assert_eq!(

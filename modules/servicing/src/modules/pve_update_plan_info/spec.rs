@@ -53,7 +53,7 @@ impl Args {
 }
 
 /// The table.
-pub static SPEC: Spec = TABLE.as_sent();
+pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,

@@ -1,6 +1,6 @@
 //! The upgrade of a node whose apt does as a real one, from the first look to the end.
 
-use fake::calling::{called, fields, invocation};
+use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, Machine, golden};
 use host::{Cmd, Output};
 use serde_json::{Map, Value, json};
@@ -77,7 +77,7 @@ fn member() -> Fake {
 }
 
 fn call(fake: &Fake, state: &str) -> Map<String, Value> {
-    fields(called(
+    fields(run_module(
         run,
         &fake.node(),
         &invocation(&MODULE, json!({"cluster_name": "oracle", "to": 9, "state": state})),
@@ -92,7 +92,7 @@ fn fails(result: &Map<String, Value>, words: &str) {
 fn findings(fake: &Fake, accept: &[&str]) -> Vec<String> {
     let args = json!({"cluster_name": "oracle", "to": 9, "accept": accept});
     let result =
-        fields(called(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)));
+        fields(run_module(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)));
     let Some(checks) = result.get("checks") else { return vec![result["msg"].to_string()] };
     let found: Vec<formats::finding::Finding> = serde_json::from_value(checks.clone()).unwrap();
     found.into_iter().filter(|found| found.is_fatal()).map(|found| found.id).collect()
@@ -124,7 +124,7 @@ fn a_node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
     let fake = member();
     let mut check = invocation(&MODULE, json!({"cluster_name": "oracle", "to": 9}));
     check.check_mode = true;
-    assert_eq!(fields(called(run, &fake.node(), &check))["changed"], true);
+    assert_eq!(fields(run_module(run, &fake.node(), &check))["changed"], true);
     assert_eq!(call(&fake, "resumed")["changed"], false);
     assert_eq!(fake.machine().read(LIST), OLD);
 
@@ -149,7 +149,7 @@ fn a_node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
 fn a_node_in_service_or_of_another_cluster_is_refused() {
     let fake = member();
     let other = invocation(&MODULE, json!({"cluster_name": "other", "to": 9}));
-    fails(&fields(called(run, &fake.node(), &other)), "not in \"other\"");
+    fails(&fields(run_module(run, &fake.node(), &other)), "not in \"other\"");
     std::fs::remove_file(fake.path("/etc/pve/priv/sddc-pve/maintenance/pve3.json")).unwrap();
     fails(&call(&fake, "present"), "pve3 is in service");
     assert_eq!(fake.machine().read(LIST), OLD);
@@ -192,12 +192,12 @@ fn the_cluster_is_complete_when_its_groups_are_rules() {
     assert_eq!(call(&fake, "complete")["changed"], false);
     fake.write(ha::RESOURCES, "ct: 100\n\tgroup left\n");
     let args = json!({"cluster_name": "oracle", "to": 9, "state": "complete", "timeout": 10});
-    fails(&fields(called(run, &fake.node(), &invocation(&MODULE, args))), "groups.cfg has 1 groups");
+    fails(&fields(run_module(run, &fake.node(), &invocation(&MODULE, args))), "groups.cfg has 1 groups");
 }
 
 fn resumed(fake: &Fake, accept: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "to": 9, "state": "resumed", "accept": [accept]});
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 const CORE: &str = "/boot/grub/x86_64-efi/core.efi";

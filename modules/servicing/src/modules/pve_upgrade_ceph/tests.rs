@@ -1,6 +1,6 @@
 //! The turns of one node with a Ceph whose daemons get the new release when they restart.
 
-use fake::calling::{called, fields, invocation};
+use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, Machine, golden};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -61,7 +61,7 @@ fn member() -> Fake {
 
 fn call(fake: &Fake, part: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "to": 19, "part": part, "timeout": 60});
-    fields(called(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 #[test]

@@ -162,10 +162,10 @@ fn a_guest_that_ha_has_moved_and_given_up_is_not_reported_as_started() {
     let fake = off_with_ha();
     fake.write(STATUS, r#"{"service_status": {"vm:100": {"node": "pve2", "state": "error"}}}"#);
     fake.machine().put_guest(100, "qemu", "pve2", "");
-    fake.machine().guests.homebound.push(100);
+    fake.machine().guests.unstartable_elsewhere.push(100);
     assert!(start(&fake, &[])["msg"].to_string().contains("VM 100 is not running"));
     assert_in_order(&fake, &["set vm:100 --state disabled", "set vm:100 --state started"]);
-    fake.machine().guests.homebound.clear();
+    fake.machine().guests.unstartable_elsewhere.clear();
     assert_eq!(start(&fake, &[])["started"], json!([100]));
 }
 
@@ -248,7 +248,7 @@ fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
     fake.machine().start("sddc-pve-start.service");
     let args = json!({"cluster_name": "oracle", "skip": ["101"], "wait": false});
     assert_eq!(
-        fields(called(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))["msg"],
+        fields(run_module(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))["msg"],
         "pve1 is starting 100"
     );
     assert!(running(&fake).is_empty() && fake.machine().is_active("sddc-pve-start.service"));

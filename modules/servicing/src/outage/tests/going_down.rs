@@ -28,10 +28,10 @@ fn locked_guests_are_reported_beforehand_and_shut_down_cleanly() {
     fake.write(VM_100, "lock: snapshot-delete\n");
     fake.write(CT_101, "lock: snapshot\n");
     let args = json!({"cluster_name": "oracle", "state": "ready"});
-    let ready = fields(called(
+    let ready = fields(run_module(
         pve_shutdown::run,
         &fake.node(),
-        &checked(invocation(&pve_shutdown::MODULE, args), true),
+        &with_check_mode(invocation(&pve_shutdown::MODULE, args), true),
     ));
     let result = shut_down(&fake, false);
     assert!(

@@ -83,7 +83,7 @@ fn a_release_that_is_killed_anywhere_never_starts_the_older_copy() {
     for number in 1.. {
         let fake = restored(COPY.replace("\t0", "\t4096"));
         let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
-        let has_ended = killed_at(&fake, number, |node| called(pve_start::run, node, &call)).is_some();
+        let has_ended = killed_at(&fake, number, |node| run_module(pve_start::run, node, &call)).is_some();
         let result = start(&fake, &[]);
         assert!(result.contains_key("changed") && running(&fake).is_empty(), "at {number}: {result:?}");
         assert_eq!(fake.machine().read(REPLICATION), DISABLED, "at {number}");

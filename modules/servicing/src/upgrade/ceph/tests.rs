@@ -1,7 +1,7 @@
 //! The checks and the first turn of an upgrade of Ceph alone, over what Ceph 18 and 20 really answer.
 
 use fake::Fake;
-use fake::calling::{called, fields, invocation};
+use fake::harness::{run_module, fields, invocation};
 use fake::ceph::Answers;
 use formats::finding::{Finding, fatal_lines};
 use host::Output;
@@ -50,7 +50,7 @@ fn info(fake: &Fake, accept: &[&str]) -> Map<String, Value> {
     let nodes = ["pve1", "pve2", "pve3"].map(|name| json!({"name": name, "address": "10.88.0.11"}));
     let args =
         json!({"cluster_name": "oracle", "to": 9, "ceph": "tentacle", "accept": accept, "nodes": nodes});
-    fields(called(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)))
+    fields(run_module(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)))
 }
 
 fn refusals(fake: &Fake, accept: &[&str]) -> String {
@@ -131,7 +131,7 @@ fn each_condition_of_a_release_is_checked_first() {
 
 fn turn(fake: &Fake, part: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "to": 20, "part": part, "timeout": 60});
-    fields(called(pve_upgrade_ceph::run, &fake.node(), &invocation(&pve_upgrade_ceph::MODULE, args)))
+    fields(run_module(pve_upgrade_ceph::run, &fake.node(), &invocation(&pve_upgrade_ceph::MODULE, args)))
 }
 
 fn unit(fake: &Fake, state: &str) {

@@ -35,7 +35,7 @@ fn starts(fake: &Fake) -> Vec<usize> {
 /// The diff of `cluster.fw` in check mode, which must change nothing.
 fn announced(fake: &Fake, more: Value) -> Option<Value> {
     let before = state(fake);
-    let outcome = called(run, &fake.node(), &checked(wanted(more), true)).unwrap();
+    let outcome = run_module(run, &fake.node(), &with_check_mode(wanted(more), true)).unwrap();
     assert_unchanged(fake, &before);
     outcome.diff.into_iter().find(|diff| diff.after_header.as_deref() == Some(PATH))?.after
 }

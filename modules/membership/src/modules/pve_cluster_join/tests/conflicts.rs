@@ -273,7 +273,7 @@ fn the_consequences_of_lost_acme_settings_and_keys_are_stated() {
     ];
     let expected = ["ACME account le", "plugin cf1", "renewal", "unused.enc can't be restored"];
     let (fake, args) = prepared(&[], &own);
-    let preview = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args.clone()), true)));
+    let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
     assert_has(preview["msg"].as_str().unwrap(), &expected);
     assert_has(&warnings(&call(&fake, args)), &expected);
 }
@@ -286,7 +286,7 @@ fn guests_are_started_after_a_power_loss() {
         fake.machine().put_guest(201, "lxc", "pve2", "");
         fake.machine().put_guest(202, "lxc", "pve2", "onboot: 1\n");
         fake.machine().guests.running.retain(|vmid| *vmid != 202);
-        if killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some() {
             break;
         }
         // No program runs between the removal of the database and the writing of corosync's files.
@@ -416,7 +416,7 @@ mod accounting {
             own.extend(files.iter().map(|(file, text, _)| (file.as_str(), *text)));
             let shared = files.iter().filter(|(file, _, is_in_cluster)| *is_in_cluster && file != "firewall/200.fw");
             let (fake, args) = prepared(&Vec::from_iter(shared.map(|(file, text, _)| (file.as_str(), *text))), &own);
-            let preview = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args.clone()), true)));
+            let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
             let result = call(&fake, args);
             prop_assert_eq!(result.get("cluster"), Some(&json!("oracle")), "{}", result["msg"]);
             for (file, text, _) in files.iter().filter(|(file, ..)| !REGENERATED.contains(&file.as_str())) {

@@ -22,7 +22,7 @@ pub(super) fn issue(member: &Fake, more: Value) -> Map<String, Value> {
     let mut args = json!({"cluster_name": "oracle", "type": "token"});
     args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
     let module = &pve_join_credential::MODULE;
-    fields(called(pve_join_credential::run, &member.node(), &invocation(module, args)))
+    fields(run_module(pve_join_credential::run, &member.node(), &invocation(module, args)))
 }
 
 /// The joiner's ssh leads to the member, where sshd runs what the key's line says while the line is there.
@@ -61,7 +61,7 @@ fn with_token(issued: &Map<String, Value>) -> Value {
 
 pub(super) fn listed(fake: &Fake) -> Vec<Value> {
     let module = &pve_join_credential_info::MODULE;
-    let found = fields(called(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
+    let found = fields(run_module(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
     found["tokens"].as_array().unwrap().clone()
 }
 
@@ -212,10 +212,10 @@ fn a_lost_answer_is_given_again_to_the_same_node_without_a_write() {
     };
     let first = answer::answer(&member.node(), id, &question("pve2", &key));
     assert!(first.ok && first.material.is_some(), "{first:?}");
-    let before = tree(&member.path("/"));
+    let before = read_tree(&member.path("/"));
     let again = answer::answer(&member.node(), id, &question("pve2", &key));
     assert!(again.ok && again.material.is_some(), "{again:?}");
-    assert_eq!(tree(&member.path("/")), before);
+    assert_eq!(read_tree(&member.path("/")), before);
     let other = seal::sample_request("pve2").public_key;
     for (node, key) in [("pve3", &key), ("pve2", &other)] {
         let reply = answer::answer(&member.node(), id, &question(node, key));
@@ -291,7 +291,7 @@ fn who_issued_a_token_says_whether_it_needs_an_audit_trail_on_the_member() {
         let revoke =
             json!({"cluster_name": "oracle", "type": "token", "state": "absent", "id": issued["id"]});
         let revoke = invocation(&pve_join_credential::MODULE, revoke);
-        let revoked = called(pve_join_credential::run, &member.node(), &revoke).unwrap();
+        let revoked = run_module(pve_join_credential::run, &member.node(), &revoke).unwrap();
         assert!(revoked.warnings.concat().contains("not audited"), "{:?}", revoked.warnings);
     }
 }
@@ -321,7 +321,7 @@ fn killed_at_any_program_a_token_join_converges_with_the_same_token() {
         connect(&joiner, &member);
         let issued = issue(&member, json!({}));
         let args = with_token(&issued);
-        let ended = killed_at(&joiner, number, |node| called(run, node, &invocation(&MODULE, args.clone())));
+        let ended = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
         let rerun = call(&joiner, args.clone());
         assert_eq!(rerun["cluster"], "oracle", "killed at program {number}: {rerun:?}");
         assert_eq!(call(&joiner, args)["changed"], false);
@@ -337,28 +337,28 @@ fn check_mode_asks_and_spends_nothing() {
     let (member, joiner) = (member(), joiner());
     connect(&joiner, &member);
     let issued = issue(&member, json!({}));
-    let before = (tree(&member.path("/")), tree(&joiner.path("/")));
+    let before = (read_tree(&member.path("/")), read_tree(&joiner.path("/")));
     let result =
-        fields(called(run, &joiner.node(), &checked(invocation(&MODULE, with_token(&issued)), true)));
+        fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, with_token(&issued)), true)));
     assert_eq!((&result["changed"], &result["cluster"]), (&json!(true), &json!("oracle")), "{result:?}");
     let module = &pve_join_credential::MODULE;
     for args in [
         json!({"cluster_name": "oracle", "type": "token"}),
         json!({"cluster_name": "oracle", "type": "token", "state": "absent", "id": issued["id"]}),
     ] {
-        let result = fields(called(
+        let result = fields(run_module(
             pve_join_credential::run,
             &member.node(),
-            &checked(invocation(module, args), true),
+            &with_check_mode(invocation(module, args), true),
         ));
         assert_eq!(result["changed"], true, "{result:?}");
         assert!(!result.contains_key("join_string"));
     }
-    assert_eq!((tree(&member.path("/")), tree(&joiner.path("/"))), before);
+    assert_eq!((read_tree(&member.path("/")), read_tree(&joiner.path("/"))), before);
     for method in ["token", "ticket", "expect", "api"] {
         let args = json!({"cluster_name": "oracle", "method": method, "peer": "10.88.0.11",
                           "fingerprint": FINGERPRINT});
-        let result = fields(called(run, &joiner.node(), &checked(invocation(&MODULE, args.clone()), true)));
+        let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
         assert_eq!(result["changed"], true, "{result:?}");
         assert!(call(&joiner, args)["msg"].as_str().unwrap().contains("needs"));
     }

@@ -36,7 +36,7 @@ fn guests_come_along_only_when_asked_for_and_no_password_is_recorded() {
     let mut by_api = api();
     by_api["with_guests"] = json!(true);
     assert!(call(&fake, by_api)["msg"].to_string().contains("by the method brokered only"));
-    fields(called(run, &fake.node(), &checked(invocation(&MODULE, args.clone()), true)));
+    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, args.clone());
@@ -67,7 +67,7 @@ fn killed_at_any_program_the_guest_ends_in_the_cluster_or_on_the_lone_node() {
     let mut ends = std::collections::BTreeSet::new();
     for (number, is_rebooted) in (1..).flat_map(|number| [(number, false), (number, true)]) {
         let (fake, args) = with_vm();
-        if killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some() {
             break;
         }
         if is_rebooted {

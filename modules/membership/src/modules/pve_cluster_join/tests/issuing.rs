@@ -37,7 +37,7 @@ fn killed_at_any_program_an_issue_leaves_nothing_that_the_next_run_does_not_undo
         let former = issue(&member, json!({}));
         let args = json!({"cluster_name": "oracle", "type": "token", "replaces": [former["id"]]});
         let killed = killed_at(&member, number, |node| {
-            called(pve_join_credential::run, node, &invocation(&pve_join_credential::MODULE, args))
+            run_module(pve_join_credential::run, node, &invocation(&pve_join_credential::MODULE, args))
         });
         if killed.is_some() {
             return None;

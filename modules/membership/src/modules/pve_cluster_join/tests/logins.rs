@@ -12,7 +12,7 @@ const REFUSAL: &str = "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,
 fn joined(fake: &Fake, args: Value, options: &str) -> (String, Vec<String>) {
     let shared = format!("{options}{CONTROLLER_KEY}\n{OTHER}");
     fake.machine().cluster_files.insert(SHARED.to_owned(), shared.into_bytes());
-    let outcome = called(run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+    let outcome = run_module(run, &fake.node(), &invocation(&MODULE, args)).unwrap();
     assert!(outcome.changed);
     assert!(fake.machine().read("/root/.ssh/authorized_keys2").contains(CONTROLLER_KEY));
     let kept = fake.machine().read(SHARED);

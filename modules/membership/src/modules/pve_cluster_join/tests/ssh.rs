@@ -47,10 +47,10 @@ fn the_dedicated_user_has_a_node_admitted_and_nothing_stays() {
     let (member, joiner) = (member(), joiner());
     with_key(&joiner);
     connect(&joiner, &member);
-    let before = (tree(&member.path("/")), tree(&joiner.path("/")));
-    let result = fields(called(run, &joiner.node(), &checked(invocation(&MODULE, by_sudo()), true)));
+    let before = (read_tree(&member.path("/")), read_tree(&joiner.path("/")));
+    let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, by_sudo()), true)));
     assert_eq!(result["changed"], true, "{result:?}");
-    assert_eq!((tree(&member.path("/")), tree(&joiner.path("/"))), before);
+    assert_eq!((read_tree(&member.path("/")), read_tree(&joiner.path("/"))), before);
 
     let result = call(&joiner, by_sudo());
     assert_eq!(result["members"], json!(["pve1", "pve2"]), "{result:?}");
@@ -126,7 +126,7 @@ fn a_key_for_pvecm_is_bound_to_its_node_and_gives_no_material() {
     let issue = |more: Value| {
         let mut args = json!({"cluster_name": "oracle", "type": "ssh_key"});
         args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        fields(called(
+        fields(run_module(
             pve_join_credential::run,
             &member.node(),
             &invocation(&pve_join_credential::MODULE, args),

@@ -280,7 +280,7 @@ fn an_entry_that_an_earlier_join_left_is_replaced_but_not_that_of_a_member() {
 
 /// pve1 has just admitted pve3, or did so that many seconds ago.
 fn admit_third(member: &Fake, ago: u64) {
-    let conf = conf_with_second().replace("pve2", "pve3").replace("10.88.0.12", "10.88.0.13");
+    let conf = conf_with_second_node().replace("pve2", "pve3").replace("10.88.0.12", "10.88.0.13");
     member.write("/etc/pve/corosync.conf", &conf);
     member.write("/etc/corosync/corosync.conf", conf);
     member.machine().online = Some([].into());
@@ -419,7 +419,7 @@ fn links_that_are_not_given_are_those_that_the_cluster_needs() {
 fn check_mode_takes_a_peer_that_would_have_created_the_cluster() {
     let fake = joiner();
     with_peer(&fake, json!([]), json!([{"type": "node", "name": "pve1", "online": 1, "nodeid": 0}]));
-    let result = fields(called(run, &fake.node(), &checked(invocation(&MODULE, api()), true)));
+    let result = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, api()), true)));
     assert_eq!(result["changed"], true, "{result:?}");
     assert_eq!(result["warnings"], json!(["check mode: peer 10.88.0.11 is not in cluster \"oracle\" yet"]));
 }

@@ -145,7 +145,7 @@ fn killed_at_any_program(method: &str) {
         args["timeout"] = json!(5);
         let before = listing(&joiner);
         joiner.machine().online = Some(std::collections::BTreeSet::new());
-        let ended = killed_at(&joiner, number, |node| called(run, node, &invocation(&MODULE, args.clone())))
+        let ended = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())))
             .is_some();
         // The next run undoes it, and fails in its turn.
         let result = call(&joiner, args);
@@ -245,7 +245,7 @@ fn what_is_being_undone_is_undone_whoever_asks_it_to_end() {
 fn cut_off(is_api: bool, number: usize) -> (Option<Fake>, bool) {
     let fake = if is_api { api_joiner() } else { joiner() };
     let args = if is_api { api() } else { brokered(&fake) };
-    let ended = killed_at(&fake, number, |node| called(run, node, &invocation(&MODULE, args))).is_some();
+    let ended = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
     let left = operation::unended(&fake.node()).unwrap();
     let was_member = left.is_some_and(|left| left.marks.contains_key("member"));
     (was_member.then_some(fake), ended)

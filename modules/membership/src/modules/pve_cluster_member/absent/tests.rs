@@ -1,7 +1,7 @@
 //! Removing a member over a fake one: the four promises of a changing module, what goes and what stays, and its refusals.
 
-use fake::calling::{called, fields, invocation, tree};
-use fake::forming::{CONTROLLER_KEY, assert_unchanged, checked, killed_at, state};
+use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, state};
 use fake::{Fake, Port, golden};
 use serde_json::{Map, Value, json};
 
@@ -41,7 +41,7 @@ fn args() -> Value {
 }
 
 fn call(fake: &Fake, args: Value) -> Map<String, Value> {
-    fields(called(super::super::run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)))
 }
 
 fn assert_gone(fake: &Fake) {
@@ -90,9 +90,9 @@ fn check_mode_shows_what_would_go_and_touches_nothing() {
     // What pmxcfs shows follows the machine at the first program only.
     let _ =
         fake.node().run(&host::Cmd::new("corosync-quorumtool", ["-s"], std::time::Duration::from_secs(1)));
-    let before = tree(&fake.path("/"));
+    let before = read_tree(&fake.path("/"));
     let outcome =
-        called(super::super::run, &fake.node(), &checked(invocation(&MODULE, args()), true)).unwrap();
+        run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
     assert!(outcome.changed);
     let shown: Vec<&str> = outcome.diff.iter().map(|diff| diff.before_header.as_deref().unwrap()).collect();
     for path in [
@@ -105,14 +105,14 @@ fn check_mode_shows_what_would_go_and_touches_nothing() {
         assert!(shown.contains(&path), "{path}: {shown:?}");
     }
     assert!(!outcome.diff[0].after.as_ref().unwrap().as_str().unwrap().contains("pve3"));
-    assert!(tree(&fake.path("/")) == before, "a file has changed");
+    assert!(read_tree(&fake.path("/")) == before, "a file has changed");
 }
 
 #[test]
 fn killed_at_any_program_a_rerun_ends_it() {
     for number in 1.. {
         let fake = member();
-        let module = |node: &Node| called(super::super::run, node, &invocation(&MODULE, args()));
+        let module = |node: &Node| run_module(super::super::run, node, &invocation(&MODULE, args()));
         let is_over = killed_at(&fake, number, module).is_some();
         let rerun = call(&fake, args());
         assert!(!rerun.contains_key("failed"), "killed at program {number}: {rerun:?}");
@@ -344,7 +344,7 @@ fn key_files(fake: &Fake) -> [String; 3] {
 fn a_removed_nodes_key_is_revoked_in_every_file_whatever_its_options_and_comment() {
     let fake = member_with_copied_keys();
     let preview =
-        fields(called(super::super::run, &fake.node(), &checked(invocation(&MODULE, args()), true)));
+        fields(run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)));
     call(&fake, args());
     assert_eq!(key_files(&fake), ["", TOOL_KEY, ""]);
     assert_eq!(preview["key_files"], json!([KEYS, ROOT_FILE, SECOND_FILE]));
@@ -371,7 +371,7 @@ fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown
         if !root_keys.is_null() {
             args["nodes"][0]["root_keys"] = root_keys;
         }
-        let outcome = called(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+        let outcome = run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
         (fake.machine().read(KEYS).is_empty(), outcome.warnings.concat().contains("no ssh key of"))
     };
     assert_eq!(with(Value::Null), (false, true));
@@ -391,7 +391,7 @@ fn a_key_that_a_remaining_member_uses_stays_and_is_reported() {
         let (fake, mut args) = (member_with_copied_keys(), args());
         share(&fake, &mut args);
         let before = key_files(&fake);
-        let outcome = called(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+        let outcome = run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
         assert_eq!(key_files(&fake), before);
         assert!(outcome.warnings.concat().contains("can still log in"), "{:?}", outcome.warnings);
     }
@@ -445,7 +445,7 @@ fn a_node_that_rejoins_keeps_its_current_key_and_loses_older_ones() {
     fake.write(SECOND_FILE, format!("{}ssh-rsa AAAAolde root@pve3\n", before[2]));
     let mut args = args();
     args["nodes"] = json!([{"name": "pve3", "root_keys": [fingerprint("AAAAgone")], "rejoins": true}]);
-    let outcome = called(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
+    let outcome = run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
     assert_eq!(key_files(&fake), before);
     assert!(!outcome.warnings.concat().contains("key"), "{:?}", outcome.warnings);
 }

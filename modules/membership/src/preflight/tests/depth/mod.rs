@@ -142,7 +142,7 @@ fn time_sources() {
 fn clocks_are_compared_by_the_dates_of_the_apis() {
     // The fake's clock stands at 2026-11-22 15:00:00 UTC.
     let answering =
-        |date: &'static str| move |fake: &Fake, _: &mut Wanted| fake.date_of_peer("10.88.0.12", date);
+        |date: &'static str| move |fake: &Fake, _: &mut Wanted| fake.set_peer_date("10.88.0.12", date);
     passes(answering("Sun, 22 Nov 2026 15:00:00 GMT"), "clock-agrees", Purpose::Join);
     let finding = "the clock is at least 9.0 s ahead of that of pve2";
     reports(answering("Sun, 22 Nov 2026 14:59:50 GMT"), "clock-agrees", Severity::Warning, finding);

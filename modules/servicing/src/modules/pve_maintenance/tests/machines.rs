@@ -141,7 +141,7 @@ fn a_backup_is_named_and_waited_for_also_on_a_node_without_running_guests() {
 fn a_look_ahead_does_not_refuse_the_lock_of_a_backup_that_runs() {
     let fake = with(&["lock: backup\n"]);
     fake.machine().begin_task(7, "vzdump", "");
-    let foretold = fields(called(run, &fake.node(), &checked(invocation(&MODULE, args("present")), true)));
+    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
     assert_eq!(foretold["report"], json!(["VM 201 migrates to pve1"]), "{foretold:?}");
     assert_eq!(foretold["warnings"], json!(["pve3 waits for a backup"]));
 }
@@ -269,7 +269,7 @@ fn high_availability_has_time_for_as_long_as_its_migration_makes_progress() {
         [(1, "pve3 is out of service"), (0, "nothing has moved within pve_maintenance_timeout")]
     {
         let (fake, mut copied) = (member(), 0);
-        fake.machine().guests.looks = 10;
+        fake.machine().guests.polls_until_evacuated = 10;
         fake.on(move |machine, cmd| {
             if cmd.line() == "ha-manager status" && !machine.guests.maintenance.is_empty() {
                 copied += step;

@@ -1,13 +1,13 @@
-//! Calls of modules in tests: arguments through the module's own table, as the entry checks them.
+//! Runs modules in tests. Arguments are validated against the module's spec, as they are by the real entry point.
 
 use ansible_module::validate::{Class, out_of_range, validate};
 use ansible_module::{Failure, Invocation, Module, Options, Outcome};
 use host::Node;
 use serde_json::{Map, Value};
 
-/// An invocation with these arguments. A number out of range is left to [`called`].
+/// Builds an invocation with these arguments. Out-of-range numbers are accepted here and reported by [`run_module`].
 pub fn invocation(module: &Module, args: Value) -> Invocation {
-    let Value::Object(args) = args else { panic!("arguments are an object") };
+    let Value::Object(args) = args else { panic!("the arguments must be a JSON object") };
     let checked = validate(module.spec.options, &module.spec.relations, args);
     assert!(checked.problems.iter().all(|problem| problem.class == Class::Range), "{:?}", checked.problems);
     let mut call = Invocation::default();
@@ -16,19 +16,19 @@ pub fn invocation(module: &Module, args: Value) -> Invocation {
     call
 }
 
-/// What a module's function makes of an invocation, or the entry's refusal of a number.
-pub fn called<A: Options>(
+/// Runs a module's function. If a number is out of range, it fails as the entry point would instead.
+pub fn run_module<A: Options>(
     run: fn(&Node, A, bool) -> Result<Outcome, Failure>,
     node: &Node,
     call: &Invocation,
 ) -> Result<Outcome, Failure> {
     match out_of_range(A::OPTIONS, &call.params) {
-        Some(fault) => Err(Failure::new(fault)),
+        Some(problem) => Err(Failure::new(problem)),
         None => run(node, call.args()?, call.check_mode),
     }
 }
 
-/// The fields of a result as Ansible gets them, or those of a failure with `failed`.
+/// Returns the result fields that Ansible would receive. A failure includes `failed`.
 pub fn fields(result: Result<Outcome, Failure>) -> Map<String, Value> {
     let mut fields = Map::new();
     let (state, msg, data, warnings) = match result {
@@ -44,13 +44,13 @@ pub fn fields(result: Result<Outcome, Failure>) -> Map<String, Value> {
     fields
 }
 
-/// Every file below a directory and its content, to see whether anything changed.
-pub fn tree(dir: &std::path::Path) -> std::collections::BTreeMap<std::path::PathBuf, Vec<u8>> {
+/// Reads every file under a directory, so that a test can detect changes.
+pub fn read_tree(dir: &std::path::Path) -> std::collections::BTreeMap<std::path::PathBuf, Vec<u8>> {
     let mut found = std::collections::BTreeMap::new();
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() && !path.is_symlink() {
-            found.extend(tree(&path));
+            found.extend(read_tree(&path));
         } else {
             found.insert(path.clone(), std::fs::read(&path).unwrap_or_default());
         }
