@@ -6,7 +6,7 @@ use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::inventory::Described;
 use host::SecretString;
-use membership::modules::pve_inventory_info::spec::Written;
+use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
 use module_support::vocabulary::{AUTHOR, MSG, ROOT};
 use serde::Deserialize;
@@ -61,7 +61,7 @@ pub(crate) struct Args {
     pub peers: Option<Vec<Described<ComparedFacts>>>,
     /// For a plan: as O(sddc.pve.pve_inventory_info#module:hosts).
     #[option(most = limits::NODES)]
-    pub hosts: Option<Vec<Written>>,
+    pub hosts: Option<Vec<HostEntry>>,
     /// For a look: the file that says that the user's script has run.
     pub script_mark: Option<String>,
     /// For a look: Ansible runs on the node itself.

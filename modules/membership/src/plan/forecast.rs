@@ -1,25 +1,25 @@
-//! Votes before, while and after nodes join. corosync counts a node's vote as expected from the moment it is
-//! listed, and as present only when it is up.
+//! Predicts the votes before, during and after joins. Corosync expects a node's vote as soon as the node is in the node
+//! list, but counts the vote only once the node is online.
 
 use formats::votequorum;
 use observe::standing::Standing;
 use serde::Serialize;
 
-/// Votes of a cluster at one moment.
+/// A snapshot of a cluster's votes.
 #[derive(Clone, Copy, Debug, Default, Serialize, PartialEq, Eq)]
 pub struct Votes {
-    /// Those of the nodes that are up.
+    /// The votes of the nodes that are online.
     pub online_votes: u32,
-    /// Those of all listed nodes.
+    /// The votes of all nodes in the node list.
     pub expected_votes: u32,
-    /// Needed for quorum.
+    /// The number of votes required for quorum.
     pub quorum: u32,
-    /// How many nodes may fail, whichever they are, before quorum is lost.
+    /// The number of nodes that can fail without loss of quorum, regardless of which nodes they are.
     pub tolerated_failures: usize,
 }
 
 impl Votes {
-    /// As nodes and their state have it.
+    /// Computes the votes from the cluster's nodes and their state.
     pub fn of(standing: &Standing) -> Self {
         if standing.nodes.is_empty() {
             return Self::default();
@@ -34,18 +34,18 @@ impl Votes {
     }
 }
 
-/// One step of the plan: the creation, or a wave of joins.
+/// The predicted votes for one step of the plan: the creation of the cluster, or a batch of joins.
 #[derive(Clone, Debug, Serialize, PartialEq, Eq)]
 pub struct Forecast {
-    /// Who does it.
+    /// The nodes that create or join the cluster in this step.
     pub nodes: Vec<String>,
-    /// `create` or `join`.
+    /// Either `create` or `join`.
     pub action: &'static str,
-    /// Before it.
+    /// The votes before the step.
     pub before: Votes,
-    /// After it.
+    /// The votes after the step.
     pub after: Votes,
-    /// Whether the cluster stays quorate from the admission until the nodes are up.
+    /// Whether the cluster stays quorate from the admission until the new nodes are online.
     pub quorate_meanwhile: bool,
 }
 
@@ -60,7 +60,7 @@ impl Forecast {
         }
     }
 
-    /// `after`: the same cluster with the nodes of the wave listed and up.
+    /// Predicts the votes for a batch of joins. `after` is the same cluster with the batch's nodes added and online.
     pub(super) fn joins(nodes: Vec<String>, before: &Standing, after: &Standing) -> Self {
         let up = before.up();
         Self {
@@ -73,7 +73,7 @@ impl Forecast {
     }
 }
 
-/// What is worth knowing about a cluster of these nodes though it works.
+/// Returns advice on weaknesses of a cluster that is otherwise functional.
 pub(super) fn advice(cluster: &Standing) -> Vec<String> {
     let (nodes, has_qdevice) = (&cluster.nodes, cluster.has_qdevice);
     let mut notes = Vec::new();
@@ -82,29 +82,29 @@ pub(super) fn advice(cluster: &Standing) -> Vec<String> {
     match nodes.len() {
         0 | 1 => return notes,
         2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(
-            "two nodes and two_node: 1: when they don't see each other both keep quorum, and both write to /etc/pve: add a \
-             third node or a quorum device (sddc.pve.qdevice)"
+            "two nodes with two_node: 1 both keep quorum if they lose contact with each other, and both write to \
+             /etc/pve: add a third node or a quorum device (sddc.pve.qdevice)"
                 .to_owned(),
         ),
         2 if !has_qdevice => notes.push(
-            "two nodes: when either fails the other loses quorum and stops: add a third node or a quorum device \
-             (sddc.pve.qdevice)"
+            "the cluster has only two nodes, so if one fails, the other loses quorum and stops: add a third node or \
+             a quorum device (sddc.pve.qdevice)"
                 .to_owned(),
         ),
         count if votes % 2 == 0 && !has_qdevice => notes.push(format!(
-            "{count} nodes with {votes} votes: an even number survives no more failures than one less: add a node or \
-             a quorum device (sddc.pve.qdevice)"
+            "{count} nodes have {votes} votes, and an even number of votes tolerates no more failures than one vote \
+             fewer: add a node or a quorum device (sddc.pve.qdevice)"
         )),
         count if votes % 2 == 1 && has_qdevice => notes.push(format!(
-            "{count} nodes with {votes} votes and a quorum device: with an odd number of nodes the device makes the \
-             cluster depend on it: remove it"
+            "{count} nodes have {votes} votes and a quorum device, but with an odd number of nodes the cluster \
+             becomes dependent on the device: remove the quorum device"
         )),
         _ => {}
     }
     if links == 1 {
         notes.push(
-            "one link: when its network fails every node loses quorum: give the nodes a second one on another network \
-             (sddc.pve.links)"
+            "the cluster has only one link, so every node loses quorum if that network fails: add a second link on a \
+             separate network (sddc.pve.links)"
                 .to_owned(),
         );
     }

@@ -1,5 +1,5 @@
-//! Which nodes join, in which waves, and what prevents each join. The order is simulated: after each wave
-//! the cluster is taken to be what it then is.
+//! Decides which nodes join, groups them into batches, and finds the problems that prevent each join. The joins are
+//! simulated in order, so each batch is evaluated against the cluster that results from the previous one.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,16 @@ use observe::standing::Standing;
 
 use super::forecast::advice;
 use super::members::Cluster;
-use super::{Action, Decided, Decision, Device, Forecast, Plan, Request, refusal};
+use super::{Action, Decisions, Decision, Device, Forecast, Plan, Request, refusal};
 use crate::admission::{self, Newcomer};
 use crate::qdevice;
 
-/// Joins to a cluster that is there.
-pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut Decided, plan: &mut Plan) {
+/// Plans the joins to an existing cluster.
+pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut Decisions, plan: &mut Plan) {
     let conf = match CorosyncConf::parse(&cluster.view.text) {
         Ok(conf) => conf,
         Err(error) => {
-            let reason = format!("the cluster's corosync.conf cannot be read: {error}: correct it first");
+            let reason = format!("cannot parse the cluster's corosync.conf: {error}: correct it first");
             super::refuse_all(request, decided, &reason);
             return;
         }
@@ -32,16 +32,16 @@ pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut
             && facts.state == ClusterState::Member
     });
     let ha = Ha { active: members.into_iter().any(|facts| facts.ha.active), ..cluster.facts.ha.clone() };
-    let wave = Wave { conf, before: standing.clone(), standing, ha, nodes: Vec::new(), is_listing: false };
-    simulate(request, cluster.primary, wave, decided, plan);
+    let batch = Batch { conf, before: standing.clone(), standing, ha, nodes: Vec::new(), adds_nodes: false };
+    simulate(request, cluster.primary, batch, decided, plan);
 }
 
-/// Joins to a cluster that is about to be created.
-pub(super) fn plan_joins_into(
+/// Plans the joins to a cluster that is about to be created.
+pub(super) fn plan_joins_to_new_cluster(
     request: &Request,
     primary: &WantedNode,
     conf: CorosyncConf,
-    decided: &mut Decided,
+    decided: &mut Decisions,
     plan: &mut Plan,
 ) {
     let standing = Standing {
@@ -50,35 +50,35 @@ pub(super) fn plan_joins_into(
         ..Standing::configured(&conf)
     };
     plan.forecast.push(Forecast::creation(&primary.name, &standing));
-    let wave = Wave {
+    let batch = Batch {
         conf,
         before: standing.clone(),
         standing,
         ha: primary.facts().map(|facts| facts.ha.clone()).unwrap_or_default(),
         nodes: Vec::new(),
-        is_listing: false,
+        adds_nodes: false,
     };
-    simulate(request, primary, wave, decided, plan);
+    simulate(request, primary, batch, decided, plan);
 }
 
-/// The cluster while a wave is put together: all nodes of a wave are admitted before the first of them is started,
-/// and nothing else is changed until the last of them is up.
-struct Wave {
-    /// As it will be with the nodes of the wave.
+/// The simulated cluster while a batch is being assembled. All nodes of a batch are admitted before the first one is
+/// started, and nothing else changes until the last one is online.
+struct Batch {
+    /// The configuration, including the nodes of the batch.
     conf: CorosyncConf,
-    /// As it is before the wave.
+    /// The state of the cluster before the batch.
     before: Standing,
-    /// As it will be when the wave is up.
+    /// The state of the cluster once the nodes of the batch are online.
     standing: Standing,
-    /// High availability of the member, or of the node that is to be the first.
+    /// The HA state of the member, or of the node that creates the cluster.
     ha: Ha,
     nodes: Vec<Newcomer>,
-    /// Whether one of them is not listed yet: all are listed in one change.
-    is_listing: bool,
+    /// Whether the batch adds a node to the node list. All of its nodes are added in a single change.
+    adds_nodes: bool,
 }
 
-impl Wave {
-    /// Whether a node must wait for the next one: corosync could lose quorum over it, or was told to take fewer.
+impl Batch {
+    /// Whether a node must wait for the next batch, because adding it could cost quorum or would exceed `limit`.
     fn is_full_for(&self, newcomer: &Newcomer, limit: Option<usize>) -> bool {
         let is_listed = |name: &str| self.before.nodes.iter().any(|listed| listed.name == name);
         if self.nodes.is_empty() {
@@ -87,7 +87,7 @@ impl Wave {
         if limit.is_some_and(|limit| self.nodes.len() >= limit) {
             return true;
         }
-        // Those that are listed already come up before anybody else is admitted.
+        // Nodes that are already in the node list must be online before any other node is admitted.
         if is_listed(&newcomer.name) || self.nodes.iter().any(|node| is_listed(&node.name)) {
             return !(is_listed(&newcomer.name) && self.nodes.iter().all(|node| is_listed(&node.name)));
         }
@@ -95,12 +95,12 @@ impl Wave {
         i64::from(votes) > self.before.room()
     }
 
-    /// Ends the wave: its nodes are up.
-    fn end(&mut self, plan: &mut Plan) {
+    /// Adds the batch to the plan and treats its nodes as online from here on.
+    fn finish(&mut self, plan: &mut Plan) {
         if self.nodes.is_empty() {
             return;
         }
-        self.is_listing = false;
+        self.adds_nodes = false;
         let names: Vec<String> = self.nodes.drain(..).map(|node| node.name).collect();
         let next = Forecast::joins(names.clone(), &self.before, &self.standing);
         self.standing.is_quorate |= self.standing.starts();
@@ -111,24 +111,24 @@ impl Wave {
     }
 }
 
-fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &mut Decided, plan: &mut Plan) {
-    let unended = |node: &&WantedNode| {
+fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: &mut Decisions, plan: &mut Plan) {
+    let unfinished = |node: &&WantedNode| {
         let operation = node.facts().and_then(|facts| facts.operation.as_ref());
         operation.is_some_and(|operation| operation.kind == "join")
     };
-    let unended: Vec<&str> = request.nodes.iter().filter(unended).map(|node| node.name.as_str()).collect();
-    let may_lose_quorum = wave.before.hangs_on(&unended);
-    // One that is a member already is finished, which may fail.
-    if may_lose_quorum && wave.ha.active && request.may_disarm {
-        plan.disarms = true;
+    let unfinished: Vec<&str> = request.nodes.iter().filter(unfinished).map(|node| node.name.as_str()).collect();
+    let may_lose_quorum = batch.before.hangs_on(&unfinished);
+    // An unfinished join of a node that is already a member is resumed, which may fail.
+    if may_lose_quorum && batch.ha.active && request.may_disarm {
+        plan.disarms_ha = true;
         plan.notes.push(format!(
-            "high availability is disarmed until {} is settled: the cluster has no quorum without it",
-            unended.join(", ")
+            "HA will be disarmed until the unfinished join of {} has been recovered, because quorum depends on it",
+            unfinished.join(", ")
         ));
     }
-    let joiners = in_order(request, &wave.standing, decided);
-    let pauses_device = request.may_pause_device && wave.standing.has_qdevice && !joiners.is_empty();
-    let device_faults = if pauses_device { pause_device(request, &mut wave, plan) } else { Vec::new() };
+    let joiners = join_order(request, &batch.standing, decided);
+    let pauses_device = request.may_pause_device && batch.standing.has_qdevice && !joiners.is_empty();
+    let device_problems = if pauses_device { pause_device(request, &mut batch, plan) } else { Vec::new() };
     let with_guests =
         joiners.iter().filter(|node| node.facts().is_some_and(|facts| !facts.guests.is_empty()));
     let with_guests = Vec::from_iter(with_guests.map(|node| node.name.as_str())).join(",");
@@ -140,159 +140,162 @@ fn simulate(request: &Request, primary: &WantedNode, mut wave: Wave, decided: &m
             nodeid: node.nodeid,
             votes: node.votes,
         };
-        if wave.is_full_for(&newcomer, request.wave_limit) {
-            wave.end(plan);
+        if batch.is_full_for(&newcomer, request.wave_limit) {
+            batch.finish(plan);
         }
-        let mut faults = joiner_faults(request, node, facts, primary, &with_guests);
-        faults.extend(device_faults.iter().cloned());
-        let is_undone = facts.is_in_transition() && may_lose_quorum;
+        let mut problems = joiner_problems(request, node, facts, primary, &with_guests);
+        problems.extend(device_problems.iter().cloned());
+        let rollback_risks_quorum = facts.is_in_transition() && may_lose_quorum;
         if facts.is_in_transition() {
-            // The member, looked at a moment later, may have seen it come up: its join has yet to end.
-            wave.before.online.remove(&node.name);
+            // The member was inspected slightly later and may already see this node online, although its join has not
+            // finished.
+            batch.before.online.remove(&node.name);
         }
-        let together: Vec<Newcomer> = wave.nodes.iter().chain([&newcomer]).cloned().collect();
-        let is_listed = match admission::decide(&wave.before, &together) {
+        let together: Vec<Newcomer> = batch.nodes.iter().chain([&newcomer]).cloned().collect();
+        let is_listed = match admission::decide(&batch.before, &together) {
             Ok(decision) => !decision.admit.iter().any(|admitted| admitted.name == node.name),
             Err(found) => {
-                faults.extend(found);
+                problems.extend(found);
                 false
             }
         };
-        if wave.before.online.contains(&node.name) {
-            faults.push(format!(
-                "the cluster has an online node {:?}, and it is not this machine: rename this one, or take the other \
-                 out of the cluster",
+        if batch.before.online.contains(&node.name) {
+            problems.push(format!(
+                "a different host is already online in the cluster as {:?}: rename this node, or remove the other \
+                 host from the cluster",
                 node.name
             ));
         }
-        let is_quorum_at_stake = is_undone || (wave.before.is_alone() && !is_listed);
-        if is_quorum_at_stake && wave.ha.active && !request.may_disarm {
-            faults.push(
+        let is_quorum_at_risk = rollback_risks_quorum || (batch.before.is_alone() && !is_listed);
+        if is_quorum_at_risk && batch.ha.active && !request.may_disarm {
+            problems.push(
                 "high availability is active on the member, which would be fenced when it loses quorum during the \
                  join: run again with -e pve_ha_disarm=true"
                     .to_owned(),
             );
         }
-        // With resources it may be active a moment later.
-        let is_ha_used = wave.ha.active || !wave.ha.resources.is_empty();
+        // If HA resources are configured, HA can become active at any moment.
+        let is_ha_used = batch.ha.active || !batch.ha.resources.is_empty();
         if is_ha_used && !is_listed {
-            faults.extend(timeouts::fault(&wave.conf, wave.conf.nodes().len() + 1));
+            problems.extend(timeouts::fault(&batch.conf, batch.conf.nodes().len() + 1));
         }
-        if !faults.is_empty() {
-            decided.insert(node.name.clone(), refusal(faults.join("; ")));
+        if !problems.is_empty() {
+            decided.insert(node.name.clone(), refusal(problems.join("; ")));
             continue;
         }
-        if is_quorum_at_stake && is_ha_used && request.may_disarm && !plan.disarms {
-            plan.disarms = true;
+        if is_quorum_at_risk && is_ha_used && request.may_disarm && !plan.disarms_ha {
+            plan.disarms_ha = true;
             plan.notes.push(format!(
-                "high availability is disarmed until the joins are over: {} has no quorum until {} is up",
+                "HA will be disarmed until the joins have finished, because {} has no quorum until {} is online",
                 primary.name, node.name
             ));
         }
         if !is_listed {
-            let nodeid = node.nodeid.unwrap_or_else(|| wave.conf.free_nodeid());
-            wave.conf.put_node(&node.listed(nodeid));
-            if !std::mem::replace(&mut wave.is_listing, true) {
-                wave.conf.increase_version();
+            let nodeid = node.nodeid.unwrap_or_else(|| batch.conf.free_nodeid());
+            batch.conf.put_node(&node.listed(nodeid));
+            if !std::mem::replace(&mut batch.adds_nodes, true) {
+                batch.conf.increase_version();
             }
-            let lines = wave.conf.drop_outgrown();
+            let lines = batch.conf.drop_outgrown();
             if !lines.is_empty() {
-                wave.conf.increase_version();
+                batch.conf.increase_version();
                 plan.notes.push(format!(
-                    "\"{}\" is removed from corosync.conf before {} is admitted: with more than two nodes every part \
-                     of the cluster would have quorum",
+                    "\"{}\" will be removed from corosync.conf before {} is admitted: with more than two nodes, \
+                     every partition of the cluster would have quorum",
                     lines.join("\", \""),
                     node.name
                 ));
                 plan.outgrown.extend(lines);
             }
         }
-        wave.standing.nodes = wave.conf.nodes();
-        wave.standing.options = wave.conf.quorum_options();
-        wave.standing.pending.remove(&node.name);
-        wave.standing.online.insert(node.name.clone());
-        wave.nodes.push(newcomer);
+        batch.standing.nodes = batch.conf.nodes();
+        batch.standing.options = batch.conf.quorum_options();
+        batch.standing.pending.remove(&node.name);
+        batch.standing.online.insert(node.name.clone());
+        batch.nodes.push(newcomer);
         plan.with_guests.extend(request.with_guests.contains(&node.name).then(|| node.name.clone()));
         let reason = match (facts.is_in_transition(), is_listed) {
             (true, _) => {
-                "an operation of an earlier run is unfinished: joining attaches to it or undoes it first"
+                "an earlier run left an operation unfinished: the join will attach to it or roll it back first"
                     .to_owned()
             }
-            (false, true) if wave.before.pending.contains(&node.name) => {
-                "it was admitted and never came up: joining completes that".to_owned()
+            (false, true) if batch.before.pending.contains(&node.name) => {
+                "was admitted but never came online: will complete its join".to_owned()
             }
             (false, true) => format!(
-                "it was a member and is freshly installed: it joins under its former node id. sddc.pve.reinstate -e \
-                 pve_reinstate={} also revokes its former keys and brings back its Ceph daemons",
+                "former member that has been reinstalled: will join with its previous node ID. To also revoke its \
+                 old keys and restore its Ceph daemons, run sddc.pve.reinstate -e pve_reinstate={}",
                 node.name
             ),
-            (false, false) => "it is not in a cluster: it joins".to_owned(),
+            (false, false) => "not in a cluster: will join".to_owned(),
         };
         decided.insert(node.name.clone(), Decision { action: Action::Join, reason });
     }
-    wave.end(plan);
+    batch.finish(plan);
     let is_paused =
         primary.facts().and_then(|facts| facts.cluster.as_ref()?.qdevice_paused.as_ref()).is_some();
     if pauses_device || request.may_pause_device && is_paused && !plan.joins.is_empty() {
-        let (device, fate) = match qdevice::helps(&wave.standing.nodes) {
+        let (device, afterwards) = match qdevice::helps(&batch.standing.nodes) {
             true => (Device::Returns, "and set up again afterwards"),
-            false => (Device::Goes, "and stays out: an odd number of nodes needs none"),
+            false => (Device::Goes, "and not set up again, because an odd number of nodes does not need one"),
         };
-        plan.notes.push(format!("the quorum device is taken out before the nodes join, {fate}"));
-        (plan.device, wave.standing.has_qdevice) = (Some(device), device == Device::Returns);
+        plan.notes.push(format!("the quorum device will be removed before the nodes join, {afterwards}"));
+        (plan.device, batch.standing.has_qdevice) = (Some(device), device == Device::Returns);
     }
-    plan.absent = wave.standing.absent();
+    plan.absent = batch.standing.absent();
     if !plan.absent.is_empty() && !plan.joins.is_empty() {
         plan.notes.push(format!(
-            "{} not online: run sddc.pve.site as soon as they are back. Joins change corosync.conf, and a member \
-             with the old one stays out and disturbs the others",
+            "the joins change corosync.conf with {} not online. A member with the old file cannot rejoin and \
+             disrupts the others: run sddc.pve.site as soon as all members are online again",
             plan.absent.join(", ")
         ));
     }
-    plan.notes.extend(advice(&wave.standing));
-    plan.notes.extend(timeouts::fault(&wave.conf, wave.conf.nodes().len()));
-    plan.conf_after = wave.conf.render();
+    plan.notes.extend(advice(&batch.standing));
+    plan.notes.extend(timeouts::fault(&batch.conf, batch.conf.nodes().len()));
+    plan.conf_after = batch.conf.render();
 }
 
-/// Goes on as with a cluster without its quorum device; returns what prevents taking it out.
-fn pause_device(request: &Request, wave: &mut Wave, plan: &mut Plan) -> Vec<String> {
+/// Removes the quorum device from the simulated cluster, and returns the problems that would prevent its removal.
+fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<String> {
     let is_reached = |name: &&str| {
-        wave.before.online.contains(*name)
+        batch.before.online.contains(*name)
             && request.nodes.iter().any(|node| node.name == *name && node.facts().is_some())
     };
-    let names = wave.before.nodes.iter().map(|listed| listed.name.as_str());
+    let names = batch.before.nodes.iter().map(|listed| listed.name.as_str());
     let missing = Vec::from_iter(names.filter(|name| !is_reached(name))).join(", ");
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     if !missing.is_empty() {
-        faults.push(format!(
-            "the quorum device is taken out for a join, which needs every member online and in this run: bring {missing} up, and \
-             use no --limit"
+        problems.push(format!(
+            "the quorum device must be removed for a join, which requires every member to be online and included in \
+             this run: bring {missing} online, and do not use --limit"
         ));
     }
-    if wave.conf.qdevice_host().is_none() {
-        faults.push("the cluster has a quorum device of another model than net: remove it first".to_owned());
+    if batch.conf.qdevice_host().is_none() {
+        problems.push("the cluster's quorum device does not use the net model: remove the device first".to_owned());
     }
-    if wave.ha.active && !request.may_disarm {
-        faults.push(
-            "high availability is active, and the quorum device is taken out for a join: run again with -e pve_ha_disarm=true"
+    if batch.ha.active && !request.may_disarm {
+        problems.push(
+            "high availability is active, and the quorum device must be removed for a join: run again with -e \
+             pve_ha_disarm=true"
                 .to_owned(),
         );
     }
-    if request.may_disarm && (wave.ha.active || !wave.ha.resources.is_empty()) {
-        plan.disarms = true;
-        plan.notes.push("high availability is disarmed until the joins are over".to_owned());
+    if request.may_disarm && (batch.ha.active || !batch.ha.resources.is_empty()) {
+        plan.disarms_ha = true;
+        plan.notes.push("HA will be disarmed until the joins have finished".to_owned());
     }
-    wave.conf.remove_qdevice();
-    wave.conf.increase_version();
-    for standing in [&mut wave.before, &mut wave.standing] {
-        (standing.has_qdevice, standing.options) = (false, wave.conf.quorum_options());
+    batch.conf.remove_qdevice();
+    batch.conf.increase_version();
+    for standing in [&mut batch.before, &mut batch.standing] {
+        (standing.has_qdevice, standing.options) = (false, batch.conf.quorum_options());
     }
-    faults
+    problems
 }
 
-/// Those that are admitted already first, since nobody else may be before they are up; then those that want a
-/// certain node id, before it goes to somebody else.
-fn in_order<'a>(request: &'a Request, standing: &Standing, decided: &Decided) -> Vec<&'a WantedNode> {
+/// Returns the joining nodes in join order. Nodes that are already admitted come first, because no other node can be
+/// admitted until they are online. Nodes that request a specific node ID come next, so that the ID is not assigned to
+/// another node.
+fn join_order<'a>(request: &'a Request, standing: &Standing, decided: &Decisions) -> Vec<&'a WantedNode> {
     let mut nodes: Vec<&WantedNode> = request
         .nodes
         .iter()
@@ -305,20 +308,21 @@ fn in_order<'a>(request: &'a Request, standing: &Standing, decided: &Decided) ->
     nodes
 }
 
-/// What of the node itself prevents its joining. `with_guests` names all joiners that have guests.
-fn joiner_faults(
+/// Returns the problems of the node itself that prevent its join. `with_guests` lists all joining nodes that have
+/// guests.
+fn joiner_problems(
     request: &Request,
     node: &WantedNode,
     facts: &NodeFacts,
     primary: &WantedNode,
     with_guests: &str,
 ) -> Vec<String> {
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     if !facts.guests.is_empty() && !facts.is_in_transition() && !request.with_guests.contains(&node.name) {
         let guests: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
-        faults.push(format!(
-            "it has guests ({}), and joining would replace their configuration: take them along with -e \
-             pve_join_with_guests={with_guests}, or let this node create the cluster",
+        problems.push(format!(
+            "the node has guests ({}), and joining would replace their configuration: import them with -e \
+             pve_join_with_guests={with_guests}, or create the cluster on this node",
             guests.join(", ")
         ));
     }
@@ -326,7 +330,7 @@ fn joiner_faults(
     if let (Some(own), Some(theirs)) = (major(node.version()), major(primary.version()))
         && own != theirs
     {
-        faults.push(format!("it has Proxmox VE {own} and {:?} has {theirs}: upgrade first", primary.name));
+        problems.push(format!("the node runs Proxmox VE {own}, but {:?} runs Proxmox VE {theirs}: upgrade the older node first", primary.name));
     }
-    faults
+    problems
 }

@@ -1,5 +1,4 @@
-//! Links by network: which address of each node a link takes, where the inventory says the network and not the
-//! addresses.
+//! Chooses each node's link addresses if the inventory specifies a network for a link instead of addresses.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +11,21 @@ use serde_json::{Map, Value};
 
 use super::{Request, refusal};
 
-/// The networks of links as somebody has written them down.
-pub(crate) fn networks(written: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
+/// Parses the `link_networks` option into link numbers and networks.
+pub(crate) fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
     let read = |(number, network): (String, Value)| {
         let link = number.parse().ok().filter(|number| *number <= MAX_LINK);
         let link = link.with_context(|| {
-            format!("option \"link_networks\" has link {number:?}: links are 0 to {MAX_LINK}")
+            format!("option \"link_networks\" has the invalid link number {number:?}: use a number from 0 to {MAX_LINK}")
         })?;
         let network = network.as_str().unwrap_or_default().parse();
         Ok((link, network.map_err(|error| anyhow!("option \"link_networks\": link {link}: {error:#}"))?))
     };
-    written.unwrap_or_default().into_iter().map(read).collect()
+    option.unwrap_or_default().into_iter().map(read).collect()
 }
 
-/// Gives each node its links; returns who has no address, or more than one, in a network.
-pub(super) fn choose(request: &mut Request, decided: &mut super::Decided) {
+/// Assigns links to each node. Refuses a node that has no address, or more than one, in a link's network.
+pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
     let networks = request.link_networks.clone();
     if networks.is_empty() {
         return;
@@ -39,7 +38,7 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decided) {
             }
         }
     }
-    // Nobody knows the addresses of a node that could not be looked at, but a member's configuration may.
+    // A node that could not be inspected has no known addresses, but a member's configuration may contain them.
     let listed: Vec<(String, BTreeMap<u8, String>)> = request
         .nodes
         .iter()
@@ -59,8 +58,8 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decided) {
     }
 }
 
-/// The nodes whose links are known: all, where the inventory gives the addresses.
-pub(super) fn known(request: &Request) -> Vec<WantedNode> {
+/// Returns the nodes whose link addresses are all known. If the inventory specifies the addresses, these are all nodes.
+pub(super) fn nodes_with_known_links(request: &Request) -> Vec<WantedNode> {
     let is_known = |node: &&WantedNode| {
         let links = node.addresses();
         request.link_networks.iter().all(|(number, _)| links.contains_key(number))
@@ -68,21 +67,23 @@ pub(super) fn known(request: &Request) -> Vec<WantedNode> {
     request.nodes.iter().filter(is_known).cloned().collect()
 }
 
-/// What a cluster without link 0 can do about it. It works, but has one link fewer than its inventory may say.
-pub(super) fn missing_first(cluster: &ClusterConfig) -> Option<String> {
+/// Returns a note on how to add link 0 if the cluster lacks it. Such a cluster works, but may have one link fewer than
+/// its inventory specifies.
+pub(super) fn missing_link0_note(cluster: &ClusterConfig) -> Option<String> {
     let links: Vec<u8> = cluster.nodes.first()?.links.keys().copied().collect();
     (!links.is_empty() && !links.contains(&0)).then(|| {
         format!(
-            "the cluster has no link 0, only {links:?}: it stays so, and new nodes join with the same links. To add link \
-             0, set pve_link0 and run sddc.pve.links"
+            "the cluster has no link 0, only {links:?}: this is left unchanged, and new nodes join with the same \
+             links. To add link 0, set pve_link0 and run sddc.pve.links"
         )
     })
 }
 
-/// A link that the inventory gives an address stays as it is.
+/// Returns a node's links, using its address in each of `networks`. A link that has an address in the inventory keeps
+/// it.
 pub(crate) fn links_of(node: &WantedNode, networks: &[(u8, Network)]) -> Result<Vec<WantedLink>, String> {
     let mut links: Vec<WantedLink> = node.links.clone().unwrap_or_default();
-    // Link 0 on the node's address is what is taken where nothing is said.
+    // Link 0 on the node's own address is only a default, so a network for that link overrides it.
     links.retain(|link| {
         link.address != node.address || !networks.iter().any(|(number, _)| *number == link.number)
     });
@@ -104,14 +105,15 @@ pub(crate) fn links_of(node: &WantedNode, networks: &[(u8, Network)]) -> Result<
             [] => {
                 let all: Vec<&str> = facts.addresses.iter().map(|own| own.address.as_str()).collect();
                 return Err(format!(
-                    "it has no address in {network}, the network of link {number} (it has {}): configure one, or \
-                     correct the network",
+                    "it has no address in {network}, the network of link {number} (its addresses are {}): configure \
+                     an address in that network, or correct the network",
                     all.join(", ")
                 ));
             }
             several => {
                 return Err(format!(
-                    "it has several addresses in {network}, the network of link {number}: {}: say which one",
+                    "it has several addresses in {network}, the network of link {number}: {}: specify which one to \
+                     use",
                     several.join(", ")
                 ));
             }

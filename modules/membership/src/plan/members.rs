@@ -1,4 +1,5 @@
-//! The cluster as its members show it, and what becomes of nodes it lists already.
+//! Finds the existing cluster from its members' facts, and makes the decisions for nodes that are already in its node
+//! list.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,29 +9,29 @@ use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts, Quorum
 use formats::inventory::WantedNode;
 use formats::network::is_same;
 
-use super::{Action, Decided, Decision, Request, refusal};
+use super::{Action, Decisions, Decision, Request, refusal};
 
-const CHANGES_LINKS: &str = ". sddc.pve.links changes its links";
+const LINKS_REMEDY: &str = ". To change its links, run sddc.pve.links";
 
-/// The cluster that is there.
+/// An existing cluster, as seen by its primary.
 pub(super) struct Cluster<'a> {
-    /// The member through which others join.
+    /// The member through which other nodes join.
     pub(super) primary: &'a WantedNode,
-    /// What it was gathered from.
+    /// The primary's facts.
     pub(super) facts: &'a NodeFacts,
-    /// Its configuration as the primary has it.
+    /// The cluster configuration on the primary.
     pub(super) view: &'a ClusterConfig,
-    /// Votes as the primary has them.
+    /// The votes and quorum that the primary reports.
     pub(super) quorum: Quorum,
-    /// Listed nodes that are not up and that this plan can bring up: with them quorum comes back.
+    /// The offline nodes in the node list that this plan can bring online, which restores quorum.
     pub(super) awaited: Vec<&'a str>,
 }
 
-/// What there is among the nodes that were looked at.
+/// The result of searching the inspected nodes for the cluster.
 pub(super) enum Found<'a> {
     Nothing,
     Cluster(Cluster<'a>),
-    /// There is one, or there are several, and nobody can join it.
+    /// At least one cluster exists, but no node can join it, for the given reason.
     Conflict(String),
 }
 
@@ -39,29 +40,29 @@ impl Cluster<'_> {
         self.view.nodes.iter().find(|node| node.name == name)
     }
 
-    /// Names of those that are in the membership.
+    /// Returns the names of the members that are online.
     pub(super) fn members(&self) -> Vec<String> {
         let online = self.view.nodes.iter().filter(|node| node.online == Some(true));
         online.map(|node| node.name.clone()).collect()
     }
 }
 
-/// Finds the cluster; refuses members that are in no state to be members.
-pub(super) fn find<'a>(request: &'a Request, decided: &mut Decided) -> Found<'a> {
-    let in_it: Vec<(&WantedNode, &NodeFacts, &ClusterConfig)> = request
+/// Finds the cluster, and refuses members whose corosync.conf differs from the primary's.
+pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'a> {
+    let members: Vec<(&WantedNode, &NodeFacts, &ClusterConfig)> = request
         .nodes
         .iter()
         .filter_map(|node| {
             let facts = node.facts()?;
             let cluster = facts.cluster.as_ref().filter(|cluster| cluster.name == request.cluster_name)?;
-            let is_settled = facts.state != ClusterState::Remnants && !facts.is_in_transition();
-            (facts.node == node.name && is_settled).then_some((node, facts, cluster))
+            let is_stable = facts.state != ClusterState::Remnants && !facts.is_in_transition();
+            (facts.node == node.name && is_stable).then_some((node, facts, cluster))
         })
         .collect();
-    if in_it.is_empty() {
+    if members.is_empty() {
         return Found::Nothing;
     }
-    if let Some(reason) = two_clusters(&in_it) {
+    if let Some(reason) = conflicting_clusters(&members) {
         return Found::Conflict(reason);
     }
     // A member without a certificate has not finished its own join.
@@ -69,19 +70,20 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decided) -> Found<'a>
         facts.state == ClusterState::Member && facts.fingerprint.is_some()
     };
     let preferred =
-        in_it.iter().filter(is_quorate).find(|(node, ..)| Some(&node.name) == request.primary.as_ref());
-    // Without a quorate member one that runs at least can tell who is listed.
+        members.iter().filter(is_quorate).find(|(node, ..)| Some(&node.name) == request.primary.as_ref());
+    // If no member is quorate, one on which corosync is running can at least provide the node list.
     let chosen = preferred
-        .or_else(|| in_it.iter().find(is_quorate))
-        .or_else(|| in_it.iter().find(|(_, facts, _)| facts.quorum.is_some()))
-        .unwrap_or(&in_it[0]);
+        .or_else(|| members.iter().find(is_quorate))
+        .or_else(|| members.iter().find(|(_, facts, _)| facts.quorum.is_some()))
+        .unwrap_or(&members[0]);
     let (primary, facts, view) = *chosen;
-    for (node, facts, other) in &in_it {
+    for (node, facts, other) in &members {
         if facts.state == ClusterState::Member && other.digest != view.digest {
             decided.entry(node.name.clone()).or_insert_with(|| {
                 refusal(format!(
-                    "its corosync.conf has version {}, that of {:?} has version {}: run again in a few seconds; if they still \
-                     differ, run \"systemctl restart pve-cluster\" on the node with the lower version",
+                    "corosync.conf has version {} on this node, but {:?} has version {}: run again in a few seconds. \
+                     If the versions still differ, run \"systemctl restart pve-cluster\" on the node with the lower \
+                     version",
                     other.config_version, primary.name, view.config_version
                 ))
             });
@@ -92,7 +94,7 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decided) -> Found<'a>
     Found::Cluster(Cluster { primary, facts, view, quorum, awaited })
 }
 
-/// Nodes whose admission did not end, if it is they alone that are not up.
+/// Returns the nodes that were admitted but have not finished joining, provided that no other node is offline.
 fn awaited<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Quorum) -> Vec<&'a str> {
     let is_waiting = |node: &&WantedNode| {
         node.facts().is_some_and(|facts| facts.cluster.is_none() || facts.is_in_transition())
@@ -107,10 +109,10 @@ fn awaited<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Quorum) -> V
     found.unwrap_or_default()
 }
 
-/// Two clusters of one name have two certificate authorities.
-fn two_clusters(in_it: &[(&WantedNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
+/// Detects separate clusters with the same name, which have different CAs. Returns the reason for refusing them.
+fn conflicting_clusters(members: &[(&WantedNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
     let mut authorities: BTreeMap<&str, &str> = BTreeMap::new();
-    for (node, facts, _) in in_it.iter().filter(|(_, facts, _)| facts.pmxcfs.mounted) {
+    for (node, facts, _) in members.iter().filter(|(_, facts, _)| facts.pmxcfs.mounted) {
         if let Some(fingerprint) = &facts.ca_fingerprint {
             authorities.entry(fingerprint).or_insert(&node.name);
         }
@@ -118,18 +120,19 @@ fn two_clusters(in_it: &[(&WantedNode, &NodeFacts, &ClusterConfig)]) -> Option<S
     let nodes: Vec<&str> = authorities.into_values().collect();
     (nodes.len() > 1).then(|| {
         format!(
-            "{} are in different clusters with the same name (their certificate authorities differ): keep one cluster, and take the \
-             others apart with sddc.pve.reset",
+            "{} are in different clusters with the same name (their CAs differ): keep one cluster, and dissolve the \
+             others with sddc.pve.reset",
             nodes.join(" and ")
         )
     })
 }
 
-/// Decides for a node that is in the cluster or is listed in it; leaves the others to the joins.
+/// Makes the decision for a node that is a member, is in the node list, or could not be inspected. All other nodes are
+/// left to the join planning.
 pub(super) fn decide(
     node: &WantedNode,
     cluster: &Cluster<'_>,
-    decided: &mut Decided,
+    decided: &mut Decisions,
     notes: &mut Vec<String>,
 ) {
     if decided.contains_key(&node.name) {
@@ -138,38 +141,38 @@ pub(super) fn decide(
     let listed = cluster.listed(&node.name);
     let nothing = |reason: &str| Decision { action: Action::None, reason: reason.to_owned() };
     let decision = match (node.facts(), listed) {
-        (None, Some(listed)) if listed.online == Some(true) => nothing("a member, which was not checked"),
-        (None, Some(_)) => nothing("listed and not online, and could not be checked"),
+        (None, Some(listed)) if listed.online == Some(true) => nothing("online member that was not checked"),
+        (None, Some(_)) => nothing("offline member that could not be checked"),
         (None, None) => {
             notes.push(format!("{} could not be checked: run again when it is reachable", node.name));
-            nothing("could not be checked: run again with it when it is reachable")
+            nothing("could not be checked: include it in another run when it is reachable")
         }
         (Some(facts), _) if facts.is_in_transition() => return,
         (Some(facts), Some(listed)) if facts.cluster.is_some() => {
             if let Some(what) = difference(node, listed) {
-                let remedy = if has_links(node, listed) { "" } else { CHANGES_LINKS };
-                notes.push(format!("{}: {what}: the cluster is left as it is{remedy}", node.name));
-            } else if let Some(what) = other_priority(node, cluster.view) {
-                notes.push(format!("{}: {what}: the cluster is left as it is{CHANGES_LINKS}", node.name));
+                let remedy = if links_match(node, listed) { "" } else { LINKS_REMEDY };
+                notes.push(format!("{}: {what}: the cluster is left unchanged{remedy}", node.name));
+            } else if let Some(what) = priority_difference(node, cluster.view) {
+                notes.push(format!("{}: {what}: the cluster is left unchanged{LINKS_REMEDY}", node.name));
             }
             match facts.state {
                 ClusterState::Member if facts.fingerprint.is_none() && node.name != cluster.primary.name => {
                     Decision {
                         action: Action::Join,
-                        reason: "a member without a certificate: its join failed late, and joining again finishes it"
+                        reason: "member without a certificate, because its join failed at a late stage: will complete its join"
                             .to_owned(),
                     }
                 }
-                ClusterState::Member => nothing("a member already"),
+                ClusterState::Member => nothing("already a member"),
                 _ if facts.pmxcfs.mounted && facts.quorum.is_some() && !cluster.awaited.is_empty() => {
-                    nothing(&format!("a member, without quorum until {} is up", cluster.awaited.join(", ")))
+                    nothing(&format!("already a member, but has no quorum until {} is online", cluster.awaited.join(", ")))
                 }
-                _ => refusal(not_quorate(facts, cluster)),
+                _ => refusal(no_quorum_reason(facts, cluster)),
             }
         }
         (Some(facts), None) if facts.listed_as().is_some() => refusal(format!(
-            "it was renamed: the cluster has it as {:?}, with its guests below that name. sddc.pve.recover says how it gets that name \
-             back",
+            "the node was renamed: the cluster lists it as {:?} and stores its guests under that name. Run \
+             sddc.pve.recover for instructions on restoring the name",
             facts.listed_as().map_or("", |listed| &listed.name)
         )),
         (Some(facts), None) if facts.cluster.is_some() => refusal(format!(
@@ -182,24 +185,25 @@ pub(super) fn decide(
     decided.insert(node.name.clone(), decision);
 }
 
-fn not_quorate(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
+fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
     let state =
-        |unit: &str| facts.services.get(unit).map_or("not known", |unit| unit.active.as_str()).to_owned();
+        |unit: &str| facts.services.get(unit).map_or("in an unknown state", |unit| unit.active.as_str()).to_owned();
     if !facts.pmxcfs.mounted {
         return format!(
-            "it is a member, but /etc/pve is not mounted (pve-cluster is {}): start it",
+            "the node is a member, but /etc/pve is not mounted (pve-cluster is {}): start pve-cluster",
             state("pve-cluster")
         );
     }
     match &facts.quorum {
         None if facts.unknown.contains_key("quorum") => {
             format!(
-                "it is a member, but some facts are missing, as on a busy node: {}: run again",
+                "the node is a member, but some of its facts could not be gathered, which can happen under high \
+                 load: {}: run again",
                 facts.unknown["quorum"]
             )
         }
         None => {
-            format!("it is a member, but corosync does not answer (it is {}): start it", state("corosync"))
+            format!("the node is a member, but corosync does not respond (the service is {}): start corosync", state("corosync"))
         }
         Some(votes) if !votes.quorate => {
             let missing: Vec<&str> = cluster
@@ -210,48 +214,50 @@ fn not_quorate(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
                 .map(|node| node.name.as_str())
                 .collect();
             format!(
-                "it has no quorum, {} of {} votes: bring {} up, or look at its links with corosync-cfgtool -s",
+                "the node has no quorum ({} of {} votes): bring {} online, or check the node's links with \
+                 corosync-cfgtool -s",
                 votes.total_votes,
                 votes.expected_votes,
                 missing.join(", ")
             )
         }
-        Some(_) => "corosync is quorate and pmxcfs is not: see journalctl -u pve-cluster".to_owned(),
+        Some(_) => "corosync is quorate, but pmxcfs is not: see journalctl -u pve-cluster".to_owned(),
     }
 }
 
-/// What the inventory says otherwise than the cluster.
+/// Describes how a node's links, node ID or votes in the inventory differ from those in the cluster, if they do.
 pub(super) fn difference(node: &WantedNode, listed: &ClusterNode) -> Option<String> {
-    if !has_links(node, listed) {
+    if !links_match(node, listed) {
         let (listed, wanted) = (&listed.links, node.addresses());
-        return Some(format!("the cluster has it with links {listed:?}, the inventory with {wanted:?}"));
+        return Some(format!("its links are {listed:?} in the cluster, but {wanted:?} in the inventory"));
     }
     if let Some(nodeid) = node.nodeid.filter(|nodeid| *nodeid != listed.nodeid) {
         return Some(format!(
-            "the cluster has it with node id {}, the inventory with {nodeid}",
+            "its node ID is {} in the cluster, but {nodeid} in the inventory",
             listed.nodeid
         ));
     }
     let votes = node.votes.filter(|votes| *votes != listed.votes)?;
-    Some(format!("the cluster has it with {} votes, the inventory with {votes}", listed.votes))
+    Some(format!("it has {} votes in the cluster, but {votes} in the inventory", listed.votes))
 }
 
-/// A cluster that was made by hand may have names for addresses: the plan resolves none.
-fn has_links(node: &WantedNode, listed: &ClusterNode) -> bool {
+/// Whether the node has the same links in the inventory and in the cluster. A manually created cluster may use names as
+/// link addresses. The plan does not resolve them, so a name matches any address.
+fn links_match(node: &WantedNode, listed: &ClusterNode) -> bool {
     let wanted = node.addresses();
-    let is_it = |own: &String, listed: &String| listed.parse::<IpAddr>().is_err() || is_same(own, listed);
+    let is_match = |own: &String, listed: &String| listed.parse::<IpAddr>().is_err() || is_same(own, listed);
     wanted.len() == listed.links.len()
         && listed
             .links
             .iter()
-            .all(|(number, address)| wanted.get(number).is_some_and(|own| is_it(own, address)))
+            .all(|(number, address)| wanted.get(number).is_some_and(|own| is_match(own, address)))
 }
 
-fn other_priority(node: &WantedNode, cluster: &ClusterConfig) -> Option<String> {
+fn priority_difference(node: &WantedNode, cluster: &ClusterConfig) -> Option<String> {
     let links = CorosyncConf::parse(&cluster.text).ok()?.links();
     node.links().iter().find_map(|own| {
         let listed = links.iter().find(|link| link.number == own.number)?.priority.unwrap_or(0);
         let wanted = own.priority.filter(|wanted| *wanted != listed)?;
-        Some(format!("link {} has the priority {listed}, and {wanted} in the inventory", own.number))
+        Some(format!("link {} has priority {listed} in the cluster, but {wanted} in the inventory", own.number))
     })
 }

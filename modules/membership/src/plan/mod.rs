@@ -1,8 +1,8 @@
-//! Who creates the cluster and who joins it. Pure: takes what was gathered from the nodes and what is wanted,
-//! and never makes a second cluster where there may be one already.
+//! Plans which node creates the cluster and which nodes join it. Planning is pure: its only inputs are the gathered
+//! facts and the desired cluster. It never creates a cluster if one might already exist.
 //!
-//! What prevents a single join is decided where the admission decides it, so that the plan promises
-//! nothing that the member then refuses.
+//! Each join is evaluated by the same code that later admits the node, so the plan never contains a join that the
+//! member would refuse.
 
 mod forecast;
 mod joins;
@@ -25,146 +25,146 @@ use tools::packages;
 pub use forecast::{Forecast, Votes};
 pub use report::lines;
 
-/// What one node does.
+/// The action planned for a node.
 #[derive(Clone, Copy, Debug, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// It creates the cluster.
+    /// The node creates the cluster.
     Create,
-    /// It joins.
+    /// The node joins the cluster.
     Join,
-    /// Nothing.
+    /// The node neither creates nor joins the cluster.
     None,
-    /// It cannot take part as it is.
+    /// The node cannot take part in its current state.
     Refuse,
 }
 
-/// A quorum device after the joins.
+/// What happens to a removed quorum device after the joins.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Device {
-    /// It is set up again.
+    /// The device is set up again.
     Returns,
-    /// With an odd number of votes it would do harm.
+    /// The device stays removed, because it would be harmful with an odd number of votes.
     Goes,
 }
 
-/// What one node does, and why.
+/// The action planned for a node, with the reason for it.
 #[derive(Clone, Debug, Serialize, PartialEq, Eq)]
 pub struct Decision {
-    /// What it does.
+    /// The planned action.
     pub action: Action,
-    /// Why; for a refusal with the remedy.
+    /// The reason for the action. For a refusal, it includes the remedy.
     pub reason: String,
 }
 
-/// What is wanted.
+/// The desired cluster, and the options that control how it is formed.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// Cluster name.
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// All nodes of the group, in the inventory's order.
+    /// All nodes of the group, in inventory order.
     pub nodes: Vec<WantedNode>,
-    /// The node that is to create the cluster, or a member that is to admit the others.
+    /// The preferred node for creating the cluster, or the preferred member for admitting new nodes.
     pub primary: Option<String>,
-    /// `token_coefficient` of a new cluster, in milliseconds.
+    /// The `token_coefficient` of a new cluster, in milliseconds.
     pub token_coefficient: Option<u32>,
-    /// Network of each link whose addresses the inventory leaves to the nodes.
+    /// The network of each link whose addresses are taken from the nodes instead of the inventory.
     pub link_networks: Vec<(u8, Network)>,
-    /// The most nodes that may join together; as many as quorum allows when absent.
+    /// The maximum number of nodes that join together. If unset, only quorum limits the number.
     pub wave_limit: Option<usize>,
-    /// Whether high availability may be disarmed while quorum is at stake.
+    /// Whether HA may be disarmed while quorum is at risk.
     pub may_disarm: bool,
-    /// Nodes whose guests may come along.
+    /// The nodes that may import their guests into the cluster.
     pub with_guests: Vec<String>,
-    /// Whether a quorum device may be taken out while nodes join.
+    /// Whether a quorum device may be removed while nodes join.
     pub may_pause_device: bool,
 }
 
-/// The plan.
+/// The steps that turn the current cluster into the desired one, and their predicted results.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
-    /// What each node of the request does, in the inventory's order.
+    /// The decision for each requested node, in inventory order.
     pub decisions: Vec<(String, Decision)>,
-    /// Who creates the cluster or admits the others.
+    /// The node that creates the cluster or admits the joining nodes.
     pub primary: Option<String>,
-    /// Who joins, in this order.
+    /// The joining nodes, in the order in which they join.
     pub joins: Vec<String>,
-    /// The same in waves: the nodes of one are admitted together and then started together.
+    /// The joining nodes, grouped into batches. The nodes of a batch are admitted together and then started together.
     pub waves: Vec<Vec<String>>,
-    /// The nodes as they were asked for, with the links that were chosen.
+    /// The requested nodes, with the links that were chosen for them.
     pub nodes: Vec<WantedNode>,
-    /// Members already, those that the inventory does not know among them.
+    /// The members that are currently online, including those that are not in the inventory.
     pub members: Vec<String>,
-    /// Members that are off, and stay so.
+    /// The members that are offline and remain so.
     pub absent: Vec<String>,
-    /// Members that were off while corosync.conf changed, and are to get the cluster's.
+    /// The members that were offline while corosync.conf changed and will receive the current version.
     pub behind: Vec<String>,
-    /// Whether high availability is to be disarmed until the nodes have joined.
-    pub disarms: bool,
-    /// Nodes that join with their guests.
+    /// Whether HA must be disarmed until the nodes have joined.
+    pub disarms_ha: bool,
+    /// The nodes that import their guests when they join.
     pub with_guests: Vec<String>,
-    /// What becomes of the quorum device, which is taken out before the nodes join.
+    /// What happens to the quorum device after the joins, if it is removed for them.
     pub device: Option<Device>,
-    /// Lines of `quorum { }` that go before the nodes join.
+    /// The lines that are removed from `quorum { }` before the nodes join.
     pub outgrown: Vec<String>,
-    /// Votes and quorum before and after the creation and each wave.
+    /// The votes and quorum before and after the creation of the cluster and each batch.
     pub forecast: Vec<Forecast>,
-    /// Config version of the cluster as it is; 0 without one.
+    /// The cluster's current configuration version, or 0 if there is no cluster.
     pub config_version: u64,
-    /// corosync.conf as it is; empty without a cluster.
+    /// The current corosync.conf, or an empty string if there is no cluster.
     pub conf_before: String,
-    /// corosync.conf as it will be.
+    /// The contents of corosync.conf after the plan has been applied.
     pub conf_after: String,
-    /// What a person should know though it stops nothing.
+    /// Advice for the administrator that does not block the plan.
     pub notes: Vec<String>,
 }
 
 impl Plan {
-    /// Nodes that are refused, each with its reason.
+    /// Returns the refused nodes, each with the reason.
     pub fn refusals(&self) -> Vec<(&str, &str)> {
         let refused = self.decisions.iter().filter(|(_, decision)| decision.action == Action::Refuse);
         refused.map(|(name, decision)| (name.as_str(), decision.reason.as_str())).collect()
     }
 
-    /// Whether anything is to be done.
+    /// Whether the plan changes anything.
     pub fn has_work(&self) -> bool {
         !self.behind.is_empty() || self.has_joins()
     }
 
-    /// Whether the cluster is to be created.
+    /// Whether the plan creates the cluster.
     pub fn is_creating(&self) -> bool {
         self.decisions.iter().any(|(_, decision)| decision.action == Action::Create)
     }
 
-    /// Whether the cluster is to be created, or to grow.
+    /// Whether the plan creates the cluster or adds nodes to it.
     pub fn has_joins(&self) -> bool {
         self.decisions.iter().any(|(_, decision)| matches!(decision.action, Action::Create | Action::Join))
     }
 }
 
-/// Decisions under way: what is not decided yet is absent.
-type Decided = BTreeMap<String, Decision>;
+/// The decisions made so far, by node name. Undecided nodes have no entry.
+type Decisions = BTreeMap<String, Decision>;
 
-/// Makes the plan.
+/// Computes the plan for a request.
 pub fn plan(request: &Request) -> Plan {
     let mut plan = Plan::default();
-    let mut decided = Decided::new();
+    let mut decided = Decisions::new();
     let mut request = request.clone();
     links::choose(&mut request, &mut decided);
-    let unknown = find_named(&mut request).err();
+    let unknown = resolve_node_names(&mut request).err();
     let request = &request;
-    let faults: Vec<String> = inventory::cluster_name_fault(&request.cluster_name)
+    let problems: Vec<String> = inventory::cluster_name_fault(&request.cluster_name)
         .into_iter()
-        .chain(inventory::findings(&links::known(request)))
+        .chain(inventory::findings(&links::nodes_with_known_links(request)))
         .chain(unknown)
         .collect();
-    if !faults.is_empty() {
-        let reason = format!("the inventory contradicts itself: {}: correct it first", faults.join("; "));
+    if !problems.is_empty() {
+        let reason = format!("the inventory is inconsistent: {}: correct it first", problems.join("; "));
         refuse_all(request, &mut decided, &reason);
     }
     for node in &request.nodes {
-        if let Some(reason) = node.facts().and_then(|facts| unfit(request, node, facts)) {
+        if let Some(reason) = node.facts().and_then(|facts| ineligibility_reason(request, node, facts)) {
             decided.entry(node.name.clone()).or_insert(refusal(reason));
         }
     }
@@ -174,13 +174,13 @@ pub fn plan(request: &Request) -> Plan {
             for node in &request.nodes {
                 members::decide(node, &cluster, &mut decided, &mut plan.notes);
             }
-            // Members whose join died late: nothing of the cluster changes when they finish it.
+            // These members failed at a late stage of their join. Completing it does not change the cluster.
             let unfinished = decided.iter().filter(|(_, decision)| decision.action == Action::Join);
             for (name, _) in unfinished {
                 plan.joins.push(name.clone());
                 plan.waves.push(vec![name.clone()]);
             }
-            plan.notes.extend(links::missing_first(cluster.view));
+            plan.notes.extend(links::missing_link0_note(cluster.view));
             plan.members = cluster.members();
             plan.primary = Some(cluster.primary.name.clone());
             plan.conf_before = cluster.view.text.clone();
@@ -190,7 +190,7 @@ pub fn plan(request: &Request) -> Plan {
         members::Found::Nothing => plan_creation(request, &mut decided, &mut plan),
         members::Found::Conflict(reason) => refuse_all(request, &mut decided, &reason),
     }
-    settle(request, decided, &mut plan);
+    record_decisions(request, decided, &mut plan);
     let without_info = |node: &WantedNode| WantedNode {
         version: node.version().map(str::to_owned),
         host: None,
@@ -201,12 +201,12 @@ pub fn plan(request: &Request) -> Plan {
     plan
 }
 
-/// The nodes that are up, with their links and the facts that the checks of the others compare.
+/// Returns the nodes that are not offline, with their links and the facts that preflight checks compare between nodes.
 pub fn peers(request: &Request, plan: &Plan) -> Vec<Described<ComparedFacts>> {
     let peer = |node: &WantedNode| {
-        let facts = request.nodes.iter().find(|asked| asked.name == node.name).and_then(WantedNode::facts);
+        let facts = request.nodes.iter().find(|requested| requested.name == node.name).and_then(WantedNode::facts);
         let mut info = facts.cloned().map(ComparedFacts::from);
-        // Those who join get the primary's keys, in place of their own.
+        // A joining node's keys are replaced by those of the primary.
         if let Some(info) = info.as_mut().filter(|_| plan.primary.as_ref() != Some(&node.name)) {
             info.forced_keys.clear();
         }
@@ -215,8 +215,8 @@ pub fn peers(request: &Request, plan: &Plan) -> Vec<Described<ComparedFacts>> {
     plan.nodes.iter().filter(|node| !plan.absent.contains(&node.name)).map(peer).collect()
 }
 
-/// Gives the nodes that the request names their own names, however they were called.
-fn find_named(request: &mut Request) -> Result<(), String> {
+/// Replaces each reference to a node in the request, such as a host name or an address, with the node name.
+fn resolve_node_names(request: &mut Request) -> Result<(), String> {
     let clusters = request.nodes.iter().filter_map(|node| node.facts()?.cluster.as_ref());
     let cluster = clusters.into_iter().find(|cluster| cluster.name == request.cluster_name);
     let listed: Vec<ConfNode> =
@@ -231,45 +231,45 @@ fn find_named(request: &mut Request) -> Result<(), String> {
     Ok(())
 }
 
-/// A node that cannot take part whatever the others are.
-fn unfit(request: &Request, node: &WantedNode, facts: &NodeFacts) -> Option<String> {
+/// Returns the reason why a node cannot take part regardless of the state of the other nodes, if there is one.
+fn ineligibility_reason(request: &Request, node: &WantedNode, facts: &NodeFacts) -> Option<String> {
     let is_member = facts.cluster.as_ref().is_some_and(|cluster| cluster.name == request.cluster_name);
-    // The links of a member are the cluster's affair.
+    // A member's links are determined by the cluster's configuration, not by the inventory.
     if let Some(reason) = node.misfit(&request.nodes).filter(|_| facts.node != node.name || !is_member) {
         return Some(reason);
     }
     if facts.state == ClusterState::NotInstalled {
         return Some(
-            "Proxmox VE is not installed on it: install it, or take the host out of the group".to_owned(),
+            "Proxmox VE is not installed: install it, or remove the host from the inventory group".to_owned(),
         );
     }
     if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name != request.cluster_name) {
         return Some(format!(
-            "it is in cluster {:?}: correct cluster_name or the inventory, or take it out of that cluster first \
-             (sddc.pve.remove, or sddc.pve.reset for all of it)",
+            "the node belongs to cluster {:?}: correct cluster_name or the inventory, or remove the node from that \
+             cluster first (with sddc.pve.remove, or with sddc.pve.reset to dissolve the whole cluster)",
             cluster.name
         ));
     }
     if facts.state == ClusterState::Remnants && !facts.is_in_transition() {
-        let traces: Vec<String> =
-            facts.remnants.iter().map(|trace| format!("{} ({})", trace.path, trace.detail)).collect();
+        let leftovers: Vec<String> =
+            facts.remnants.iter().map(|leftover| format!("{} ({})", leftover.path, leftover.detail)).collect();
         return Some(format!(
-            "it has traces of an earlier cluster: {}: {}",
-            traces.join(", "),
+            "the node has leftovers from an earlier cluster: {}: {}",
+            leftovers.join(", "),
             what_to_do(&facts.remnants)
         ));
     }
     None
 }
 
-/// No member anywhere among those that were looked at.
-fn plan_creation(request: &Request, decided: &mut Decided, plan: &mut Plan) {
+/// Plans a new cluster. Called if none of the inspected nodes is a member.
+fn plan_creation(request: &Request, decided: &mut Decisions, plan: &mut Plan) {
     let unknown: Vec<&str> =
         request.nodes.iter().filter(|node| node.facts().is_none()).map(|node| node.name.as_str()).collect();
     if !unknown.is_empty() {
         let reason = format!(
-            "no cluster is known, but {} could not be checked and may have one: make them reachable, look at the \
-             whole group at once (no --limit), or take them out of it",
+            "no cluster is known, but {} could not be checked and may already belong to one: make every host \
+             reachable and run on the whole group (without --limit), or remove the unchecked hosts from the group",
             unknown.join(", ")
         );
         refuse_all(request, decided, &reason);
@@ -278,17 +278,18 @@ fn plan_creation(request: &Request, decided: &mut Decided, plan: &mut Plan) {
     if !decided.is_empty() {
         let refused: Vec<&str> = decided.keys().map(String::as_str).collect();
         let reason = format!(
-            "the cluster is not created, because {} can't take part: see the reason there",
+            "the cluster will not be created, because {} cannot take part: see the reason given for each refused \
+             node",
             refused.join(", ")
         );
         refuse_all(request, decided, &reason);
         return;
     }
-    let Some(primary) = creator(request) else { return };
+    let Some(primary) = choose_creator(request) else { return };
     if primary.votes == Some(0) {
         let reason = format!(
-            "{} would create the cluster and has no vote (pve_votes), so it could never be quorate: give it one, or let another \
-             node begin (pve_primary)",
+            "{} would create the cluster but has no vote (pve_votes), so it could never be quorate: give it a vote, \
+             or choose another first node (pve_primary)",
             primary.name
         );
         refuse_all(request, decided, &reason);
@@ -306,16 +307,17 @@ fn plan_creation(request: &Request, decided: &mut Decided, plan: &mut Plan) {
     });
     let reason = match is_creating(primary) {
         true => {
-            "an earlier run is still creating the cluster, or was interrupted: this run waits for it, or settles it first"
+            "an earlier run is still creating the cluster or was interrupted: this run will wait for it or recover \
+             it first"
         }
-        false => "no node is in a cluster: it creates it",
+        false => "no cluster exists yet: will create it",
     };
     decided.insert(primary.name.clone(), Decision { action: Action::Create, reason: reason.to_owned() });
     plan.primary = Some(primary.name.clone());
-    joins::plan_joins_into(request, primary, conf, decided, plan);
+    joins::plan_joins_to_new_cluster(request, primary, conf, decided, plan);
 }
 
-/// Whether a creation of an earlier run goes on there.
+/// Whether an earlier run has an unfinished cluster creation on this node.
 fn is_creating(node: &WantedNode) -> bool {
     node.facts().is_some_and(|facts| {
         facts.is_in_transition()
@@ -323,8 +325,9 @@ fn is_creating(node: &WantedNode) -> bool {
     })
 }
 
-/// Who creates it already, the preferred node, else the only one that has guests and may not take them along, else the first.
-fn creator(request: &Request) -> Option<&WantedNode> {
+/// Chooses the node that creates the cluster. In order of preference, this is the node that is already creating it, the
+/// requested primary, the only node that has guests and may not import them, or the first node.
+fn choose_creator(request: &Request) -> Option<&WantedNode> {
     let creating = request.nodes.iter().find(|node| is_creating(node));
     let preferred =
         request.primary.as_ref().and_then(|wanted| request.nodes.iter().find(|node| node.name == *wanted));
@@ -343,17 +346,17 @@ fn refusal(reason: String) -> Decision {
     Decision { action: Action::Refuse, reason }
 }
 
-/// Refuses every node that is not refused for a reason of its own.
-fn refuse_all(request: &Request, decided: &mut Decided, reason: &str) {
+/// Refuses every node that has no decision yet.
+fn refuse_all(request: &Request, decided: &mut Decisions, reason: &str) {
     for node in &request.nodes {
         decided.entry(node.name.clone()).or_insert_with(|| refusal(reason.to_owned()));
     }
 }
 
-fn settle(request: &Request, mut decided: Decided, plan: &mut Plan) {
+fn record_decisions(request: &Request, mut decided: Decisions, plan: &mut Plan) {
     for node in &request.nodes {
-        let undecided = || refusal("nothing was decided for it: please report it".to_owned());
-        // A name that is listed twice is decided once.
+        let undecided = || refusal("the plan has no decision for this node: please report this as a bug".to_owned());
+        // A name that is listed twice gets only one decision.
         if let Some(decision) = decided.remove(&node.name).or_else(|| {
             let is_new = !plan.decisions.iter().any(|(name, _)| *name == node.name);
             is_new.then(undecided)

@@ -1,31 +1,31 @@
-//! The plan as a person reads it.
+//! Formats the plan as human-readable text.
 
 use super::{Action, Plan, Votes};
 
-/// One line a node, then the quorum, then what else is worth knowing.
+/// Returns one line per node, followed by the predicted votes for each step and by the notes.
 pub fn lines(plan: &Plan) -> Vec<String> {
     let width = plan.decisions.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     let mut lines: Vec<String> = plan
         .decisions
         .iter()
-        .map(|(name, decision)| format!("{name:width$}  {:6}  {}", word(decision.action), decision.reason))
+        .map(|(name, decision)| format!("{name:width$}  {:6}  {}", action_name(decision.action), decision.reason))
         .collect();
     let mut waves = 0;
     for step in &plan.forecast {
         let quorum = match (step.action, step.quorate_meanwhile) {
             ("create", _) => String::new(),
-            (_, true) => ", quorate all the while".to_owned(),
-            (_, false) => format!(", without quorum until {} is up", step.nodes.join(" or ")),
+            (_, true) => ", quorate throughout".to_owned(),
+            (_, false) => format!(", without quorum until {} is online", step.nodes.join(" or ")),
         };
-        let who = match step.action {
-            "create" => format!("{} creates", step.nodes.join(", ")),
+        let label = match step.action {
+            "create" => format!("{} creates the cluster", step.nodes.join(", ")),
             _ => {
                 waves += 1;
                 let verb = if step.nodes.len() == 1 { "joins" } else { "join together" };
                 format!("wave {waves}: {} {verb}", step.nodes.join(", "))
             }
         };
-        lines.push(format!("{who}: {} -> {}{quorum}", votes(&step.before), votes(&step.after)));
+        lines.push(format!("{label}: {} -> {}{quorum}", votes(&step.before), votes(&step.after)));
     }
     lines.extend(plan.notes.iter().map(|note| format!("note: {note}")));
     lines
@@ -42,7 +42,7 @@ fn votes(votes: &Votes) -> String {
     )
 }
 
-fn word(action: Action) -> &'static str {
+fn action_name(action: Action) -> &'static str {
     match action {
         Action::Create => "create",
         Action::Join => "join",

@@ -1,13 +1,15 @@
-//! Members that were off while corosync.conf changed: with the older one corosync keeps them out, and PVE gives nobody the newer one.
+//! Handles members that were offline while corosync.conf changed. Corosync rejects a node with an outdated file, and
+//! Proxmox VE does not send it the current one.
 
 use formats::finding;
 
 use super::members::Cluster;
-use super::{Action, Decided, Decision, Request, refusal};
+use super::{Action, Decisions, Decision, Request, refusal};
 use crate::recovery;
 
-/// Decides for those that can be told apart from a partition, as [`recovery`] does; names those that get the newer file.
-pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Decided) -> Vec<String> {
+/// Makes the decisions for members that [`recovery`] diagnoses as outdated rather than partitioned. Returns the names
+/// of those that will receive the current file.
+pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Decisions) -> Vec<String> {
     let mut behind = Vec::new();
     if !cluster.quorum.quorate {
         return behind;
@@ -18,7 +20,7 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Dec
         let decision = match is_safe {
             true => Decision {
                 action: Action::None,
-                reason: format!("{}: it gets the cluster's corosync.conf and comes back", found.finding),
+                reason: format!("{}: it will receive the cluster's corosync.conf and rejoin", found.finding),
             },
             false => refusal(format!("{}: {}", found.finding, found.hint)),
         };

@@ -1,4 +1,4 @@
-//! Checks of the ways into a node: sshd, root's keys, the API.
+//! Checks of remote access to a node: sshd, root's authorised keys and the API.
 
 use std::net::IpAddr;
 
@@ -17,44 +17,45 @@ pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding
         .filter(|peer| peer.address.parse::<IpAddr>().is_ok())
         .map(|peer| (peer.name.as_str(), peer.address.as_str()))
         .collect();
-    // What is so for each peer is so for itself, where it is alone.
+    // A node without peers checks a login from its own address instead.
     let logins = if peers.is_empty() { vec![(context.facts.node.as_str(), own)] } else { peers };
-    let mut faults: Vec<(String, Vec<&str>)> = Vec::new();
+    let mut problems: Vec<(String, Vec<&str>)> = Vec::new();
     for (name, address) in &logins {
         let Some(settings) = sshd::settings(context.node, address, own)? else {
-            return Finding::skipped("there is no sshd on this node");
+            return Finding::skipped("sshd is not installed on this node");
         };
-        let Some(fault) = login_fault(&settings) else { continue };
-        match faults.iter_mut().find(|(known, _)| *known == fault) {
+        let Some(problem) = login_problem(&settings) else { continue };
+        match problems.iter_mut().find(|(known, _)| *known == problem) {
             Some((_, names)) => names.push(name),
-            None => faults.push((fault, vec![name])),
+            None => problems.push((problem, vec![name])),
         }
     }
-    if faults.is_empty() {
+    if problems.is_empty() {
         return Finding::passed("root can log in with a key");
     }
-    let describe = |(fault, names): &(String, Vec<&str>)| match names.len() == logins.len() {
-        true => fault.clone(),
-        false => format!("{fault} for a login from {}", names.join(", ")),
+    let describe = |(problem, names): &(String, Vec<&str>)| match names.len() == logins.len() {
+        true => problem.clone(),
+        false => format!("{problem} for logins from {}", names.join(", ")),
     };
-    let finding = faults.iter().map(describe).collect::<Vec<_>>().join("; ");
-    let hint = "allow root to log in with keys (PermitRootLogin prohibit-password, PubkeyAuthentication yes, root among \
-                AllowUsers if there are any) and leave AuthorizedKeysFile at its default: migrations log in as root";
+    let finding = problems.iter().map(describe).collect::<Vec<_>>().join("; ");
+    let hint = "migrations log in as root, so allow root to log in with a key (PermitRootLogin prohibit-password, \
+         PubkeyAuthentication yes, and root in AllowUsers if that is set), and leave AuthorizedKeysFile at its \
+         default";
     match context.wanted.method.as_deref() {
         Some("ssh" | "token") => Finding::failed(finding, hint),
         _ => Finding::warned(finding, hint),
     }
 }
 
-fn login_fault(settings: &sshd::Settings) -> Option<String> {
+fn login_problem(settings: &sshd::Settings) -> Option<String> {
     if let Some(setting) = settings.locks_root_out() {
-        return Some(format!("sshd has {setting}"));
+        return Some(format!("sshd is configured with {setting}"));
     }
-    let is_first = |file: &String| file.ends_with(".ssh/authorized_keys");
-    let is_elsewhere = !settings.key_files.is_empty() && !settings.key_files.iter().any(is_first);
+    let is_default_file = |file: &String| file.ends_with(".ssh/authorized_keys");
+    let is_elsewhere = !settings.key_files.is_empty() && !settings.key_files.iter().any(is_default_file);
     is_elsewhere.then(|| {
         format!(
-            "sshd reads root's keys from {} only, not from .ssh/authorized_keys",
+            "sshd reads root's keys only from {}, not from .ssh/authorized_keys",
             settings.key_files.join(" ")
         )
     })
@@ -70,19 +71,20 @@ pub(super) fn root_keys_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     let own: Vec<String> = own.filter_map(|line| ssh_keys::fingerprint_of(line.key)).collect();
     let mut lost = Vec::new();
     for peer in context.peers() {
-        // Keys of others that join are not shared. What a plan hands on of a node has no state, and keys of the first only.
+        // The keys of other joining nodes are not shared. The facts that a plan passes on have no state, and contain
+        // keys only for the primary.
         let is_shared = |state| !matches!(state, ClusterState::Standalone | ClusterState::Remnants);
         let Some(facts) = peer.facts().filter(|facts| is_shared(facts.state)) else { continue };
         let forced = facts.forced_keys.iter().filter(|(key, _)| own.contains(key));
-        lost.extend(forced.map(|(key, line)| format!("{key}, by {path} line {line} of {}", peer.name)));
+        lost.extend(forced.map(|(key, line)| format!("{key}, in {path} line {line} on {}", peer.name)));
     }
     lost.dedup();
     if lost.is_empty() {
-        return Finding::passed(format!("{} keys of root stay valid", own.len()));
+        return Finding::passed(format!("{} authorised keys for root remain valid", own.len()));
     }
     Finding::failed(
-        format!("keys that let root in here would only run a command in the cluster: {}", lost.join("; ")),
-        "remove the line there, or that key from root's authorized_keys on this node and log in with another one",
+        format!("keys that allow root to log in to this node would be restricted to a forced command in the cluster: {}", lost.join("; ")),
+        "remove that line, or remove the key from root's authorized_keys on this node and log in with another key",
     )
 }
 
@@ -90,15 +92,15 @@ fn member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
     let shadows = authorized_keys::shadows(context.node)?;
     let lines: Vec<String> = shadows.iter().map(|shadow| shadow.line.to_string()).collect();
     if lines.is_empty() {
-        return Finding::passed("no key of this node is restricted by the cluster's");
+        return Finding::passed("the cluster's authorized_keys file does not restrict any of this node's keys");
     }
     let hint = match shadows.iter().all(|shadow| shadow.is_refusal) {
-        true => "pve_cluster_trust takes out what cloud-init wrote: run sddc.pve.trust",
-        false => "remove these lines, or the keys from the node's own file",
+        true => "pve_cluster_trust removes the lines that cloud-init wrote: run sddc.pve.trust",
+        false => "remove these lines, or remove the keys from the node's own file",
     };
     Finding::warned(
         format!(
-            "keys that {} lets in only run a command: {} line {}, read first",
+            "keys that {} authorises are restricted to a forced command by {} line {}, which sshd reads first",
             sshd::OWN_KEYS,
             root_keys::SHARED,
             lines.join(", ")
@@ -118,9 +120,9 @@ pub(super) fn api_open_to_nodes(context: &Context<'_>) -> anyhow::Result<Finding
     {
         return Finding::failed(
             format!(
-                "the API is on {listen} only, and the nodes ask for it on {address}: LISTEN_IP in {file}"
+                "the API listens only on {listen}, but the nodes connect to {address} (LISTEN_IP in {file})"
             ),
-            format!("take LISTEN_IP out of {file}, then systemctl restart pveproxy"),
+            format!("remove LISTEN_IP from {file}, then run systemctl restart pveproxy"),
         );
     }
     let peers = context.peers().filter_map(|peer| ip(&peer.address));
@@ -130,15 +132,15 @@ pub(super) fn api_open_to_nodes(context: &Context<'_>) -> anyhow::Result<Finding
         return Finding::passed("pveproxy accepts all nodes");
     }
     let names = refused.iter().map(IpAddr::to_string).collect::<Vec<_>>();
-    // Where the policy is deny, an address must be in the one list and not in the other.
+    // With the deny policy, an address must be in ALLOW_FROM and must not be in DENY_FROM.
     let is_denied = access.is_closed && refused.iter().any(|address| access.denies(*address));
     let allow: Vec<&str> = access.allow.iter().chain(&names).map(String::as_str).collect();
     Finding::failed(
-        format!("pveproxy refuses {}, which are nodes: {file}", names.join(", ")),
+        format!("pveproxy rejects the node addresses {} (see {file})", names.join(", ")),
         format!(
-            "ALLOW_FROM=\"{}\" in {file}{}, then systemctl restart pveproxy",
+            "set ALLOW_FROM=\"{}\" in {file}{}, then run systemctl restart pveproxy",
             allow.join(","),
-            if is_denied { " and none of them in DENY_FROM" } else { "" }
+            if is_denied { " and make sure that DENY_FROM matches none of them" } else { "" }
         ),
     )
 }

@@ -1,4 +1,4 @@
-//! Checks of the clock: what it follows, and how far it is from the clocks of the other nodes.
+//! Checks of the clock: its time source, and its offset from the other nodes' clocks.
 
 use std::net::IpAddr;
 
@@ -10,25 +10,26 @@ use super::Context;
 
 pub(super) fn time_source_reachable(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(sources) = time_sync::sources(context.node, context.timeout)? else {
-        return Finding::skipped("chrony does not run here");
+        return Finding::skipped("chrony is not running on this node");
     };
-    let hint = "see \"chronyc sources\": name a server in /etc/chrony that answers, and open UDP 123 to it";
+    let hint = "check \"chronyc sources\", configure a reachable server in /etc/chrony, and allow UDP port 123 to that \
+         server";
     if sources.is_empty() {
         return match time_sync::query(context.node, context.timeout)? {
             Some(sync) if sync.is_local_reference => {
-                Finding::passed("chrony has no source and takes the node's own clock")
+                Finding::passed("chrony has no time source and uses the node's own clock")
             }
-            _ => Finding::warned("chrony has no source", hint),
+            _ => Finding::warned("chrony has no time source", hint),
         };
     }
-    let silent: Vec<&str> =
+    let unreachable: Vec<&str> =
         sources.iter().filter(|source| !source.is_reachable).map(|source| source.name.as_str()).collect();
     match sources.iter().find(|source| source.is_selected) {
-        Some(selected) => Finding::passed(format!("chrony follows {}", selected.name)),
-        None if silent.len() == sources.len() => {
-            Finding::warned(format!("no time source answers: {}", silent.join(", ")), hint)
+        Some(selected) => Finding::passed(format!("chrony uses the time source {}", selected.name)),
+        None if unreachable.len() == sources.len() => {
+            Finding::warned(format!("no time source responds: {}", unreachable.join(", ")), hint)
         }
-        None => Finding::warned("chrony has chosen no source yet", hint),
+        None => Finding::warned("chrony has not selected a time source yet", hint),
     }
 }
 

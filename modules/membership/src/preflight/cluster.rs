@@ -1,4 +1,4 @@
-//! Checks of the node against the wanted cluster and against what it was part of before.
+//! Checks of the node against the desired cluster, and for leftovers from an earlier one.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,13 +12,13 @@ use tools::packages::major;
 use super::{Context, Purpose};
 
 pub(super) const IN_TRANSITION: &str =
-    "an operation of an earlier run is unfinished: what comes next attaches to it or undoes it first";
+    "an earlier run left an operation unfinished: the next step will attach to it or roll it back first";
 
 pub(super) fn cluster_name_valid(context: &Context<'_>) -> anyhow::Result<Finding> {
     let name = &context.wanted.cluster_name;
     match inventory::cluster_name_fault(name) {
         None => Finding::passed(format!("{name:?}")),
-        Some(fault) => Finding::failed(fault, "change cluster_name"),
+        Some(problem) => Finding::failed(problem, "change cluster_name"),
     }
 }
 
@@ -45,33 +45,33 @@ pub(super) fn versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
     let others: Vec<String> = known
         .iter()
         .filter(|(_, version)| major(version) != Some(own.major))
-        .map(|(name, version)| format!("{name} has {version}"))
+        .map(|(name, version)| format!("{name} runs {version}"))
         .collect();
     if others.is_empty() {
-        return Finding::passed(format!("{} other nodes have version {} too", known.len(), own.major));
+        return Finding::passed(format!("{} other nodes also run version {}", known.len(), own.major));
     }
     Finding::failed(
-        format!("this node has {}, {}", own.manager, others.join(", ")),
-        "run sddc.pve.upgrade first: a cluster of two major versions is only supported during an upgrade",
+        format!("this node runs {}, but {}", own.manager, others.join(", ")),
+        "run sddc.pve.upgrade first, because mixed major versions are supported only during an upgrade",
     )
 }
 
 pub(super) fn not_in_foreign_cluster(context: &Context<'_>) -> anyhow::Result<Finding> {
     match &context.facts.cluster {
-        None => Finding::passed("in no cluster"),
+        None => Finding::passed("the node is not in a cluster"),
         Some(cluster) if cluster.name == context.wanted.cluster_name => {
-            Finding::passed(format!("in {:?}", cluster.name))
+            Finding::passed(format!("the node is in cluster {:?}", cluster.name))
         }
         Some(cluster) => Finding::failed(
             format!("the node is in cluster {:?}, not {:?}", cluster.name, context.wanted.cluster_name),
-            "correct cluster_name or the inventory, or take the node out of its cluster first",
+            "correct cluster_name or the inventory, or remove the node from its cluster first",
         ),
     }
 }
 
 pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(own) = context.own() else {
-        return Finding::skipped("this node is not among the wanted nodes");
+        return Finding::skipped("this node is not one of the requested nodes");
     };
     let views: Vec<&NodeFacts> = context.peers().filter_map(WantedNode::facts).collect();
     let mut is_known = false;
@@ -82,8 +82,8 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
         is_known = true;
         for listed in &cluster.nodes {
             let is_same_name = listed.name == own.name;
-            if is_same_name && listed.online != Some(true) && is_same_links(own, listed) {
-                // An admission that did not end, which joining completes.
+            if is_same_name && listed.online != Some(true) && links_match(own, listed) {
+                // The entry belongs to this node's own unfinished join, which will be completed.
                 continue;
             }
             let taken =
@@ -92,7 +92,7 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
                 _ if is_same_name => {
                     return Finding::failed(
                         format!(
-                            "cluster {:?} already lists a node {:?}, and it is not this one",
+                            "cluster {:?} already has a different node named {:?}",
                             cluster.name, own.name
                         ),
                         "rename this node, or remove the old one from the cluster",
@@ -101,10 +101,10 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
                 Some(link) => {
                     return Finding::failed(
                         format!(
-                            "address {} of this node is {:?}'s in cluster {:?}",
+                            "this node's address {} is already used by {:?} in cluster {:?}",
                             link.address, listed.name, cluster.name
                         ),
-                        "give this node an address of its own",
+                        "give this node a unique address",
                     );
                 }
                 None => {}
@@ -112,12 +112,12 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
         }
     }
     match is_known {
-        true => Finding::passed("name and addresses are free in the cluster"),
-        false => Finding::skipped("no member's facts are known"),
+        true => Finding::passed("the node's name and addresses are not in use in the cluster"),
+        false => Finding::skipped("no facts are available from any member"),
     }
 }
 
-fn is_same_links(own: &WantedNode, listed: &ClusterNode) -> bool {
+fn links_match(own: &WantedNode, listed: &ClusterNode) -> bool {
     let links = own.addresses();
     links.len() == listed.links.len()
         && links
@@ -127,7 +127,7 @@ fn is_same_links(own: &WantedNode, listed: &ClusterNode) -> bool {
 
 pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
     if context.purpose != Purpose::Join {
-        return Finding::skipped("the node does not join");
+        return Finding::skipped("the node is not joining a cluster");
     }
     context.facts.ensure_known(&["guests"])?;
     let guests = &context.facts.guests;
@@ -135,16 +135,17 @@ pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped(IN_TRANSITION);
     }
     if guests.is_empty() {
-        anyhow::ensure!(context.facts.pmxcfs.mounted, "/etc/pve is not mounted, so guests cannot be seen");
+        anyhow::ensure!(context.facts.pmxcfs.mounted, "cannot list the guests, because /etc/pve is not mounted");
         return Finding::passed("no guests");
     }
     let list: Vec<String> = guests.iter().map(|guest| format!("{} ({})", guest.vmid, guest.kind)).collect();
     if context.wanted.with_guests {
-        return Finding::passed(format!("its guests come along: {}", list.join(", ")));
+        return Finding::passed(format!("the node's guests will be imported: {}", list.join(", ")));
     }
     Finding::failed(
         format!("the node has guests: {}", list.join(", ")),
-        "take them along (pve_join_with_guests, or with_guests of the modules), or create the cluster on this node",
+        "import the guests (pve_join_with_guests, or the module option with_guests), or create the cluster on this \
+         node",
     )
 }
 
@@ -157,10 +158,10 @@ pub(super) fn no_remnants(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     let remnants = &context.facts.remnants;
     if remnants.is_empty() {
-        return Finding::passed("nothing left of an earlier cluster");
+        return Finding::passed("no leftovers from an earlier cluster");
     }
     let list: Vec<String> =
-        remnants.iter().map(|trace| format!("{}: {}", trace.path, trace.detail)).collect();
+        remnants.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
     Finding::failed(list.join("; "), formats::facts::what_to_do(remnants))
 }
 
@@ -173,12 +174,12 @@ pub(super) fn corosync_not_running(context: &Context<'_>) -> anyhow::Result<Find
     }
     let is_active = context.facts.services.get("corosync").is_some_and(|unit| unit.is_active());
     match is_active || context.facts.quorum.is_some() {
-        false => Finding::passed("corosync does not run"),
+        false => Finding::passed("corosync is not running"),
         true => Finding::failed(
-            "corosync runs, though the node is not in a cluster of that name",
-            "if \"corosync-cmapctl totem.cluster_name\" names a cluster that it should be in, correct cluster_name; else \
-             sddc.pve.reset takes it out of that one, or, where corosync alone is left, \"systemctl disable --now \
-             corosync\"",
+            "corosync is running, although the node is not in the requested cluster",
+            "if \"corosync-cmapctl totem.cluster_name\" shows the intended cluster, correct cluster_name. Otherwise \
+             remove the node from that cluster with sddc.pve.reset or, if corosync is the only leftover, run \
+             \"systemctl disable --now corosync\"",
         ),
     }
 }

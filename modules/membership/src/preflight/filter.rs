@@ -1,4 +1,4 @@
-//! Checks of this node's own packet filters: do they let in what members send each other?
+//! Checks that this node's packet filters accept the traffic between members.
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -10,34 +10,35 @@ use tools::packet_filter::{Fate, Filter, Packet, network};
 use tools::pve_firewall;
 
 use super::Context;
-use super::links::{FIRST_PORT, numbers};
+use super::links::{FIRST_PORT, format_ports};
 
-/// What members must reach of each other over TCP: ssh and the API.
-const NEEDED: [u16; 2] = [22, 8006];
-/// What some of them want: SPICE, rpcbind, consoles, migration (pve-docs, "Ports used by Proxmox VE").
-const WANTED: [RangeInclusive<u16>; 4] = [3128..=3128, 111..=111, 5900..=5999, 60000..=60050];
+/// The TCP ports that members must reach on each other: SSH and the API.
+const REQUIRED_PORTS: [u16; 2] = [22, 8006];
+/// The TCP ports that only some features need: SPICE, rpcbind, consoles and migration (pve-docs, "Ports used by Proxmox
+/// VE").
+const OPTIONAL_PORTS: [RangeInclusive<u16>; 4] = [3128..=3128, 111..=111, 5900..=5999, 60000..=60050];
 
 pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(filter) = Filter::read(context.node, context.timeout)? else {
         return Finding::skipped("neither nft nor iptables is installed");
     };
-    let (mut closed, mut missed, mut unsure) = (Vec::new(), Vec::new(), Vec::new());
-    let mut look = |packet: Packet, name: &str| {
+    let (mut closed, mut closed_optional, mut undetermined) = (Vec::new(), Vec::new(), Vec::new());
+    let mut evaluate = |packet: Packet, name: &str| {
         let text = format!("{} {} from {name}", packet.protocol, packet.port);
         match filter.fate(&packet) {
             Fate::Accepted => {}
             Fate::Dropped => closed.push(text),
-            Fate::Unknown => unsure.push(text),
+            Fate::Unknown => undetermined.push(text),
         }
     };
     for peer in context.peers() {
         if let Ok(source) = peer.address.parse::<IpAddr>() {
             let interface = context.own().and_then(|own| interface_of(context, &own.address));
             let packet = |port| Packet { protocol: "tcp", port, source, interface: interface.clone() };
-            NEEDED.into_iter().for_each(|port| look(packet(port), &peer.name));
-            for ports in WANTED {
+            REQUIRED_PORTS.into_iter().for_each(|port| evaluate(packet(port), &peer.name));
+            for ports in OPTIONAL_PORTS {
                 let dropped = ports.filter(|port| filter.fate(&packet(*port)) == Fate::Dropped);
-                missed.extend(runs(dropped).into_iter().map(|run| format!("tcp {run} from {}", peer.name)));
+                closed_optional.extend(format_ranges(dropped).into_iter().map(|run| format!("tcp {run} from {}", peer.name)));
             }
         }
         for (number, address) in peer.addresses() {
@@ -45,29 +46,29 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
             let own = context.own().and_then(|own| own.addresses().remove(&number));
             let interface = own.and_then(|own| interface_of(context, &own));
             let port = FIRST_PORT + u16::from(number);
-            look(Packet { protocol: "udp", port, source, interface }, &peer.name);
+            evaluate(Packet { protocol: "udp", port, source, interface }, &peer.name);
         }
     }
-    let hint = "allow these ports from the other nodes, as sddc.pve.node_prepare does, or remove the rules that drop \
-                them: \"nft -a list ruleset\" and \"iptables -S\" show them";
+    let hint = "allow these ports from the other nodes, as sddc.pve.node_prepare does, or remove the rules that block them. \
+         To list the rules, run \"nft -a list ruleset\" and \"iptables -S\"";
     if !closed.is_empty() {
-        closed.extend(missed);
-        return Finding::failed(format!("the packet filter drops {}", some_of(&closed)), hint);
+        closed.extend(closed_optional);
+        return Finding::failed(format!("the packet filter drops {}", abbreviated_list(&closed)), hint);
     }
-    if !missed.is_empty() {
-        return Finding::warned(format!("the packet filter drops {}", some_of(&missed)), hint);
+    if !closed_optional.is_empty() {
+        return Finding::warned(format!("the packet filter drops {}", abbreviated_list(&closed_optional)), hint);
     }
-    match unsure.is_empty() {
+    match undetermined.is_empty() {
         true => Finding::passed("the rules accept the cluster's packets"),
         false => Finding::passed(format!(
-            "no rule is seen to drop the cluster's packets; some rules can't be followed ({})",
-            some_of(&unsure)
+            "found no rule that drops the cluster's packets, but some rules could not be evaluated ({})",
+            abbreviated_list(&undetermined)
         )),
     }
 }
 
-/// Numbers in ascending order as `5900` or `5900-5999`.
-fn runs(numbers: impl Iterator<Item = u16>) -> Vec<String> {
+/// Formats ascending numbers as single values and ranges, such as `5900` or `5900-5999`.
+fn format_ranges(numbers: impl Iterator<Item = u16>) -> Vec<String> {
     let mut runs: Vec<(u16, u16)> = Vec::new();
     for number in numbers {
         match runs.last_mut() {
@@ -75,8 +76,8 @@ fn runs(numbers: impl Iterator<Item = u16>) -> Vec<String> {
             _ => runs.push((number, number)),
         }
     }
-    let word = |(first, last)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
-    runs.into_iter().map(word).collect()
+    let format_range = |(first, last)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
+    runs.into_iter().map(format_range).collect()
 }
 
 fn interface_of(context: &Context<'_>, address: &str) -> Option<String> {
@@ -84,48 +85,48 @@ fn interface_of(context: &Context<'_>, address: &str) -> Option<String> {
     own.map(|own| own.interface.clone())
 }
 
-fn some_of(all: &[String]) -> String {
+fn abbreviated_list(all: &[String]) -> String {
     let shown = all[..all.len().min(6)].join(", ");
     if all.len() > 6 { format!("{shown} and {} more", all.len() - 6) } else { shown }
 }
 
 pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
     if !pve_firewall::is_on(context.node)? {
-        return Finding::passed("pve-firewall is off");
+        return Finding::passed("pve-firewall is disabled");
     }
     let read = |path: &str| context.node.read(path).map(Option::unwrap_or_default);
     let (cluster, host) = (read(pve_firewall::PATH)?, read(pve_firewall::HOST_PATH)?);
     if pve_firewall::option(&cluster, "policy_in").is_some_and(|policy| policy.eq_ignore_ascii_case("accept"))
     {
-        return Finding::passed("pve-firewall is on and accepts by default");
+        return Finding::passed("pve-firewall is enabled and accepts incoming packets by default");
     }
-    // Its own rule for the cluster names UDP 5404 and 5405 only; link N uses 5405 + N.
+    // The built-in cluster rule covers only UDP ports 5404 and 5405, but link N uses port 5405 + N.
     let links = context.own().map(|own| own.addresses().into_keys().collect::<Vec<_>>()).unwrap_or_default();
     let is_closed = |link: &u8| {
         let from: Vec<String> = context.peers().filter_map(|peer| peer.addresses().remove(link)).collect();
         let port = FIRST_PORT + u16::from(*link);
-        !is_opened(&cluster, port, &from) && !is_opened(&host, port, &from)
+        !is_port_open(&cluster, port, &from) && !is_port_open(&host, port, &from)
     };
     let closed: Vec<u8> = links.into_iter().filter(|link| *link > 0 && is_closed(link)).collect();
     if closed.is_empty() {
-        return Finding::passed("pve-firewall is on and opens what corosync needs");
+        return Finding::passed("pve-firewall is enabled and allows the corosync ports");
     }
-    if is_let_past(context, &closed)? {
-        return Finding::passed("pve-firewall is on, and a rule before its own lets corosync's packets in");
+    if is_accepted_earlier(context, &closed)? {
+        return Finding::passed("pve-firewall is enabled, but an earlier rule accepts the corosync packets");
     }
-    let beyond: Vec<u16> = closed.iter().map(|link| FIRST_PORT + u16::from(*link)).collect();
+    let closed_ports: Vec<u16> = closed.iter().map(|link| FIRST_PORT + u16::from(*link)).collect();
     Finding::failed(
         format!(
-            "pve-firewall is on, and its own rule for corosync opens 5404 and 5405 only, not UDP {}",
-            numbers(&beyond)
+            "pve-firewall is enabled, and its built-in corosync rule allows only UDP ports 5404 and 5405, not {}",
+            format_ports(&closed_ports)
         ),
-        "run sddc.pve.site or the role sddc.pve.node_prepare, or add \"IN ACCEPT -source NETWORK -p udp -dport 5405:5412\" to \
-         [RULES] of /etc/pve/firewall/cluster.fw",
+        "run sddc.pve.site or the role sddc.pve.node_prepare, or add \"IN ACCEPT -source NETWORK -p udp -dport \
+         5405:5412\" to the [RULES] section of /etc/pve/firewall/cluster.fw",
     )
 }
 
-/// Whether rules that come before pve-firewall's let the others in on these links.
-fn is_let_past(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bool> {
+/// Whether rules that precede those of pve-firewall accept the other nodes' packets on these links.
+fn is_accepted_earlier(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bool> {
     let Some(filter) = Filter::read(context.node, context.timeout)? else { return Ok(false) };
     let own = context.own().map(|own| own.addresses()).unwrap_or_default();
     let is_accepted = |link: &u8, peer: &WantedNode| {
@@ -136,14 +137,14 @@ fn is_let_past(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bool> {
             filter.fate(&Packet { protocol: "udp", port, source, interface }) == Fate::Accepted
         })
     };
-    // Without its chains, pve-firewall is yet to start.
+    // If its chains are missing, pve-firewall has not started yet.
     Ok(filter.has_chain("PVEFW-INPUT")
         && context.peers().all(|peer| links.iter().all(|link| is_accepted(link, peer))))
 }
 
-/// Whether a rule of the file opens a UDP port to these addresses. What an alias or an IP set has is not known, and taken
-/// for right.
-fn is_opened(text: &str, port: u16, from: &[String]) -> bool {
+/// Whether a rule in the file opens a UDP port to all of these addresses. Aliases and IP sets are not resolved, and are
+/// assumed to contain the addresses.
+fn is_port_open(text: &str, port: u16, from: &[String]) -> bool {
     let rules = text.lines().map(str::trim).filter(|line| line.starts_with("IN ACCEPT"));
     rules.into_iter().any(|rule| {
         let words: Vec<&str> = rule.split_whitespace().collect();

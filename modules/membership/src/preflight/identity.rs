@@ -1,4 +1,5 @@
-//! Checks that this node is nobody else: names, machine id, addresses, host keys, and what a renaming leaves.
+//! Checks that the node's identity is unique and stable: its name, machine ID, addresses and host keys, and leftovers
+//! from a rename.
 
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
@@ -16,15 +17,15 @@ fn known_peers<'a>(context: &'a Context<'_>) -> Vec<(&'a WantedNode, &'a NodeFac
 
 pub(super) fn hostname_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(text) = context.node.read("/etc/hostname")? else {
-        return Finding::skipped("there is no /etc/hostname");
+        return Finding::skipped("/etc/hostname does not exist");
     };
-    let (kept, now) = (inventory::node_name(text.trim()), context.facts.node.as_str());
-    if kept == now {
-        return Finding::passed(format!("{now:?} now and after a boot"));
+    let (after_boot, current) = (inventory::node_name(text.trim()), context.facts.node.as_str());
+    if after_boot == current {
+        return Finding::passed(format!("the host name is {current:?} and will be the same after a reboot"));
     }
     Finding::failed(
-        format!("the host name is {now:?} now and will be {kept:?} after a boot: /etc/hostname"),
-        format!("hostnamectl set-hostname {now}, or reboot first if {kept:?} is right"),
+        format!("the host name is {current:?}, but /etc/hostname will change it to {after_boot:?} at the next boot"),
+        format!("run hostnamectl set-hostname {current}, or reboot first if {after_boot:?} is the correct name"),
     )
 }
 
@@ -34,21 +35,21 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     };
     let hint = |setting: &Setting, line: &str| match setting.is_of_instance() {
         true => format!(
-            "\"{line}\" in the machine's user data, or switch cloud-init off: touch /etc/cloud/cloud-init.disabled"
+            "set \"{line}\" in the host's user data, or disable cloud-init with touch /etc/cloud/cloud-init.disabled"
         ),
-        false => format!("put \"{line}\" into /etc/cloud/cloud.cfg.d/99-pve.cfg"),
+        false => format!("add \"{line}\" to /etc/cloud/cloud.cfg.d/99-pve.cfg"),
     };
     if let Some(setting) = cloud_init::managed_hosts(&config) {
         let template = context.node.read("/etc/cloud/templates/hosts.debian.tmpl")?.unwrap_or_default();
-        let is_in_it = |node: &WantedNode| template.split_whitespace().any(|word| word == node.address);
+        let is_in_template = |node: &WantedNode| template.split_whitespace().any(|word| word == node.address);
         let nodes = &context.wanted.nodes;
-        // Who has put all nodes into the template has found the other way.
-        let has_all = setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_it);
+        // A template that contains all nodes is a valid alternative to disabling the setting.
+        let has_all = setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_template);
         if !has_all {
             return Finding::failed(
                 format!(
-                    "cloud-init writes /etc/hosts when the node boots (manage_etc_hosts: {} in {}): its name is then on \
-                     127.0.1.1, and pve-cluster does not start",
+                    "cloud-init rewrites /etc/hosts at boot (manage_etc_hosts: {} in {}), which maps the node's name \
+                     to 127.0.1.1 and prevents pve-cluster from starting",
                     setting.value, setting.file
                 ),
                 hint(&setting, "manage_etc_hosts: false"),
@@ -56,15 +57,16 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
         }
     }
     match cloud_init::new_hostname(context.node, &config, &context.facts.node)? {
-        None => Finding::passed("cloud-init leaves /etc/hosts and the host name alone"),
+        None => Finding::passed("cloud-init changes neither /etc/hosts nor the host name"),
         Some(setting) => Finding::failed(
-            format!("cloud-init calls the node {:?} when it boots: {}", setting.value, setting.file),
+            format!("cloud-init renames the node to {:?} at boot (see {})", setting.value, setting.file),
             hint(&setting, "preserve_hostname: true"),
         ),
     }
 }
 
-/// pmxcfs gives the others the address that the name had when it started (pve-cluster, `.members`).
+/// Checks that corosync.conf, pmxcfs and the certificate use the node's current address. pmxcfs announces the address
+/// that the node's name resolved to when pmxcfs started (pve-cluster, `.members`).
 pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> {
     let facts = context.facts;
     let Some(listed) =
@@ -73,37 +75,39 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
         return Finding::skipped("the node is not in a cluster");
     };
     let is_own = |address: &str| facts.addresses.iter().any(|own| is_same(&own.address, address));
-    // A name as ring address is corosync's to resolve.
-    let is_gone = |address: &str| address.parse::<std::net::IpAddr>().is_ok() && !is_own(address);
-    if let Some((link, address)) = listed.links.iter().find(|(_, address)| is_gone(address)) {
+    // A ring address that is a name is resolved by corosync and is not checked here.
+    let is_missing = |address: &str| address.parse::<std::net::IpAddr>().is_ok() && !is_own(address);
+    if let Some((link, address)) = listed.links.iter().find(|(_, address)| is_missing(address)) {
         return Finding::failed(
             format!(
-                "corosync.conf has {address} as link {link} of this node, which is on none of its interfaces"
+                "corosync.conf uses {address} for link {link} of this node, but no interface has that address"
             ),
             format!(
-                "give the node that address again, or correct ring{link}_addr in /etc/pve/corosync.conf and raise config_version"
+                "restore that address on the node, or correct ring{link}_addr in /etc/pve/corosync.conf and increase \
+                 config_version"
             ),
         );
     }
-    let Some(now) = facts.name_addresses.iter().find(|address| is_own(address)) else {
-        return Finding::skipped("the node's name resolves to none of its addresses");
+    let Some(current) = facts.name_addresses.iter().find(|address| is_own(address)) else {
+        return Finding::skipped("the node's name does not resolve to any of its addresses");
     };
     let is_known =
         |candidate: &&String| facts.name_addresses.iter().any(|address| is_same(address, candidate));
     if let Some(candidate) = facts.pmxcfs.address.as_ref().filter(|candidate| !is_known(candidate)) {
         return Finding::failed(
-            format!("pmxcfs announces this node at {candidate}, but its name resolves to {now}"),
-            "systemctl restart pve-cluster, then pvecm updatecerts --force and systemctl reload-or-restart pveproxy",
+            format!("pmxcfs announces this node at {candidate}, but its name resolves to {current}"),
+            "run systemctl restart pve-cluster, then pvecm updatecerts --force and systemctl reload-or-restart \
+             pveproxy",
         );
     }
     let certificate =
         context.node.read(&format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.node))?.unwrap_or_default();
-    let look = Cmd::new("openssl", ["x509", "-noout", "-checkip", now.as_str()], context.timeout);
-    match context.node.run(&look.stdin(SecretString::from(certificate)))?.stdout.contains("does NOT match") {
-        false => Finding::passed(format!("{now} everywhere")),
+    let command = Cmd::new("openssl", ["x509", "-noout", "-checkip", current.as_str()], context.timeout);
+    match context.node.run(&command.stdin(SecretString::from(certificate)))?.stdout.contains("does NOT match") {
+        false => Finding::passed(format!("the address {current} is used consistently")),
         true => Finding::warned(
-            format!("the node's certificate does not have its address {now}"),
-            "pvecm updatecerts --force, then systemctl reload-or-restart pveproxy",
+            format!("the node's certificate does not include its address {current}"),
+            "run pvecm updatecerts --force, then systemctl reload-or-restart pveproxy",
         ),
     }
 }
@@ -113,19 +117,20 @@ pub(super) fn local_directory_own(context: &Context<'_>) -> anyhow::Result<Findi
         return Finding::skipped("/etc/pve is not mounted");
     }
     let own = &context.facts.node;
-    let hint = "systemctl restart pve-cluster, then pvecm updatecerts --force, and move what is left of the old name";
+    let hint = "run systemctl restart pve-cluster, then pvecm updatecerts --force, and move any files that remain under the \
+         old name";
     let local = context.node.path("/etc/pve/local");
     let link = std::fs::read_link(local)?;
     let points_to = link.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     if points_to != *own {
         return Finding::failed(
-            format!("/etc/pve/local belongs to {points_to:?} and the node is {own:?}"),
+            format!("/etc/pve/local points to the directory of {points_to:?}, but the node is named {own:?}"),
             hint,
         );
     }
     match context.node.exists(&format!("/etc/pve/nodes/{own}")) {
-        true => Finding::passed(format!("/etc/pve/local is that of {own:?}")),
-        false => Finding::failed(format!("there is no /etc/pve/nodes/{own}"), hint),
+        true => Finding::passed(format!("/etc/pve/local points to the directory of {own:?}")),
+        false => Finding::failed(format!("/etc/pve/nodes/{own} does not exist"), hint),
     }
 }
 
@@ -135,7 +140,7 @@ pub(super) fn machine_id_unique(context: &Context<'_>) -> anyhow::Result<Finding
     };
     let known = known_peers(context);
     if known.is_empty() {
-        return Finding::skipped("the other nodes' facts are not known");
+        return Finding::skipped("no facts are available from the other nodes");
     }
     let same: Vec<&str> = known
         .iter()
@@ -143,22 +148,22 @@ pub(super) fn machine_id_unique(context: &Context<'_>) -> anyhow::Result<Finding
         .map(|(peer, _)| peer.name.as_str())
         .collect();
     if same.is_empty() {
-        return Finding::passed(format!("differs from those of {} other nodes", known.len()));
+        return Finding::passed(format!("the machine ID differs from those of {} other nodes", known.len()));
     }
     Finding::failed(
-        format!("{} has the same /etc/machine-id: one is a copy of the other", same.join(", ")),
-        "rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup on the copy, and new ssh host keys, \
-         then reboot it",
+        format!("{} has the same /etc/machine-id, so one node is a clone of the other", same.join(", ")),
+        "on the clone, run rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup, generate new \
+         SSH host keys, and reboot",
     )
 }
 
 pub(super) fn addresses_unique(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(own) = context.own() else {
-        return Finding::skipped("this node is not among the wanted nodes");
+        return Finding::skipped("this node is not one of the requested nodes");
     };
     let known = known_peers(context);
     if known.is_empty() {
-        return Finding::skipped("the other nodes' facts are not known");
+        return Finding::skipped("no facts are available from the other nodes");
     }
     let mut mine: Vec<String> = own.addresses().into_values().chain([own.address.clone()]).collect();
     mine.sort();
@@ -166,18 +171,18 @@ pub(super) fn addresses_unique(context: &Context<'_>) -> anyhow::Result<Finding>
     let mut taken = Vec::new();
     for (peer, facts) in &known {
         if facts.node == context.facts.node {
-            taken.push(format!("{} calls itself {:?} as well", peer.name, facts.node));
+            taken.push(format!("{} also has the host name {:?}", peer.name, facts.node));
         }
         for address in &mine {
             if let Some(theirs) = facts.addresses.iter().find(|theirs| is_same(&theirs.address, address)) {
-                taken.push(format!("{address} is on {} of {} too", theirs.interface, peer.name));
+                taken.push(format!("{address} is also configured on {} of {}", theirs.interface, peer.name));
             }
         }
     }
     if taken.is_empty() {
-        return Finding::passed(format!("name and {} addresses are unique", mine.len()));
+        return Finding::passed(format!("the node's name and {} addresses are unique", mine.len()));
     }
-    Finding::failed(taken.join("; "), "give each node a name and addresses of its own")
+    Finding::failed(taken.join("; "), "give each node a unique name and unique addresses")
 }
 
 pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -186,20 +191,20 @@ pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding
         return Finding::skipped("the other nodes' host keys are not known");
     }
     let identities: Vec<Identity> = known.iter().map(|(peer, facts)| Identity::of(peer, facts)).collect();
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for path in known_hosts::FILES {
         let content = context.node.read_bytes(path)?.unwrap_or_default();
         let Some(found) = known_hosts::repair(&content, &identities) else { continue };
         for conflict in found.conflicts {
-            wrong.push(format!("{path} has another {} key of {}", conflict.algorithm, conflict.node));
+            problems.push(format!("{path} contains a different {} key for {}", conflict.algorithm, conflict.node));
         }
     }
-    wrong.dedup();
-    if wrong.is_empty() {
-        return Finding::passed(format!("no other key of {} nodes is known", known.len()));
+    problems.dedup();
+    if problems.is_empty() {
+        return Finding::passed(format!("no conflicting host keys are stored for {} nodes", known.len()));
     }
     Finding::failed(
-        wrong.join("; "),
-        "once you know why the key changed, run sddc.pve.trust; on a node in no cluster: ssh-keygen -R NAME -f FILE",
+        problems.join("; "),
+        "find out why the key changed, then run sddc.pve.trust. On a standalone node, run ssh-keygen -R NAME -f FILE",
     )
 }

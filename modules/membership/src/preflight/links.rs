@@ -1,4 +1,4 @@
-//! Checks of the interfaces and networks that corosync's links use.
+//! Checks of the interfaces and networks that the corosync links use.
 
 use formats::facts::Address;
 use formats::finding::Finding;
@@ -9,14 +9,14 @@ use tools::network::{InterfaceState, interface};
 
 use super::{Context, Purpose};
 
-/// Modes in which packets of one connection overtake each other or move between ports (pvecm(1), "Corosync over
+/// The bond modes that reorder the packets of a connection or move them between ports (pvecm(1), "Corosync over
 /// bonds").
-const DISLIKED: [&str; 4] = ["balance-rr", "balance-xor", "balance-tlb", "balance-alb"];
-/// A bridge over a VLAN over a bond: as deep as networks get.
-const DEPTH: usize = 4;
+const UNSUITABLE_BOND_MODES: [&str; 4] = ["balance-rr", "balance-xor", "balance-tlb", "balance-alb"];
+/// The maximum depth of stacked interfaces to search. It covers the deepest setup, a bridge on a VLAN on a bond.
+const MAX_INTERFACE_DEPTH: usize = 4;
 
-/// This node's links that are on addresses of its own.
-fn local<'a>(context: &'a Context<'_>) -> Vec<(WantedLink, &'a Address)> {
+/// Returns this node's links whose addresses are configured locally, each with its address.
+fn local_links<'a>(context: &'a Context<'_>) -> Vec<(WantedLink, &'a Address)> {
     let links = context.own().map(formats::inventory::WantedNode::links).unwrap_or_default();
     let own =
         |link: &WantedLink| context.facts.addresses.iter().find(|own| is_same(&own.address, &link.address));
@@ -24,24 +24,24 @@ fn local<'a>(context: &'a Context<'_>) -> Vec<(WantedLink, &'a Address)> {
 }
 
 pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let links = local(context);
+    let links = local_links(context);
     if links.is_empty() {
-        return Finding::skipped("no link is on an address of this node");
+        return Finding::skipped("no link uses an address of this node");
     }
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (link, own) in &links {
-        let word = match interface(context.node, &own.interface)? {
+        let state = match interface(context.node, &own.interface)? {
             InterfaceState::Up => continue,
-            InterfaceState::Absent => "is not there",
+            InterfaceState::Absent => "does not exist",
             InterfaceState::Down => "is down",
             InterfaceState::NoCarrier => "has no carrier",
         };
-        wrong.push(format!("{} of link {} {word}", own.interface, link.number));
+        problems.push(format!("interface {} of link {} {state}", own.interface, link.number));
     }
     let hint =
-        "bring the interface up (\"ifup\", or plug its cable in), or correct the links in the inventory";
-    if !wrong.is_empty() {
-        return Finding::failed(wrong.join(", "), hint);
+        "bring the interface up (run \"ifup\" or connect its cable), or correct the links in the inventory";
+    if !problems.is_empty() {
+        return Finding::failed(problems.join(", "), hint);
     }
     for (index, (link, own)) in links.iter().enumerate() {
         if let Some((other, _)) = links[..index].iter().find(|(_, other)| other.interface == own.interface) {
@@ -49,7 +49,8 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
                 format!("links {} and {} share interface {}", other.number, link.number, own.interface);
             return Finding::warned(
                 finding,
-                "put one of them on an interface and a network of its own, or leave the second link out: it fails with the first",
+                "move one link to a separate interface and network, or omit the second link, because it would fail \
+                 together with the first",
             );
         }
     }
@@ -59,72 +60,74 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
 }
 
 pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let links = local(context);
+    let links = local_links(context);
     if links.is_empty() {
-        return Finding::skipped("no link is on an address of this node");
+        return Finding::skipped("no link uses an address of this node");
     }
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (link, own) in &links {
         let Some(network) = Network::of(&own.address, own.prefix) else { continue };
         for other in &context.facts.addresses {
             let is_same_address = is_same(&other.address, &own.address);
             if is_same_address && other.interface != own.interface {
-                wrong.push(format!("{} of link {} is on {} too", own.address, link.number, other.interface));
-            // Of IPv6 an interface has several by itself. Another link there is reported by link-networks.
+                problems.push(format!("address {} of link {} is also configured on {}", own.address, link.number, other.interface));
+            // An interface gets several IPv6 addresses automatically. A second link in the network is reported by
+            // link-networks.
             } else if !is_same_address
                 && network.contains(&other.address)
                 && !other.address.contains(':')
                 && !links.iter().any(|(_, of_link)| is_same(&of_link.address, &other.address))
             {
-                wrong.push(format!(
-                    "{} on {} is in {network} of link {} too",
+                problems.push(format!(
+                    "address {} on {} is also in {network}, the network of link {}",
                     other.address, other.interface, link.number
                 ));
             }
         }
     }
-    if wrong.is_empty() {
-        return Finding::passed(format!("each of {} links has one address here", links.len()));
+    if problems.is_empty() {
+        return Finding::passed(format!("each of the {} links has exactly one address on this node", links.len()));
     }
     // PVE/QemuServer/StateFile.pm, `get_migration_ip`
     Finding::warned(
-        wrong.join("; "),
-        "leave one address of each link's network on the node: PVE migrates over no network in which a node has two",
+        problems.join("; "),
+        "keep only one address per link network on the node, because Proxmox VE cannot migrate over a network in \
+         which a node has two addresses",
     )
 }
 
 pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let links = local(context);
+    let links = local_links(context);
     if links.is_empty() {
-        return Finding::skipped("no link is on an address of this node");
+        return Finding::skipped("no link uses an address of this node");
     }
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (link, own) in &links {
         let Some(network) = Network::of(&own.address, own.prefix) else { continue };
         for peer in context.peers() {
             if let Some(theirs) =
                 peer.addresses().get(&link.number).filter(|theirs| !network.contains(theirs))
             {
-                wrong.push(format!("link {} of {} is {theirs}, not in {network}", link.number, peer.name));
+                problems.push(format!("link {} of {} has the address {theirs}, which is outside {network}", link.number, peer.name));
             }
         }
         let twin = links
             .iter()
             .find(|(other, address)| other.number < link.number && network.contains(&address.address));
         if let Some((other, _)) = twin {
-            wrong
-                .push(format!("links {} and {} are in the one network {network}", other.number, link.number));
+            problems
+                .push(format!("links {} and {} are in the same network {network}", other.number, link.number));
         }
     }
-    if wrong.is_empty() {
-        return Finding::passed("each link has one network of its own for all nodes");
+    if problems.is_empty() {
+        return Finding::passed("each link has a separate network that contains all nodes");
     }
-    Finding::warned(wrong.join("; "), "give each link one network of its own, without routers")
+    Finding::warned(problems.join("; "), "use a separate, unrouted network for each link")
 }
 
 pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (mut wrong, mut count) = (Vec::new(), 0);
-    for (link, own) in local(context) {
+    let (mut problems, mut count) = (Vec::new(), 0);
+    for (link, own) in local_links(context) {
         let Some(mtu) = own.mtu else { continue };
         for peer in context.peers() {
             let (Some(facts), Some(address)) = (peer.facts(), peer.addresses().remove(&link.number)) else {
@@ -134,32 +137,32 @@ pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
             let Some(theirs) = theirs.and_then(|theirs| theirs.mtu) else { continue };
             count += 1;
             if theirs != mtu {
-                wrong.push(format!("link {}: {mtu} here, {theirs} on {}", link.number, peer.name));
+                problems.push(format!("link {} has MTU {mtu} on this node, but {theirs} on {}", link.number, peer.name));
             }
         }
     }
     if count == 0 {
         return Finding::skipped("the other nodes' MTUs are not known");
     }
-    if wrong.is_empty() {
+    if problems.is_empty() {
         return Finding::passed("all nodes have the same MTU on each link");
     }
-    Finding::failed(wrong.join("; "), "give the interfaces of one network the same MTU")
+    Finding::failed(problems.join("; "), "set the same MTU on all interfaces in a network")
 }
 
 pub(super) fn bonds_suit(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (mut wrong, mut bonds) = (Vec::new(), Vec::new());
-    for (link, own) in local(context) {
-        for bond in bonds_below(context, &own.interface, DEPTH)? {
+    let (mut problems, mut bonds) = (Vec::new(), Vec::new());
+    for (link, own) in local_links(context) {
+        for bond in underlying_bonds(context, &own.interface, MAX_INTERFACE_DEPTH)? {
             let file = |leaf: &str| -> anyhow::Result<String> {
                 let text = context.node.read(&format!("/sys/class/net/{bond}/bonding/{leaf}"))?;
                 Ok(text.unwrap_or_default().split_whitespace().next().unwrap_or_default().to_owned())
             };
             let mode = file("mode")?;
-            if DISLIKED.contains(&mode.as_str()) {
-                wrong.push(format!("link {} is on {bond} with mode {mode}", link.number));
+            if UNSUITABLE_BOND_MODES.contains(&mode.as_str()) {
+                problems.push(format!("link {} is on {bond} with mode {mode}", link.number));
             } else if mode == "802.3ad" && file("lacp_rate")? == "slow" {
-                wrong.push(format!("link {} is on {bond} with the slow LACP rate", link.number));
+                problems.push(format!("link {} is on {bond} with the slow LACP rate", link.number));
             }
             bonds.push(bond);
         }
@@ -167,17 +170,19 @@ pub(super) fn bonds_suit(context: &Context<'_>) -> anyhow::Result<Finding> {
     if bonds.is_empty() {
         return Finding::skipped("no link is on a bond");
     }
-    if wrong.is_empty() {
-        return Finding::passed(format!("{} suit corosync", bonds.join(", ")));
+    if problems.is_empty() {
+        return Finding::passed(format!("the bonds are suitable for corosync: {}", bonds.join(", ")));
     }
     Finding::failed(
-        wrong.join("; "),
-        "use active-backup, or LACP with bond-lacp-rate fast on both ends, and a second link beside the bond",
+        problems.join("; "),
+        "use active-backup, or LACP with bond-lacp-rate fast on both ends, and add a second link that does not use \
+         the bond",
     )
 }
 
-/// Bonds that an interface is, or is built upon: ports of a bridge, the device below a VLAN.
-fn bonds_below(context: &Context<'_>, name: &str, depth: usize) -> anyhow::Result<Vec<String>> {
+/// Returns the bonds underlying an interface: the interface itself, the ports of a bridge, or the parent device of a
+/// VLAN.
+fn underlying_bonds(context: &Context<'_>, name: &str, depth: usize) -> anyhow::Result<Vec<String>> {
     let dir = format!("/sys/class/net/{name}");
     if context.node.exists(&format!("{dir}/bonding/mode")) {
         return Ok(vec![name.to_owned()]);
@@ -189,7 +194,7 @@ fn bonds_below(context: &Context<'_>, name: &str, depth: usize) -> anyhow::Resul
     below.dedup();
     let mut found = Vec::new();
     for port in below.iter().filter(|_| depth > 0) {
-        found.extend(bonds_below(context, port, depth - 1)?);
+        found.extend(underlying_bonds(context, port, depth - 1)?);
     }
     found.dedup();
     Ok(found)
@@ -200,17 +205,17 @@ pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Findi
         || context.facts.quorum.is_some()
         || context.facts.is_in_transition()
     {
-        return Finding::skipped("corosync itself uses them");
+        return Finding::skipped("the ports are used by corosync itself");
     }
     if preparation::link_probe::unit::is_running(context.node) {
-        return Finding::skipped("a link probe uses them, and stops for corosync");
+        return Finding::skipped("the ports are used by a link probe, which stops when corosync needs them");
     }
     let links = context.own().map(formats::inventory::WantedNode::links).unwrap_or_default();
     let wanted: Vec<u16> = links.iter().map(|link| FIRST_PORT + u16::from(link.number)).collect();
     let mut taken = Vec::new();
     for file in ["/proc/net/udp", "/proc/net/udp6"] {
         let text = context.node.read(file)?.unwrap_or_default();
-        // `sl local_address …`, the address and port in hexadecimal (proc_net(5)).
+        // Each line starts with `sl local_address`. The address and port are in hexadecimal (proc_net(5)).
         let local = text.lines().skip(1).filter_map(|line| line.split_whitespace().nth(1));
         let ports = local.filter_map(|address| u16::from_str_radix(address.rsplit(':').next()?, 16).ok());
         taken.extend(ports.filter(|port| wanted.contains(port)));
@@ -218,14 +223,14 @@ pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Findi
     taken.sort();
     taken.dedup();
     if taken.is_empty() {
-        return Finding::passed(format!("{} free", numbers(&wanted)));
+        return Finding::passed(format!("the UDP ports are free: {}", format_ports(&wanted)));
     }
     Finding::failed(
-        format!("UDP {} in use on this node", numbers(&taken)),
-        "see \"ss -ulpn\": stop what has them, corosync needs 5405 plus the link's number",
+        format!("UDP ports are already in use on this node: {}", format_ports(&taken)),
+        "find the program with \"ss -ulpn\" and stop it, because corosync needs port 5405 plus the link number",
     )
 }
 
-pub(super) fn numbers(ports: &[u16]) -> String {
+pub(super) fn format_ports(ports: &[u16]) -> String {
     ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -1,5 +1,5 @@
-//! Checks of a node before it becomes part of a cluster, or of a member before more join it. Each is a value
-//! with a stable id; all run, side by side, and one report comes of it. Reads only.
+//! Read-only checks of a node before it creates or joins a cluster, or of a member before other nodes join. Each check
+//! has a stable ID. The checks run in parallel and produce a single report.
 
 mod access;
 mod clock;
@@ -23,66 +23,66 @@ use host::Node;
 
 use table::CHECKS;
 
-/// What the node is to be.
+/// The role for which a node is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// The first node of a new cluster.
     Create,
-    /// A node that joins one.
+    /// A node that joins an existing cluster.
     Join,
-    /// A member already.
+    /// A node that is already a member.
     Member,
 }
 
-/// A file that is to have a certain content.
+/// A file that must have specific content.
 #[derive(Clone, Debug, serde::Deserialize)]
 pub struct WantedFile {
-    /// Its path.
+    /// The path of the file.
     pub path: String,
-    /// SHA-256 of its content, in hexadecimal.
+    /// The SHA-256 digest of the expected content, in hexadecimal.
     pub sha256: String,
 }
 
-/// What is checked against.
+/// The desired state that the node is checked against, and the selection of checks.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
-    /// The cluster.
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// Its nodes whose addresses are known.
+    /// The cluster's nodes whose addresses are known.
     pub nodes: Vec<WantedNode>,
-    /// Those of which only a name or an address is known.
+    /// The nodes that were specified only by a name or an address.
     pub named: Vec<String>,
     /// This node's name in `nodes`.
     pub own: String,
-    /// Bridges that are to be up.
+    /// The bridges that must be up.
     pub bridges: Vec<String>,
-    /// TCP ports that are to be reachable on every other node.
+    /// The TCP ports that must be reachable on every other node.
     pub ports: Vec<u16>,
-    /// Packages that are to be installed.
+    /// The packages that must be installed.
     pub packages: Vec<String>,
-    /// Files that are to have a certain content.
+    /// The files that must have specific content.
     pub files: Vec<WantedFile>,
-    /// The method by which nodes are to join, where that is known.
+    /// The join method, if known.
     pub method: Option<String>,
-    /// Whether this node takes its guests along.
+    /// Whether this node imports its guests into the cluster.
     pub with_guests: bool,
-    /// Checks that are not to fail the whole.
+    /// The checks whose failure does not fail the preflight.
     pub ignore: Vec<String>,
-    /// Checks that only warn.
+    /// The checks whose severity is lowered to a warning.
     pub advisory: Vec<&'static str>,
-    /// Checks that are not to be made.
+    /// The checks to skip.
     pub skip: Vec<String>,
-    /// The only checks to run; all when absent.
+    /// The only checks to run. If unset, all checks run.
     pub only: Option<Vec<String>>,
 }
 
-/// What a check has to look at.
+/// The inputs that every check receives.
 struct Context<'a> {
     node: &'a Node,
     facts: &'a NodeFacts,
     wanted: &'a Wanted,
     purpose: Purpose,
-    /// For each program and connection.
+    /// The timeout for each command and connection.
     timeout: Duration,
 }
 
@@ -95,13 +95,14 @@ impl Context<'_> {
         self.wanted.nodes.iter().filter(|node| node.name != self.wanted.own)
     }
 
-    /// Whether the check was asked for by its name.
-    fn is_asked_for(&self, id: &str) -> bool {
+    /// Whether the check was explicitly requested in `only`.
+    fn is_requested(&self, id: &str) -> bool {
         self.wanted.only.as_ref().is_some_and(|only| only.iter().any(|wanted| wanted == id))
     }
 }
 
-/// Runs the checks. Unknown ids in `ignore`, `skip` and `only` are an error: a misspelt one would hide something.
+/// Runs the checks. An unknown ID in `ignore`, `skip` or `only` is an error, because a misspelt ID could hide a
+/// problem.
 pub fn run(
     node: &Node,
     facts: &NodeFacts,
@@ -122,7 +123,7 @@ pub fn run(
     Ok(findings)
 }
 
-/// What is checked.
+/// Returns the descriptions of all preflight checks.
 pub fn checks() -> Vec<Check> {
     check::describe(CHECKS)
 }

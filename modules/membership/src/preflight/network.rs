@@ -1,4 +1,4 @@
-//! Checks of names, interfaces and reachability.
+//! Checks of name resolution, interfaces and reachability.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -13,37 +13,38 @@ use tools::network::{InterfaceState, interface};
 
 use super::{Context, Purpose};
 
-/// More than a healthy network ever takes, and short enough for a whole cluster of dead peers.
-const CONNECT: Duration = Duration::from_secs(3);
+/// Timeout for a connection to a peer. It is longer than a healthy network ever needs, yet short enough for a cluster
+/// in which every peer is down.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (node, wanted) = (&context.facts.node, &context.wanted.own);
     if context.wanted.nodes.is_empty() {
-        return Finding::skipped("no nodes are named");
+        return Finding::skipped("no nodes were specified");
     }
     if node != wanted {
         return Finding::failed(
-            format!("the host name is {node:?}, the inventory calls the node {wanted:?}"),
-            "change either: a node's name cannot be changed once it is in a cluster",
+            format!("the host name is {node:?}, but the inventory names the node {wanted:?}"),
+            "change one of the two names, and note that a node cannot be renamed once it is in a cluster",
         );
     }
     let named = &context.wanted.named;
     match context.own() {
         Some(_) if !named.is_empty() && context.peers().next().is_none() && !named.contains(node) => {
             Finding::warned(
-                format!("node {node:?} is not among {}", named.join(", ")),
-                "a cluster knows its nodes by their host names: give those to pve_cluster_validate",
+                format!("node {node:?} is not one of {}", named.join(", ")),
+                "a cluster identifies its nodes by host name, so pass the host names to pve_cluster_validate",
             )
         }
         Some(_) => Finding::passed(format!("{node:?}")),
-        None => Finding::failed(format!("node {node:?} is not among the wanted nodes"), "add it to them"),
+        None => Finding::failed(format!("node {node:?} is not one of the requested nodes"), "add it to the list of nodes"),
     }
 }
 
 pub(super) fn own_name_resolves(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (name, found) = (&context.facts.node, &context.facts.name_addresses);
     let address = context.own().map_or("ADDRESS", |own| own.address.as_str());
-    let hint = format!("put \"{address} {name}\" into /etc/hosts and take the name out of 127.0.1.1's line");
+    let hint = format!("add \"{address} {name}\" to /etc/hosts, and remove the name from the line for 127.0.1.1");
     if found.is_empty() {
         return Finding::failed(format!("{name:?} does not resolve"), hint);
     }
@@ -66,31 +67,31 @@ pub(super) fn own_name_resolves(context: &Context<'_>) -> anyhow::Result<Finding
 pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     let nodes = &context.wanted.nodes;
     if nodes.is_empty() {
-        return Finding::skipped("no nodes are named");
+        return Finding::skipped("no nodes were specified");
     }
     let answers =
-        context.node.together(nodes, WAITING, |node| misresolution(context, &node.name, &node.address));
-    let (mut wrong, mut is_unreachable) = (Vec::new(), false);
+        context.node.together(nodes, WAITING, |node| resolution_problem(context, &node.name, &node.address));
+    let (mut problems, mut is_unreachable) = (Vec::new(), false);
     for answer in answers {
-        let Some(Misresolution { text, is_of_address }) = answer? else { continue };
+        let Some(ResolutionProblem { text, is_address_unresolved: is_of_address }) = answer? else { continue };
         is_unreachable |= is_of_address;
-        wrong.push(text);
+        problems.push(text);
     }
-    let hint = "put all nodes into /etc/hosts, as sddc.pve.node_prepare does";
-    match (wrong.is_empty(), is_unreachable) {
+    let hint = "add all nodes to /etc/hosts, as sddc.pve.node_prepare does";
+    match (problems.is_empty(), is_unreachable) {
         (true, _) => Finding::passed(format!("{} names resolve", nodes.len())),
-        (false, true) => Finding::failed(wrong.join("; "), hint),
-        (false, false) => Finding::warned(wrong.join("; "), hint),
+        (false, true) => Finding::failed(problems.join("; "), hint),
+        (false, false) => Finding::warned(problems.join("; "), hint),
     }
 }
 
-struct Misresolution {
+struct ResolutionProblem {
     text: String,
-    /// Not only its name leads nowhere.
-    is_of_address: bool,
+    /// Whether the node's address fails to resolve, rather than only its name.
+    is_address_unresolved: bool,
 }
 
-fn misresolution(context: &Context<'_>, name: &str, address: &str) -> anyhow::Result<Option<Misresolution>> {
+fn resolution_problem(context: &Context<'_>, name: &str, address: &str) -> anyhow::Result<Option<ResolutionProblem>> {
     let found = names::resolve(context.node, name, context.timeout)?;
     let wanted = match address.parse::<IpAddr>() {
         Ok(_) => vec![address.to_owned()],
@@ -105,7 +106,7 @@ fn misresolution(context: &Context<'_>, name: &str, address: &str) -> anyhow::Re
     } else {
         Some(format!("{name:?} resolves to {} instead of {}", found.join(", "), wanted.join(", ")))
     };
-    Ok(text.map(|text| Misresolution { text, is_of_address: wanted.is_empty() }))
+    Ok(text.map(|text| ResolutionProblem { text, is_address_unresolved: wanted.is_empty() }))
 }
 
 pub(super) fn bridge_up(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -113,24 +114,24 @@ pub(super) fn bridge_up(context: &Context<'_>) -> anyhow::Result<Finding> {
     if bridges.is_empty() {
         return Finding::skipped("no bridges are required");
     }
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for bridge in bridges {
         match interface(context.node, bridge)? {
             InterfaceState::Up => {}
-            InterfaceState::Absent => wrong.push(format!("there is no {bridge}")),
-            InterfaceState::Down => wrong.push(format!("{bridge} is down")),
-            InterfaceState::NoCarrier => wrong.push(format!("{bridge} has no carrier on any port")),
+            InterfaceState::Absent => problems.push(format!("bridge {bridge} does not exist")),
+            InterfaceState::Down => problems.push(format!("{bridge} is down")),
+            InterfaceState::NoCarrier => problems.push(format!("{bridge} has no carrier on any port")),
         }
     }
-    if wrong.is_empty() {
-        return Finding::passed(format!("{} up", bridges.join(", ")));
+    if problems.is_empty() {
+        return Finding::passed(format!("the bridges are up: {}", bridges.join(", ")));
     }
-    Finding::failed(wrong.join(", "), "see /etc/network/interfaces, then ifreload -a")
+    Finding::failed(problems.join(", "), "correct /etc/network/interfaces, then run ifreload -a")
 }
 
 pub(super) fn links_local(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(own) = context.own() else {
-        return Finding::skipped("this node is not among the wanted nodes");
+        return Finding::skipped("this node is not one of the requested nodes");
     };
     let links = own.links();
     let is_foreign =
@@ -138,16 +139,16 @@ pub(super) fn links_local(context: &Context<'_>) -> anyhow::Result<Finding> {
     let foreign: Vec<String> = links
         .iter()
         .filter(|link| is_foreign(&link.address))
-        .map(|link| format!("link {} is {}", link.number, link.address))
+        .map(|link| format!("link {} uses {}", link.number, link.address))
         .collect();
     if foreign.is_empty() {
-        return Finding::passed(format!("{} links are on addresses of this node", links.len()));
+        return Finding::passed(format!("{} links use addresses of this node", links.len()));
     }
     let local: Vec<&str> = context.facts.addresses.iter().map(|own| own.address.as_str()).collect();
     Finding::failed(
-        format!("{}: not on this node, which has {}", foreign.join(", "), local.join(", ")),
-        "correct the links in the inventory, or configure the address: corosync would form a cluster that nobody \
-         can reach",
+        format!("{}, but this node only has {}", foreign.join(", "), local.join(", ")),
+        "correct the links in the inventory, or configure the address on the node. Otherwise corosync would form an \
+         unreachable cluster",
     )
 }
 
@@ -155,30 +156,30 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (unit, name) = (firewall::UNIT, "sddc-pve-firewall");
     let units = tools::services::query(context.node, &[name], context.timeout)?;
     let state = units.get(name).cloned().unwrap_or_default();
-    let hint = "sddc.pve.node_prepare supplies it";
+    let hint = "sddc.pve.node_prepare installs and starts it";
     if !state.is_installed() {
         if firewall::is_handed_over(context.node)? {
             return Finding::passed(
-                "the rules are in /etc/pve/firewall/cluster.fw, where pve-firewall takes them from",
+                "the rules are in /etc/pve/firewall/cluster.fw and are applied by pve-firewall",
             );
         }
-        return match context.is_asked_for("firewall-open") {
+        return match context.is_requested("firewall-open") {
             true => Finding::failed(format!("{unit} is not installed"), hint),
-            false => Finding::skipped(format!("{unit} is not installed: the firewall is somebody else's")),
+            false => Finding::skipped(format!("{unit} is not installed, so the firewall is managed by other means")),
         };
     }
     if !state.is_active() || !state.is_enabled() {
         return Finding::failed(format!("{unit} is {} and {}", state.active, state.enabled), hint);
     }
-    let look = Cmd::new("iptables", ["-w", "-C", "INPUT", "-j", "SDDC-PVE"], context.timeout);
-    if !context.node.run(&look)?.is_success() {
-        return Finding::failed("chain INPUT does not lead to SDDC-PVE", format!("systemctl restart {unit}"));
+    let command = Cmd::new("iptables", ["-w", "-C", "INPUT", "-j", "SDDC-PVE"], context.timeout);
+    if !context.node.run(&command)?.is_success() {
+        return Finding::failed("chain INPUT does not jump to SDDC-PVE", format!("run systemctl restart {unit}"));
     }
     match firewall::is_open_to_all(context.node)? {
-        false => Finding::passed("the rules are in force"),
+        false => Finding::passed("the firewall rules are active"),
         true => Finding::warned(
-            format!("{unit} accepts everybody, before all other rules"),
-            "to accept only the nodes of the cluster and this controller, run \"rm \
+            format!("{unit} accepts connections from any address, ahead of all other rules"),
+            "to accept only the cluster nodes and this controller, run \"rm \
              /etc/systemd/system/sddc-pve-firewall.service\", then sddc.pve.site or the role sddc.pve.node_prepare",
         ),
     }
@@ -200,26 +201,28 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         targets
             .extend(context.wanted.ports.iter().map(|port| (peer.name.as_str(), SocketAddr::new(ip, *port))));
     }
-    // A name alone may lead elsewhere than the join will, or nowhere, and is not looked up.
+    // Nodes that are specified only by name are not resolved. The name may not resolve, or may not resolve to the
+    // address that the join uses.
     let is_certain = !targets.is_empty();
     for (name, ip) in context.wanted.named.iter().filter_map(|name| Some((name, name.parse().ok()?))) {
         targets.extend(context.wanted.ports.iter().map(|port| (name.as_str(), SocketAddr::new(ip, *port))));
     }
     if targets.is_empty() {
-        return Finding::skipped("no other node or no port to reach");
+        return Finding::skipped("there are no other nodes or no ports to check");
     }
-    let limit = CONNECT.min(context.timeout);
+    let limit = CONNECT_TIMEOUT.min(context.timeout);
     let failures = context.node.together(&targets, WAITING, |(name, address)| {
         let error = context.node.connect(*address, limit).err()?;
-        Some(format!("{name} {address}: {}", reason(&error, limit)))
+        Some(format!("{name} {address}: {}", describe_connect_error(&error, limit)))
     });
     let failures: Vec<String> = failures.into_iter().flatten().collect();
     if failures.is_empty() {
-        return Finding::passed(format!("{} connections made", targets.len()));
+        return Finding::passed(format!("{} connections succeeded", targets.len()));
     }
     let hint = match context.purpose {
-        Purpose::Member => "is the node up, its service running, and the port open in firewalls between?",
-        _ => "start the service there (ssh, pveproxy) or open the port in the firewalls between",
+        Purpose::Member => "check that the node is online, that its service is running, and that the firewalls between the nodes \
+             allow the port",
+        _ => "start the service (ssh, pveproxy) on that node, or open the port in the firewalls between the nodes",
     };
     if is_certain {
         Finding::failed(failures.join("; "), hint)
@@ -228,11 +231,11 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
     }
 }
 
-fn reason(error: &std::io::Error, limit: Duration) -> String {
+fn describe_connect_error(error: &std::io::Error, limit: Duration) -> String {
     match error.kind() {
         std::io::ErrorKind::ConnectionRefused => "refused".to_owned(),
         std::io::ErrorKind::TimedOut | std::io::ErrorKind::WouldBlock => {
-            format!("no answer within {} s", limit.as_secs_f32())
+            format!("no response within {} s", limit.as_secs_f32())
         }
         _ => error.to_string().to_lowercase(),
     }

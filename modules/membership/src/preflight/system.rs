@@ -1,4 +1,4 @@
-//! Checks of the node by itself: who runs, what is installed, which files, what time.
+//! Checks that involve only this node: the current user, installed packages, required files and time synchronisation.
 
 use formats::certificate;
 use formats::facts::PveVersion;
@@ -8,16 +8,16 @@ use tools::time_sync;
 
 use super::Context;
 
-const TESTED: u32 = 9;
+const TESTED_MAJOR_VERSION: u32 = 9;
 
 pub(super) fn running_as_root(context: &Context<'_>) -> anyhow::Result<Finding> {
     let status = context.node.read("/proc/self/status")?.unwrap_or_default();
     let ids = status.lines().find_map(|line| line.strip_prefix("Uid:"));
-    // real, effective, saved, file system (proc_pid_status(5))
+    // The line lists the real, effective, saved and file system user IDs (proc_pid_status(5)).
     match ids.and_then(|ids| ids.split_whitespace().nth(1)) {
         Some("0") => Finding::passed("runs as root"),
-        Some(uid) => Finding::failed(format!("runs as user id {uid}"), "run it as root: use become"),
-        None => anyhow::bail!("/proc/self/status has no user id"),
+        Some(uid) => Finding::failed(format!("runs as user id {uid}"), "run the module as root, for example with become"),
+        None => anyhow::bail!("/proc/self/status does not contain a user ID"),
     }
 }
 
@@ -26,7 +26,7 @@ pub(super) fn pve_installed(context: &Context<'_>) -> anyhow::Result<Finding> {
         Some(version) => Finding::passed(format!("pve-manager {}", version.manager)),
         None => Finding::failed(
             "pve-manager is not installed",
-            "install Proxmox VE, or take the host out of the inventory group",
+            "install Proxmox VE, or remove the host from the inventory group",
         ),
     }
 }
@@ -37,11 +37,11 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
     };
     let range = format!("{} to {}", SUPPORTED.start(), SUPPORTED.end());
     match *major {
-        TESTED => Finding::passed(format!("version {manager}")),
+        TESTED_MAJOR_VERSION => Finding::passed(format!("version {manager}")),
         major if SUPPORTED.contains(&major) => Finding::passed(format!(
-            "version {manager}: no problem is known, but the tested version is {TESTED}"
+            "version {manager} has no known problems, but only version {TESTED_MAJOR_VERSION} is tested"
         )),
-        _ => Finding::failed(format!("version {manager} is not supported: {range}"), "upgrade Proxmox VE"),
+        _ => Finding::failed(format!("version {manager} is not supported (supported versions: {range})"), "upgrade Proxmox VE"),
     }
 }
 
@@ -56,7 +56,7 @@ pub(super) fn packages_installed(context: &Context<'_>) -> anyhow::Result<Findin
     }
     Finding::failed(
         format!("not installed: {}", missing.join(", ")),
-        format!("apt-get install {}", missing.join(" ")),
+        format!("run apt-get install {}", missing.join(" ")),
     )
 }
 
@@ -70,7 +70,7 @@ pub(super) fn files_current(context: &Context<'_>) -> anyhow::Result<Finding> {
         match context.node.read_bytes(&file.path)? {
             None => differing.push(format!("{} is missing", file.path)),
             Some(content) if certificate::digest(&content) != file.sha256.to_ascii_lowercase() => {
-                differing.push(format!("{} has other content", file.path));
+                differing.push(format!("{} does not have the expected content", file.path));
             }
             Some(_) => {}
         }
@@ -78,11 +78,11 @@ pub(super) fn files_current(context: &Context<'_>) -> anyhow::Result<Finding> {
     if differing.is_empty() {
         return Finding::passed(format!("{} files are correct", files.len()));
     }
-    Finding::failed(differing.join(", "), "sddc.pve.node_prepare supplies them")
+    Finding::failed(differing.join(", "), "sddc.pve.node_prepare writes these files")
 }
 
 pub(super) fn pmxcfs_running(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let state = context.facts.services.get("pve-cluster").map_or("not known", |unit| unit.active.as_str());
+    let state = context.facts.services.get("pve-cluster").map_or("in an unknown state", |unit| unit.active.as_str());
     if context.facts.pmxcfs.mounted {
         return Finding::passed("/etc/pve is mounted");
     }
@@ -90,24 +90,24 @@ pub(super) fn pmxcfs_running(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped(super::cluster::IN_TRANSITION);
     }
     Finding::failed(
-        format!("/etc/pve is not mounted, pve-cluster.service is {state}"),
-        "see journalctl -u pve-cluster, then systemctl restart pve-cluster",
+        format!("/etc/pve is not mounted, and pve-cluster.service is {state}"),
+        "see journalctl -u pve-cluster, then run systemctl restart pve-cluster",
     )
 }
 
 pub(super) fn time_synchronised(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let hint = "install and start chrony, and give it a time server the node can reach";
+    let hint = "install and start chrony, and configure a time server that the node can reach";
     match time_sync::query(context.node, context.timeout)? {
-        None => Finding::failed("neither chrony nor systemd knows whether the clock is synchronised", hint),
+        None => Finding::failed("neither chrony nor systemd reports whether the clock is synchronised", hint),
         Some(sync) if !sync.is_synchronised => {
-            Finding::failed(format!("the clock is not synchronised, says {}", sync.source), hint)
+            Finding::failed(format!("the clock is not synchronised according to {}", sync.source), hint)
         }
         Some(sync) if sync.is_local_reference => {
-            Finding::passed("chrony takes the node's own clock as the reference (local stratum)")
+            Finding::passed("chrony uses the node's own clock as the reference (local stratum)")
         }
         Some(sync) => Finding::passed(match sync.offset {
-            Some(offset) => format!("{}: {:.3} ms off the reference", sync.source, offset.abs() * 1000.0),
-            None => format!("{}: synchronised", sync.source),
+            Some(offset) => format!("{} reports an offset of {:.3} ms from the reference", sync.source, offset.abs() * 1000.0),
+            None => format!("{} reports that the clock is synchronised", sync.source),
         }),
     }
 }

@@ -1,14 +1,14 @@
-//! The table of checks: ids, what each makes sure of, and which function looks.
+//! The table of preflight checks: the ID, condition, remedy and function of each check.
 
 use formats::check::Check;
 use formats::finding::Finding;
 
 use super::{Context, access, clock, cluster, filter, identity, links, machine, membership, network, system};
 
-type Look = fn(&Context<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Context<'_>) -> anyhow::Result<Finding>;
 
-/// All checks, in the order of the report.
-pub(super) const CHECKS: &[Check<Look>] = &[
+/// All checks, in the order in which they are reported.
+pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "running-as-root",
         "The module runs as root.",

@@ -78,8 +78,8 @@ impl Situation<'_> {
             preparation,
             check: cluster.filter(|_| decided.has_joins()).map(|of| self.check(host, of, &postponed)),
             postponed,
-            disarms: admits && decided.disarms,
-            arms: admits && (decided.disarms || may_be_disarmed),
+            disarms: admits && decided.disarms_ha,
+            arms: admits && (decided.disarms_ha || may_be_disarmed),
             join: cluster.filter(|_| decided.joins.contains(name)).map(|of| self.join(host, of)),
             patience: cluster.filter(|_| !(self.is_check && decided.has_joins())).map(|of| self.patience(of)),
         }
@@ -142,7 +142,7 @@ impl Situation<'_> {
         let method = variables.pve_join_method;
         let login = self.login(variables).filter(|_| method.needs_password());
         // In check mode high availability is still armed, or the quorum device is still there, and the member would refuse.
-        if self.is_check && (self.decided.disarms || self.decided.device.is_some()) {
+        if self.is_check && (self.decided.disarms_ha || self.decided.device.is_some()) {
             return Join { login, ..Join::default() };
         }
         let has_member = !(self.is_check && self.decided.is_creating());

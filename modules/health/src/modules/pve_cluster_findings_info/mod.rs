@@ -28,7 +28,7 @@ const COMPARED: [&str; 5] = ["members-complete", "replicated", "views-complete",
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let faults: Vec<String> = args.hosts.iter().filter_map(pve_inventory_info::spec::fault).collect();
+    let faults: Vec<String> = args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
     if !faults.is_empty() {
         return Err(Failure::new(faults.join("; ")));
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::finding::Finding;
-use membership::modules::pve_inventory_info::spec::Written;
+use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
 use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT, SECONDS};
 use serde::Deserialize;
@@ -20,7 +20,7 @@ pub struct Args {
     pub cluster_name: String,
     /// The hosts of the inventory group, as M(sddc.pve.pve_inventory_info) takes them.
     #[option(most = limits::NODES)]
-    pub hosts: Vec<Written>,
+    pub hosts: Vec<HostEntry>,
     /// What M(sddc.pve.pve_cluster_validate) returned with O(sddc.pve.pve_cluster_validate#module:report_only) on each
     /// host, by its name in the inventory: C(checks), C(view), C(ok) and C(msg). Of a host that did not answer, C(msg)
     /// says why. A host that is missing here was outside of C(--limit).

@@ -22,7 +22,7 @@ pub static MODULE: Module =
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let (cluster_name, networks) = (args.cluster_name, plan::links::networks(args.link_networks)?);
+    let (cluster_name, networks) = (args.cluster_name, plan::links::parse_networks(args.link_networks)?);
     let written = pve_inventory_info::hosts(args.hosts)?;
     // Only what somebody has named moves a link: none of the defaults of a node that joins.
     let named = hosts::nodes(&written, &cluster_name).into_iter().zip(written);

@@ -11,7 +11,7 @@ use module_support::vocabulary::{
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::modules::pve_inventory_info::spec::Written;
+use crate::modules::pve_inventory_info::spec::HostEntry;
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -22,7 +22,7 @@ pub struct Args {
     /// that is not named stays as it is; the priority 0 removes one. With O(hosts[].info), an address that the member lacks is
     /// refused.
     #[option(most = limits::NODES)]
-    pub hosts: Vec<Written>,
+    pub hosts: Vec<HostEntry>,
     /// Network of each link by its number, as in V({1: 10.10.2.0/24}). Each member takes the one address that its
     /// O(hosts[].info) has there.
     pub link_networks: Option<Map<String, Value>>,

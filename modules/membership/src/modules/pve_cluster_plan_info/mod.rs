@@ -1,4 +1,5 @@
-//! `pve_cluster_plan_info`: who creates the cluster and who joins it. Pure: looks at nothing but its arguments.
+//! `pve_cluster_plan_info`: plans which node creates the cluster and which nodes join it. The result depends only on
+//! the arguments.
 
 pub mod spec;
 
@@ -10,11 +11,11 @@ use serde_json::{Map, Value, json};
 use crate::plan::{self, Action, Decision, Plan, Request, Votes};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     let fail_on_refuse = args.fail_on_refuse;
@@ -27,16 +28,16 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if fail_on_refuse && !refusals.is_empty() {
         let reasons: Vec<String> =
             refusals.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
-        let msg = format!("{} can't be formed\n{}", request.cluster_name, reasons.join("\n"));
+        let msg = format!("cannot form cluster {}\n{}", request.cluster_name, reasons.join("\n"));
         return Err(Failure::new(msg).with_fields(fields));
     }
     Ok(outcome(&request, &plan, is_check).with_fields(fields))
 }
 
-/// A plan in a sentence, and its diffs. Nothing is changed here. In check mode the play changes nothing either, and Ansible shows only
-/// diffs of what changed: so there it is said whether the play would change anything.
+/// Returns a one-sentence summary of the plan with its diffs. This module never changes anything, but Ansible shows
+/// diffs only for changed tasks. In check mode, `changed` therefore reports whether the play would change anything.
 pub fn outcome(request: &Request, plan: &Plan, is_check: bool) -> Outcome {
-    let outcome = Outcome::new(is_check && plan.has_work(), sentence(request, plan));
+    let outcome = Outcome::new(is_check && plan.has_work(), summary(request, plan));
     diffs(request, plan).into_iter().fold(outcome, Outcome::diff)
 }
 
@@ -53,7 +54,7 @@ fn fields(request: &Request, plan: &Plan) -> Map<String, Value> {
         "members": plan.members,
         "absent": plan.absent,
         "behind": plan.behind,
-        "disarms_ha": plan.disarms,
+        "disarms_ha": plan.disarms_ha,
         "outgrown": plan.outgrown,
         "forecast": plan.forecast,
         "notes": plan.notes,
@@ -63,7 +64,7 @@ fn fields(request: &Request, plan: &Plan) -> Map<String, Value> {
     fields.as_object().cloned().unwrap_or_default()
 }
 
-fn sentence(request: &Request, plan: &Plan) -> String {
+fn summary(request: &Request, plan: &Plan) -> String {
     let name = &request.cluster_name;
     let with = |action: Action| -> Vec<&str> {
         let chosen = plan.decisions.iter().filter(|(_, decision)| decision.action == action);
@@ -81,10 +82,10 @@ fn sentence(request: &Request, plan: &Plan) -> String {
         parts.push(format!("refused: {}", refused.join(", ")));
     }
     if !plan.behind.is_empty() {
-        parts.push(format!("{} gets the newer corosync.conf", plan.behind.join(", ")));
+        parts.push(format!("the current corosync.conf will be copied to {}", plan.behind.join(", ")));
     }
     if parts.is_empty() {
-        return format!("{name:?} needs no change: {}", plan.members.join(", "));
+        return format!("cluster {name:?} needs no changes: {}", plan.members.join(", "));
     }
     parts.join("; ")
 }
@@ -93,17 +94,17 @@ fn diffs(request: &Request, plan: &Plan) -> Vec<Diff> {
     if !plan.has_joins() {
         return Vec::new();
     }
-    let header = format!("plan of cluster {:?}", request.cluster_name);
+    let header = format!("plan for cluster {:?}", request.cluster_name);
     vec![
-        Diff::text(&header, standing(plan), outlook(plan)),
+        Diff::text(&header, current_state(plan), planned_state(plan)),
         Diff::text("/etc/pve/corosync.conf", plan.conf_before.as_str(), plan.conf_after.as_str()),
     ]
 }
 
-/// One line for each node as it is now.
-fn standing(plan: &Plan) -> String {
+/// Describes the current state, with one line per node and one for the votes.
+fn current_state(plan: &Plan) -> String {
     let line = |name: &str, decision: &Decision| match decision.action {
-        Action::Create | Action::Join => format!("{name}: in no cluster\n"),
+        Action::Create | Action::Join => format!("{name}: not in a cluster\n"),
         _ => format!("{name}: {}\n", decision.reason),
     };
     let mut text: String = plan.decisions.iter().map(|(name, decision)| line(name, decision)).collect();
@@ -111,8 +112,8 @@ fn standing(plan: &Plan) -> String {
     text
 }
 
-/// One line for each node as it will be.
-fn outlook(plan: &Plan) -> String {
+/// Describes the planned state, with one line per node and one for the votes.
+fn planned_state(plan: &Plan) -> String {
     let primary = plan.primary.as_deref().unwrap_or_default();
     let line = |name: &str, decision: &Decision| match decision.action {
         Action::Create => format!("{name}: creates the cluster\n"),
@@ -130,7 +131,7 @@ fn outlook(plan: &Plan) -> String {
 fn votes(votes: Option<Votes>) -> String {
     let Votes { online_votes, expected_votes, quorum, tolerated_failures } = votes.unwrap_or_default();
     format!(
-        "votes: {online_votes} of {expected_votes}, quorum {quorum}, failures survived: {tolerated_failures}\n"
+        "votes: {online_votes} of {expected_votes}, quorum {quorum}, tolerated failures: {tolerated_failures}\n"
     )
 }
 
@@ -157,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn the_plan_of_fresh_nodes_is_reported_in_fields_and_words() {
+    fn plan_for_fresh_nodes_is_reported_in_fields_and_message() {
         let (call, node, fake) =
             call(json!({"cluster_name": "oracle", "nodes": [fresh("pve1"), fresh("pve2")]}));
         let result = harness::fields(run_module(run, &node, &call));
         assert_eq!(result["msg"], "pve1 creates \"oracle\"; pve2 joins");
         assert_eq!(
             result["plan"]["pve2"],
-            json!({"action": "join", "reason": "it is not in a cluster: it joins"})
+            json!({"action": "join", "reason": "not in a cluster: will join"})
         );
         assert_eq!((&result["primary"], &result["joins"]), (&json!("pve1"), &json!(["pve2"])));
         let forecast = json!({"nodes": ["pve2"], "action": "join", "quorate_meanwhile": false,
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn in_check_mode_the_diff_shows_who_joins_whom_and_corosync_conf() {
+    fn check_mode_diff_shows_the_joins_and_corosync_conf() {
         let nodes = json!([fresh("pve1"), fresh("pve2"), fresh("pve3")]);
         let (mut call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
         call.check_mode = true;
@@ -194,22 +195,22 @@ mod tests {
         let text = |value: &Option<Value>| value.as_ref().and_then(Value::as_str).unwrap().to_owned();
         assert_eq!(
             text(&outcome.diff[0].before),
-            "pve1: in no cluster\npve2: in no cluster\npve3: in no cluster\n\
-                                                   votes: 0 of 0, quorum 0, failures survived: 0\n"
+            "pve1: not in a cluster\npve2: not in a cluster\npve3: not in a cluster\nvotes: 0 of 0, quorum 0, \
+             tolerated failures: 0\n"
         );
         assert_eq!(
             text(&outcome.diff[0].after),
-            "pve1: creates the cluster\npve2: joins through pve1 in wave 1\npve3: joins through pve1 in wave 1\n\
-             votes: 3 of 3, quorum 2, failures survived: 1\n"
+            "pve1: creates the cluster\npve2: joins through pve1 in wave 1\npve3: joins through pve1 in wave \
+             1\nvotes: 3 of 3, quorum 2, tolerated failures: 1\n"
         );
         assert_eq!(text(&outcome.diff[1].before), "");
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-        // PVE's own program lists one node at a time.
+        // The recorded version is higher because pvecm adds one node at a time.
         assert_eq!(text(&outcome.diff[1].after), conf.replace("config_version: 3", "config_version: 2"));
     }
 
     #[test]
-    fn a_refusal_fails_with_every_reason_and_the_same_fields() {
+    fn refusal_fails_with_all_reasons_and_still_returns_the_plan() {
         let nodes = json!([fresh("pve1"), {"name": "pve2", "address": "10.88.0.12", "info": null}]);
         let (call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
         let result = harness::fields(run_module(run, &node, &call));
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn reporting_only_does_not_fail() {
+    fn refusal_does_not_fail_if_fail_on_refuse_is_false() {
         let nodes = json!([{"name": "pve2", "address": "10.88.0.12"}]);
         let args = json!({"cluster_name": "oracle", "nodes": nodes, "fail_on_refuse": false});
         let (call, node, _fake) = call(args);
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_formed_cluster_plans_nothing_and_shows_no_diff() {
+    fn complete_cluster_has_an_empty_plan_and_no_diff() {
         let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
         let info = gather(&Fake::member("pve1", "10.88.0.11", &conf).node(), Duration::from_secs(1));
         let nodes = json!([{"name": "pve1", "address": "10.88.0.11", "info": info}]);
@@ -242,7 +243,7 @@ mod tests {
         call.check_mode = true;
         let outcome = run_module(run, &node, &call).unwrap();
         assert_eq!((outcome.changed, outcome.diff.len()), (false, 0));
-        assert_eq!(outcome.msg, "\"oracle\" needs no change: pve1");
+        assert_eq!(outcome.msg, "cluster \"oracle\" needs no changes: pve1");
         assert_eq!(
             (&outcome.data["members"], &outcome.data["config_version"]),
             (&json!(["pve1"]), &json!(1))

@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_plan_info`.
+//! The options, return values and documentation of `pve_cluster_plan_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
@@ -11,42 +11,42 @@ use serde_json::{Map, Value};
 
 use crate::plan::{Request, links};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All nodes of the wanted cluster, in the order in which they should join, with the facts of those that could be
-    /// reached.
+    /// All nodes of the desired cluster, in the order in which they should join. Include the facts of every node that
+    /// could be reached.
     #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
-    /// Name of the node that should create the cluster, or of the member that should admit the others. When not given,
-    /// the only node with guests that is not in O(with_guests) creates it, else the first; and the first quorate
-    /// member admits.
+    /// The name of the node that should create the cluster, or of the member that should admit the other nodes. By
+    /// default, if exactly one node has guests and is not in O(with_guests), that node creates the cluster. Otherwise
+    /// the first node does. In an existing cluster, the first quorate member admits the other nodes by default.
     pub primary: Option<String>,
-    /// C(totem.token_coefficient) of a new cluster in milliseconds, for the preview of corosync.conf. When not given,
-    /// what C(pvecm create) writes by itself: 125 since pve-cluster 9.1.0, none before.
+    /// The C(totem.token_coefficient) of a new cluster in milliseconds, used for the preview of corosync.conf. Defaults
+    /// to the value that C(pvecm create) writes, which is 125 since pve-cluster 9.1.0 and none in earlier versions.
     #[option(range = 0..=60000)]
     pub token_coefficient: Option<u32>,
-    /// Network of each link by its number, as in V({0: 10.10.1.0/24, 1: 10.10.2.0/24}). Each node then takes the one
-    /// address it has there. An address that O(nodes[].links) gives a link takes precedence.
+    /// The network of each link by link number, such as V({0: 10.10.1.0/24, 1: 10.10.2.0/24}). Each node uses its only
+    /// address in that network. A link address in O(nodes[].links) takes precedence.
     pub link_networks: Option<Map<String, Value>>,
-    /// Whether high availability may be disarmed while the second node of a cluster joins, which takes quorum from the
-    /// first. Else such a join is refused where high availability is active.
+    /// Whether HA may be disarmed while the second node joins, during which the first node loses quorum. Otherwise this
+    /// join is refused if HA is active.
     #[option(default = false)]
     pub disarm_ha: bool,
-    /// Nodes that may bring their guests along: O(sddc.pve.pve_cluster_join#module:with_guests).
+    /// The nodes that may import their guests into the cluster. See O(sddc.pve.pve_cluster_join#module:with_guests).
     #[option(default = [])]
     pub with_guests: Vec<String>,
-    /// Whether a quorum device may be taken out while nodes join: O(sddc.pve.pve_qdevice#module:state=paused). Else their
-    /// joins are refused.
+    /// Whether a quorum device may be removed while nodes join, using O(sddc.pve.pve_qdevice#module:state=paused).
+    /// Otherwise joins to a cluster with a quorum device are refused.
     #[option(default = false)]
     pub pause_qdevice: bool,
-    /// The most nodes that may join together: V(1) for methods by which only one node can join at a time. As many as
-    /// quorum allows when not given.
+    /// The maximum number of nodes that join together. Use V(1) for methods that can join only one node at a time. By
+    /// default, as many nodes join together as quorum allows.
     #[option(range = 1..=1024)]
     pub wave_limit: Option<usize>,
-    /// Fail when a node is refused. With V(false) the refusal is only reported in RV(plan).
+    /// Whether to fail if a node is refused. If V(false), refusals are only reported in RV(plan).
     #[option(default = true)]
     pub fail_on_refuse: bool,
 }
@@ -60,7 +60,7 @@ impl TryFrom<Args> for Request {
             nodes: args.nodes,
             primary: args.primary,
             token_coefficient: args.token_coefficient,
-            link_networks: links::networks(args.link_networks)?,
+            link_networks: links::parse_networks(args.link_networks)?,
             with_guests: args.with_guests,
             may_pause_device: args.pause_qdevice,
             wave_limit: args.wave_limit,
@@ -69,7 +69,7 @@ impl TryFrom<Args> for Request {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -77,43 +77,44 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Changes nothing in either mode. In check mode C(changed) says whether anything is to be done, so that \
-         Ansible shows the diff; else it is V(false).",
+        "The module never changes anything. In check mode, C(changed) reports whether the plan contains any changes, \
+         so that Ansible shows the diff. Otherwise it is V(false).",
     ],
     supports_diff: true,
     examples: EXAMPLES,
     returns: RETURNS,
     notes: &[
-        "Looks at nothing but its arguments, so it may run on any host of the play, once.",
-        "V(create) is planned only when the facts of B(every) node of O(nodes) were gathered and none is a member: a \
-         host that is unreachable or outside of C(--limit) may be one, and a second cluster of the same name is worse \
-         than none.",
-        "A member that is off stops no join for which the votes of the others suffice, and RV(notes) names it. A \
-         node whose own join is unfinished stops every other: corosync refuses a node that starts with an older \
-         corosync.conf.",
+        "The result depends only on the arguments, so the module needs to run only once, on any host of the play.",
+        "V(create) is planned only if the facts of B(every) node in O(nodes) were gathered and none of them is a \
+         member. A host that is unreachable or excluded by C(--limit) could be a member, and a second cluster with \
+         the same name is worse than no cluster.",
+        "An offline member does not prevent a join if the other members have enough votes. It is reported in \
+         RV(notes). An unfinished join prevents all other joins, because corosync rejects a node that starts with an \
+         outdated corosync.conf.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes."),
-        SeeAlso::Module("sddc.pve.pve_preflight", "Checks the nodes themselves."),
+        SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(nodes[].info)."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Checks each individual node."),
         SeeAlso::Module("sddc.pve.pve_cluster_create", "Creates the cluster on the primary."),
-        SeeAlso::Module("sddc.pve.pve_cluster_join", "Joins a node."),
+        SeeAlso::Module("sddc.pve.pve_cluster_join", "Joins a node to the cluster."),
     ],
     author: AUTHOR,
     former_name: Some("pve_cluster_plan"),
     ..Spec::new(
         "pve_cluster_plan_info",
-        "Plan which node creates a Proxmox VE cluster and which ones join it",
+        "Plan which node creates a Proxmox VE cluster and which nodes join it",
         &[
-            "Takes the facts of all nodes and the wanted cluster, and says for each node whether it creates the \
-             cluster, joins it, needs nothing, or is refused, with the reason and the remedy.",
-            "Refuses nodes of another cluster, clashes of names and addresses, taken node ids, links that the cluster \
-             does not have, nodes with guests or with traces of an earlier cluster, and any join while the cluster \
-             is without quorum or has a quorum device.",
-            "Puts the joining nodes into waves: with E votes expected and O online, no more than 2 O - E - 1 votes \
-             are admitted together, so that the members stay quorate until the new nodes are up: 2, 2, 4, 8 nodes. \
-             The second node of a cluster is the one exception.",
-            "Forecasts votes, quorum and how many nodes may fail before and after each wave, gives advice, and shows \
-             corosync.conf as it will be.",
+            "Compares the facts of all nodes with the desired cluster, and reports for each node whether it creates \
+             the cluster, joins it, needs no change or is refused, with the reason and any remedy.",
+            "Refuses nodes that belong to another cluster, have guests or have leftovers from an earlier cluster. \
+             Also refuses conflicting names, addresses and node IDs, links that the cluster does not have, and any \
+             join while the cluster has no quorum or has a quorum device.",
+            "Groups the joining nodes into batches, called waves. With E expected votes and O online votes, at most \
+             2 O - E - 1 votes are admitted together, so that the members stay quorate until the new nodes are \
+             online. This gives waves of 2, 2, 4 and 8 nodes. The only exception to the rule is the second node of a \
+             cluster.",
+            "Predicts the votes, the quorum and the number of tolerated node failures before and after each wave, \
+             gives advice, and shows the resulting corosync.conf.",
         ],
     )
 };
@@ -142,56 +143,55 @@ const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
 "#;
 
 const RETURNS: &[Ret] = &[
-    Ret::new("plan", Kind::Dict, &["What each node does: C(action) is V(create), V(join), V(none) or V(refuse)."])
-        .sample(r#"{"node1": {"action": "create", "reason": "no node is in a cluster: it creates it"}}"#),
-    Ret::new("primary", Kind::Str, &["Who creates the cluster or admits the others; C(null) when nobody can."])
+    Ret::new("plan", Kind::Dict, &["The decision for each node. C(action) is V(create), V(join), V(none) or V(refuse)."])
+        .sample(r#"{"node1": {"action": "create", "reason": "no cluster exists yet: will create it"}}"#),
+    Ret::new("primary", Kind::Str, &["The node that creates the cluster or admits the other nodes, or C(null) if no node can."])
         .sample("\"node1\""),
-    Ret::new("joins", Kind::List, &["Nodes that join, in this order: first those whose admission is unfinished, then \
-                                     those that want a certain node id."])
+    Ret::new("joins", Kind::List, &["The joining nodes, in join order. Nodes with an unfinished admission come first, followed by those that \
+         request a specific node ID."])
         .elements(Kind::Str)
         .sample(r#"["node2", "node3", "node4", "node5"]"#),
-    Ret::new("waves", Kind::List, &["The same in waves: all nodes of one are admitted, get the one corosync.conf that \
-                                     lists them all, and are started together; then the next."])
+    Ret::new("waves", Kind::List, &["The joining nodes, grouped into batches. The nodes of a batch are admitted together, receive the same \
+         corosync.conf that lists all of them, and are started together before the next batch begins."])
         .elements(Kind::List)
         .sample(r#"[["node2"], ["node3"], ["node4", "node5"]]"#),
-    Ret::new("nodes", Kind::List, &["The nodes of O(nodes) without their facts, with the links that \
-                                     O(link_networks) gave them."])
+    Ret::new("nodes", Kind::List, &["The nodes in O(nodes) without their facts, with the links that were chosen from O(link_networks)."])
         .elements(Kind::Dict)
         .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
-    Ret::new("peers", Kind::List, &["The same with those facts that M(sddc.pve.pve_preflight) compares across nodes, for \
-                                     its O(sddc.pve.pve_preflight#module:nodes)."])
+    Ret::new("peers", Kind::List, &["The same nodes with the facts that M(sddc.pve.pve_preflight) compares between nodes, for use as \
+         O(sddc.pve.pve_preflight#module:nodes)."])
         .elements(Kind::Dict),
-    Ret::new("members", Kind::List, &["Members that are online now, those outside of O(nodes) too."])
+    Ret::new("members", Kind::List, &["The members that are currently online, including those that are not in O(nodes)."])
         .elements(Kind::Str)
         .sample("[]"),
-    Ret::new("absent", Kind::List, &["Members that are not online."]).elements(Kind::Str).sample("[]"),
-    Ret::new("behind", Kind::List, &["Members that were off while corosync.conf changed, and can't come back with the older one: \
-                                      M(sddc.pve.pve_cluster_recover) with O(sddc.pve.pve_cluster_recover#module:apply=true) on \
-                                      each of them gives it the cluster's."])
+    Ret::new("absent", Kind::List, &["The members that are offline."]).elements(Kind::Str).sample("[]"),
+    Ret::new("behind", Kind::List, &["The members that were offline while corosync.conf changed and cannot rejoin with the outdated file. To give \
+         them the current file, run M(sddc.pve.pve_cluster_recover) with \
+         O(sddc.pve.pve_cluster_recover#module:apply=true) on each of them."])
         .elements(Kind::Str)
         .sample("[]"),
     Ret::new(
         "disarms_ha",
         Kind::Bool,
-        &["High availability is active, and is to be disarmed until the nodes have joined: M(sddc.pve.pve_ha_disarm)."],
+        &["Whether HA is active and must be disarmed with M(sddc.pve.pve_ha_disarm) until the nodes have joined."],
     ),
-    Ret::new("outgrown", Kind::List, &["Lines of C(quorum { }) in corosync.conf that must go before the nodes join. \
-                                        M(sddc.pve.pve_cluster_member) takes them out when it admits a node; for nodes that join \
-                                        by C(pvecm add), with O(sddc.pve.pve_cluster_member#module:state=prepared)."])
+    Ret::new("outgrown", Kind::List, &["The lines of C(quorum { }) in corosync.conf that must be removed before the nodes join. \
+         M(sddc.pve.pve_cluster_member) removes them when it admits a node. For nodes that join with C(pvecm add), \
+         use O(sddc.pve.pve_cluster_member#module:state=prepared) to remove them."])
         .elements(Kind::Str)
         .sample(r#"["two_node: 1"]"#),
-    Ret::new("forecast", Kind::List, &["Votes before and after the creation and each wave, and whether the cluster stays \
-                                        quorate from the admission until the nodes are up. \
-                                        C(tolerated_failures) is how many nodes may fail, whichever they are."])
+    Ret::new("forecast", Kind::List, &["The votes before and after the creation of the cluster and each wave, and whether the cluster stays quorate \
+         from the admission until the new nodes are online. C(tolerated_failures) is the number of nodes that can \
+         fail, regardless of which nodes they are."])
         .elements(Kind::Dict)
         .sample(
             r#"[{"nodes": ["node2"], "action": "join", "quorate_meanwhile": false,
                  "before": {"online_votes": 1, "expected_votes": 1, "quorum": 1, "tolerated_failures": 0},
                  "after": {"online_votes": 2, "expected_votes": 2, "quorum": 2, "tolerated_failures": 0}}]"#,
         ),
-    Ret::new("notes", Kind::List, &["Notes and advice that stop nothing."])
+    Ret::new("notes", Kind::List, &["Notes and advice that do not block the plan."])
         .elements(Kind::Str),
-    Ret::new("config_version", Kind::Int, &["C(totem.config_version) of the cluster as it is; 0 without one."]).sample("0"),
+    Ret::new("config_version", Kind::Int, &["The cluster's current C(totem.config_version), or 0 if there is no cluster."]).sample("0"),
     Ret::new("report", Kind::List, &["The plan as lines of text."]).elements(Kind::Str),
     MSG,
     ELAPSED,

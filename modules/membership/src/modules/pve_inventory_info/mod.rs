@@ -1,4 +1,4 @@
-//! `pve_inventory_info`: the hosts of an inventory as the nodes of a cluster. Pure: looks at nothing but its arguments.
+//! `pve_inventory_info`: converts inventory hosts to cluster nodes. The result depends only on the arguments.
 
 pub mod spec;
 
@@ -15,26 +15,26 @@ use serde_json::{Map, Value, json};
 
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     let hosts = hosts(args.hosts)?;
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let listed = listed(&hosts, &args.cluster_name);
+    let listed = configured_nodes(&hosts, &args.cluster_name);
     let (mut found, mut unknown, mut refused) = (Map::new(), Map::new(), Vec::new());
-    for asked in args.find.unwrap_or_default() {
-        match hosts::find(&asked, &nodes, &listed) {
+    for requested in args.find.unwrap_or_default() {
+        match hosts::find(&requested, &nodes, &listed) {
             Ok(name) => {
-                refused.extend(no_member(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
-                found.insert(asked, name.into());
+                refused.extend(membership_problem(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
+                found.insert(requested, name.into());
             }
-            Err(reason) if args.may_be_gone && is_name(&asked) => {
-                unknown.insert(node_name(&asked).to_owned(), reason.into());
-                found.insert(asked.clone(), node_name(&asked).into());
+            Err(reason) if args.may_be_gone && is_name(&requested) => {
+                unknown.insert(node_name(&requested).to_owned(), reason.into());
+                found.insert(requested.clone(), node_name(&requested).into());
             }
             Err(reason) => refused.push(reason),
         }
@@ -49,18 +49,18 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
         .with("elapsed", steps.elapsed(node)))
 }
 
-/// The hosts, unless a number of one is wrong.
-pub fn hosts(written: Vec<spec::Written>) -> Result<Vec<Host>, Failure> {
-    let faults: Vec<String> = written.iter().filter_map(spec::fault).collect();
-    match faults.is_empty() {
-        true => Ok(written.into_iter().map(Host::from).collect()),
-        false => Err(Failure::new(faults.join("; "))),
+/// Converts the host arguments to hosts. Fails if a node ID or a number of votes is invalid.
+pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
+    let problems: Vec<String> = entries.iter().filter_map(spec::number_problem).collect();
+    match problems.is_empty() {
+        true => Ok(entries.into_iter().map(Host::from).collect()),
+        false => Err(Failure::new(problems.join("; "))),
     }
 }
 
-/// The nodes, and how hosts and nodes find each other, as fields of a result.
+/// Returns the result fields that list the nodes and map between hosts and nodes.
 pub fn fields_of(hosts: &[Host], nodes: &[WantedNode]) -> Value {
-    // The hosts' names are told apart from the nodes, which not every module takes them with.
+    // Not every module accepts the inventory host name as part of a node, so it is returned separately.
     let plain: Vec<WantedNode> = nodes.iter().map(|node| WantedNode { host: None, ..node.clone() }).collect();
     let pairs = || hosts.iter().zip(nodes);
     let node_of: Map<String, Value> = pairs().map(|(host, node)| (host.host.clone(), json!(node))).collect();
@@ -71,23 +71,23 @@ pub fn fields_of(hosts: &[Host], nodes: &[WantedNode]) -> Value {
     json!({ "nodes": plain, "node_of": node_of, "name_of": name_of, "host_of": host_of })
 }
 
-/// Why a node can't act as a member now.
-fn no_member(name: &str, nodes: &[WantedNode], cluster_name: &str) -> Option<String> {
+/// Returns the reason why a node cannot currently act as a member, if there is one.
+fn membership_problem(name: &str, nodes: &[WantedNode], cluster_name: &str) -> Option<String> {
     let why = match nodes.iter().find(|node| node.name == name).and_then(WantedNode::facts) {
         Some(facts) if facts.state == ClusterState::Member => return None,
         Some(_) => format!("is not a quorate member of {cluster_name}"),
-        None => "can't be reached".to_owned(),
+        None => "is unreachable".to_owned(),
     };
-    Some(format!("{name} {why}, and nothing has changed: sddc.pve.recover says what is wrong"))
+    Some(format!("{name} {why}, so nothing was changed: run sddc.pve.recover to diagnose the problem"))
 }
 
-/// Of a node, and no address.
-fn is_name(asked: &str) -> bool {
-    asked.parse::<IpAddr>().is_err() && is_node_name(node_name(asked))
+/// Whether the text is a valid node name or host name, rather than an address.
+fn is_name(requested: &str) -> bool {
+    requested.parse::<IpAddr>().is_err() && is_node_name(node_name(requested))
 }
 
-/// The nodes of the cluster as a member that answered lists them.
-fn listed(hosts: &[Host], cluster_name: &str) -> Vec<ConfNode> {
+/// Returns the cluster's node list as reported by a reachable member.
+fn configured_nodes(hosts: &[Host], cluster_name: &str) -> Vec<ConfNode> {
     let clusters = hosts.iter().filter_map(|host| host.info.as_ref()?.cluster.as_ref());
     let cluster = clusters.into_iter().find(|cluster| cluster.name == cluster_name);
     let nodes = cluster.map(|cluster| cluster.nodes.as_slice()).unwrap_or_default();
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_become_nodes_and_each_knows_the_other() {
+    fn hosts_are_converted_to_nodes_and_mapped_in_both_directions() {
         let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["PVE2"]}));
         let link = |last: u8| json!([{"number": 0, "address": format!("10.88.0.1{last}")}]);
         assert_eq!(
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn who_must_be_a_member_has_answered_and_has_quorum() {
+    fn must_be_members_requires_a_reachable_quorate_member() {
         let mut hosts = hosts();
         let find = |hosts: &Value, name: &str| {
             let args =
@@ -148,13 +148,13 @@ mod tests {
             call(args)["msg"].as_str().unwrap().to_owned()
         };
         assert!(find(&hosts, "pve1").starts_with("pve1 is not a quorate member of prod,"));
-        assert!(find(&hosts, "PVE2").starts_with("pve2 can't be reached,"));
+        assert!(find(&hosts, "PVE2").starts_with("pve2 is unreachable,"));
         hosts[0]["info"]["state"] = "member".into();
         assert_eq!(find(&hosts, "pve1"), "2 nodes");
     }
 
     #[test]
-    fn a_node_that_may_be_gone_is_found_by_its_own_name() {
+    fn may_be_gone_accepts_an_unknown_node_name() {
         let find = json!(["PVE2", "pve9.home.example"]);
         let result =
             call(json!({"cluster_name": "prod", "hosts": hosts(), "find": find, "may_be_gone": true}));
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_nobody_has_is_an_error_that_lists_those_there_are() {
+    fn unknown_name_fails_and_lists_the_known_nodes() {
         let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["pve2", "pve3"]}));
         assert_eq!(
             result["msg"],

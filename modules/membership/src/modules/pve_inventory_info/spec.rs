@@ -1,6 +1,6 @@
-//! The table of `pve_inventory_info`.
+//! The options, return values and documentation of `pve_inventory_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::facts::NodeFacts;
@@ -10,60 +10,61 @@ use module_support::limits;
 use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The hosts of the inventory group, in its order.
+    /// The hosts of the inventory group, in inventory order.
     #[option(most = limits::NODES)]
-    pub hosts: Vec<Written>,
-    /// Names that somebody has given for nodes: node names, full host names, names of the inventory or addresses, in
-    /// whatever case. One that no node has fails the task, and the message lists the nodes.
+    pub hosts: Vec<HostEntry>,
+    /// The nodes to look up, each given as a node name, fully qualified host name, inventory name or address. Case is
+    /// ignored. If an entry matches no node, the task fails with a message that lists the nodes.
     pub find: Option<Vec<String>>,
     /// Treat an unknown node name in O(find) as a removed node that may have leftovers. It is returned unchanged in
     /// RV(found), and in RV(unknown).
     #[option(default = false)]
     pub may_be_gone: bool,
-    /// Fail unless each node of O(find) has answered, and is a quorate member.
+    /// Fail unless every node in O(find) is reachable and is a quorate member.
     #[option(default = false)]
     pub must_be_members: bool,
 }
 
-/// A host as somebody has written it down: a number may be anything yet.
+/// A host as specified in the inventory. Its numbers have not been validated yet.
 #[derive(Clone, Deserialize, Options)]
-pub struct Written {
-    /// Its name in the inventory.
+pub struct HostEntry {
+    /// The host's name in the inventory.
     pub host: String,
-    /// Name or address at which Ansible reaches it: C(ansible_host).
+    /// The name or address that Ansible connects to (C(ansible_host)).
     pub reached_at: Option<String>,
-    /// Its node name, where the inventory says it.
+    /// The node name, if the inventory specifies one.
     pub name: Option<String>,
-    /// The address at which the other nodes reach it, where the inventory says it.
+    /// The address at which the other nodes reach this node, if the inventory specifies one.
     pub address: Option<String>,
-    /// Its corosync links. Link 0 on its address where none is given, and beside others that are.
+    /// The node's corosync links. If link 0 is not specified, it uses the node's address, even if other links are
+    /// specified.
     #[option(options = LINK)]
     pub links: Option<Vec<WantedLink>>,
-    /// corosync's node id for it. The lowest free one when not given.
+    /// The corosync node ID. Defaults to the lowest free ID.
     pub nodeid: Option<String>,
-    /// Its votes in the quorum. 1 when not given.
+    /// The node's number of quorum votes. Defaults to 1.
     pub votes: Option<String>,
-    /// What M(sddc.pve.pve_cluster_info) returned for it, where it could be reached.
+    /// The facts that M(sddc.pve.pve_cluster_info) returned for the host, if it was reachable.
     #[option(kind = Dict)]
     pub info: Option<Box<NodeFacts>>,
 }
 
-/// What is wrong with the numbers of a host.
-pub fn fault(host: &Written) -> Option<String> {
-    let wrong = |name: &str, text: &Option<String>, least: u32| {
+/// Returns an error message if the host's node ID or number of votes is invalid.
+pub fn number_problem(host: &HostEntry) -> Option<String> {
+    let invalid = |name: &str, text: &Option<String>, least: u32| {
         let text = text.as_ref().filter(|text| !text.parse::<u32>().is_ok_and(|number| number >= least))?;
-        Some(format!("host {:?} has {name}={text}: give a whole number from {least}", host.host))
+        Some(format!("host {:?} has {name}={text}: specify a whole number of at least {least}", host.host))
     };
-    wrong("pve_nodeid", &host.nodeid, 1).or_else(|| wrong("pve_votes", &host.votes, 0))
+    invalid("pve_nodeid", &host.nodeid, 1).or_else(|| invalid("pve_votes", &host.votes, 0))
 }
 
-impl From<Written> for Host {
-    fn from(host: Written) -> Self {
+impl From<HostEntry> for Host {
+    fn from(host: HostEntry) -> Self {
         let number = |text: Option<String>| text.and_then(|text| text.parse().ok());
         Self {
             host: host.host,
@@ -78,46 +79,46 @@ impl From<Written> for Host {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Reads only, so check mode makes no difference."],
+    check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
     returns: &[
-        Ret::new("nodes", Kind::List, &["The nodes, in the form that O(sddc.pve.pve_cluster_plan_info#module:nodes) has."])
+        Ret::new("nodes", Kind::List, &["The nodes, in the format of O(sddc.pve.pve_cluster_plan_info#module:nodes)."])
             .elements(Kind::Dict)
             .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
-        Ret::new("node_of", Kind::Dict, &["The node of each host, as in RV(nodes) and with C(host)."]),
-        Ret::new("name_of", Kind::Dict, &["The node name of each host."]).sample(r#"{"node1.example.com": "node1"}"#),
-        Ret::new("host_of", Kind::Dict, &["The host of each node name."]).sample(r#"{"node1": "node1.example.com"}"#),
-        Ret::new("found", Kind::Dict, &["The node name of each text in O(find)."]).sample(r#"{"NODE1": "node1"}"#),
-        Ret::new("unknown", Kind::Dict, &["Names in O(find) that no node has, each with a sentence that says so and names the nodes."])
+        Ret::new("node_of", Kind::Dict, &["The node for each host, in the format of RV(nodes) with an additional C(host) field."]),
+        Ret::new("name_of", Kind::Dict, &["The node name for each host."]).sample(r#"{"node1.example.com": "node1"}"#),
+        Ret::new("host_of", Kind::Dict, &["The host for each node name."]).sample(r#"{"node1": "node1.example.com"}"#),
+        Ret::new("found", Kind::Dict, &["The node name for each entry in O(find)."]).sample(r#"{"NODE1": "node1"}"#),
+        Ret::new("unknown", Kind::Dict, &["The names in O(find) that match no node, each with a message that lists the known nodes."])
             .sample(r#"{"node9": "there is no node \"node9\": the nodes are node1, node2"}"#),
         MSG,
         ELAPSED,
     ],
     notes: &[
-        "Looks at nothing but its arguments, so it may run on any host of the play, once.",
-        "What the inventory does not say comes from the node: its name where the host is given by an address, and the address \
-         where the host is given by a name. A value that contradicts the node is kept, so that M(sddc.pve.pve_cluster_plan_info) \
-         refuses it.",
+        "The result depends only on the arguments, so the module needs to run only once, on any host of the play.",
+        "Values that are missing from the inventory are taken from the node: its name if the host is specified by \
+         address, and its address if the host is specified by name. An inventory value that contradicts the node is \
+         kept, so that M(sddc.pve.pve_cluster_plan_info) refuses it.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(hosts[].info) takes."),
-        SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Takes the nodes, and says what becomes of them."),
+        SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(hosts[].info)."),
+        SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Plans the action for each of the returned nodes."),
     ],
     author: AUTHOR,
     former_name: Some("pve_inventory"),
     ..Spec::new(
         "pve_inventory_info",
-        "Read the hosts of an inventory as the nodes of a Proxmox VE cluster",
+        "Convert inventory hosts to the nodes of a Proxmox VE cluster",
         &[
-            "Takes the hosts as the inventory has them, with what each node says of itself, and returns them as nodes with name, \
-             address and links.",
+            "Combines the hosts in the inventory with the facts of each node, and returns them as nodes with a name, \
+             an address and links.",
         ],
     )
 };
@@ -126,7 +127,7 @@ const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
   sddc.pve.pve_cluster_info:
   register: node
 
-- name: Read the hosts as nodes
+- name: Convert the hosts to nodes
   sddc.pve.pve_inventory_info:
     cluster_name: sddc-cluster
     hosts:

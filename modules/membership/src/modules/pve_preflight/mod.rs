@@ -1,4 +1,4 @@
-//! `pve_preflight`: all checks of a node, one verdict. Reads; never changes.
+//! `pve_preflight`: runs all checks of a node and reports whether it is ready. The module is read-only.
 
 mod nodes;
 pub mod spec;
@@ -16,11 +16,11 @@ use serde_json::json;
 use crate::preflight::{self, Purpose, Wanted};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let limit = Duration::from_secs(args.timeout);
@@ -29,41 +29,43 @@ pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Fail
     let is_report_only = args.report_only;
     let own = args.node.clone().unwrap_or_else(|| facts.node.clone());
     let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own, &facts);
-    let advisory = if nodes.is_plain { advisory(&args) } else { Vec::new() };
+    let advisory = if nodes.has_only_names { advisory_checks(&args) } else { Vec::new() };
     let wanted = Wanted { own, nodes: nodes.described, named: nodes.named, advisory, ..args.into() };
     let checks = steps.run(node, "check", || preflight::run(node, &facts, &wanted, purpose, limit))?;
 
     let fatal = fatal_lines(&checks);
     let ok = fatal.is_empty();
-    let msg = sentence(&facts, &checks, &fatal);
+    let msg = summary(&facts, &checks, &fatal);
     if !is_report_only {
         steps.warnings = warning_lines(&checks);
     }
     let fields = json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &wanted.cluster_name) });
-    let ended = match ok || is_report_only {
+    let result = match ok || is_report_only {
         true => Ok(Outcome::unchanged(msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
     };
-    steps.close(node, ended)
+    steps.close(node, result)
 }
 
-/// A node that is in the wanted cluster already is a member, whatever the task takes it for.
-fn purpose(asked: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
-    if is_member(facts, cluster_name) { Purpose::Member } else { asked }
+/// Returns the role to check for. A node that is already in the desired cluster is checked as a member, regardless of
+/// the requested purpose.
+fn purpose(requested: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
+    if is_member(facts, cluster_name) { Purpose::Member } else { requested }
 }
 
 fn is_member(facts: &NodeFacts, cluster_name: &str) -> bool {
     facts.cluster.as_ref().is_some_and(|cluster| cluster.name == cluster_name)
 }
 
-/// Checks of what nobody has asked for, and a cluster forms without.
-fn advisory(args: &Args) -> Vec<&'static str> {
+/// Returns the checks that only warn, because they were not explicitly requested and a cluster can be formed even if
+/// they fail.
+fn advisory_checks(args: &Args) -> Vec<&'static str> {
     let by_default = [(args.bridges.is_given, "bridge-up"), (args.purpose.is_given, "no-guests")];
     let by_default = by_default.into_iter().filter(|(is_given, _)| !is_given).map(|(_, id)| id);
     by_default.chain(["time-synchronised"]).collect()
 }
 
-fn sentence(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
+fn summary(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
     let count = |status: Status| checks.iter().filter(|check| check.status == status).count();
     if fatal.is_empty() {
         let ignored = match count(Status::Ignored) {
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_node_is_ready_and_untouched() {
+    fn healthy_node_is_ready_and_is_not_modified() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let before = read_tree(&fake.path("/"));
         let result = call(&fake, json!({}));
@@ -118,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_failed_check_is_in_the_message_with_its_remedy() {
+    fn message_lists_every_failed_check_with_its_remedy() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/etc/corosync/authkey", "key");
         let result = call(&fake, json!({"bridges": ["vmbr0", "vmbr9"]}));
@@ -128,26 +130,27 @@ mod tests {
             lines,
             [
                 "node \"pve1\" is not ready: 2 of 56 checks failed",
-                "[ERROR bridge-up] there is no vmbr9 (see /etc/network/interfaces, then ifreload -a)",
-                "[ERROR no-remnants] /etc/corosync/authkey: the key of a cluster this node is not in \
-             (if the node is to be in no cluster, stop corosync and remove what is named: pvecm(1), \"separate a node \
-             without reinstalling\", says how)",
+                "[ERROR bridge-up] bridge vmbr9 does not exist (correct /etc/network/interfaces, then run ifreload \
+                 -a)",
+                "[ERROR no-remnants] /etc/corosync/authkey: the key of a cluster this node is not in (to make the \
+                 node standalone, stop corosync and remove the listed leftovers as described in pvecm(1), \"separate \
+                 a node without reinstalling\")",
             ]
         );
     }
 
     #[test]
-    fn what_is_ignored_is_a_warning_that_stays_visible() {
+    fn ignored_failure_is_reported_as_a_warning() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let call = invocation(&MODULE, args(json!({"bridges": ["vmbr9"], "ignore": ["bridge-up"]})));
         let outcome = run_module(run, &fake.node(), &call).unwrap();
-        let hint = "see /etc/network/interfaces, then ifreload -a";
-        assert_eq!(outcome.warnings, [format!("ignored: [ERROR bridge-up] there is no vmbr9 ({hint})")]);
+        let hint = "correct /etc/network/interfaces, then run ifreload -a";
+        assert_eq!(outcome.warnings, [format!("ignored: [ERROR bridge-up] bridge vmbr9 does not exist ({hint})")]);
         assert!(outcome.msg.ends_with(", 1 ignored"));
     }
 
     #[test]
-    fn a_member_of_the_wanted_cluster_is_checked_as_one() {
+    fn member_of_the_desired_cluster_is_checked_as_a_member() {
         let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         let result = call(&fake, json!({"cluster_name": "oracle"}));
@@ -156,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn reporting_only_never_fails() {
+    fn report_only_never_fails() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let only = json!({"report_only": true, "only": ["packages-installed", "firewall-open"], "packages": ["chrony"]});
         let result = call(&fake, only);
@@ -164,14 +167,14 @@ mod tests {
         assert_eq!(status(&result, "packages-installed"), "failed");
     }
 
-    fn plain(fake: &Fake, more: Value) -> serde_json::Map<String, Value> {
+    fn call_minimal(fake: &Fake, more: Value) -> serde_json::Map<String, Value> {
         let mut args = json!({"cluster_name": "prod"});
         args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     }
 
     #[test]
-    fn a_fresh_node_passes_without_nodes_and_with_names_or_addresses() {
+    fn fresh_node_passes_with_nodes_omitted_or_given_as_names_or_addresses() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         for address in ["10.88.0.12:22", "10.88.0.12:8006"] {
             fake.machine().ports.insert(address.parse().unwrap(), fake::Port::Open);
@@ -184,7 +187,7 @@ mod tests {
             json!(["10.88.0.11", "10.88.0.12"]),
             json!([{"name": "pve1"}, "pve2"]),
         ] {
-            let result = plain(&fake, json!({"nodes": nodes}));
+            let result = call_minimal(&fake, json!({"nodes": nodes}));
             assert_eq!(
                 (&result["ok"], result.get("warnings")),
                 (&json!(true), None),
@@ -196,35 +199,35 @@ mod tests {
     }
 
     #[test]
-    fn names_that_only_an_inventory_has_do_not_keep_a_node_from_joining() {
+    fn names_known_only_to_the_inventory_do_not_prevent_a_join() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let described =
             json!([{"name": "pve1", "address": "10.88.0.11"}, {"name": "pve2", "address": "10.88.0.12"}]);
         for (more, warning) in [
             (json!({"nodes": described, "ports": []}), "\"pve2\" does not resolve"),
-            (json!({"nodes": ["node1", "node2"]}), "node \"pve1\" is not among node1, node2"),
+            (json!({"nodes": ["node1", "node2"]}), "node \"pve1\" is not one of node1, node2"),
             (json!({"nodes": ["pve1", "10.88.0.12"]}), "10.88.0.12:22: refused"),
         ] {
-            let result = plain(&fake, more);
+            let result = call_minimal(&fake, more);
             assert_eq!(result["ok"], true, "{}", result["msg"]);
             assert!(result["warnings"][0].as_str().unwrap().contains(warning), "{:?}", result["warnings"]);
         }
     }
 
     #[test]
-    fn a_plain_call_fails_for_what_the_join_needs_or_was_asked_for() {
+    fn minimal_call_fails_only_on_required_or_requested_checks() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
         std::fs::rename(fake.path("/sys/class/net/vmbr0"), fake.path("/sys/class/net/eno1")).unwrap();
         "eno1".clone_into(&mut fake.machine().addresses[0].interface);
         fake.machine().synchronised = Some(false);
-        let result = plain(&fake, json!({}));
+        let result = call_minimal(&fake, json!({}));
         assert_eq!(result["ok"], true, "{}", result["msg"]);
         for id in ["time-synchronised", "bridge-up", "no-guests"] {
             assert!(result["warnings"].to_string().contains(id), "{id}: {}", result["warnings"]);
         }
         let fails = |more: Value, id: &str| {
-            let msg = plain(&fake, more)["msg"].to_string();
+            let msg = call_minimal(&fake, more)["msg"].to_string();
             assert!(msg.contains(&format!("[ERROR {id}]")), "{msg}");
         };
         fails(json!({"purpose": "join"}), "no-guests");
@@ -236,11 +239,11 @@ mod tests {
     }
 
     #[test]
-    fn the_node_option_overrules_the_host_name() {
+    fn node_option_overrides_the_host_name() {
         let fake = Fake::standalone("other", "10.88.0.11");
         let result = call(&fake, json!({"node": "pve1", "only": ["node-name-matches"]}));
-        let text = "[ERROR node-name-matches] the host name is \"other\", the inventory calls the node \"pve1\" \
-                    (change either: a node's name cannot be changed once it is in a cluster)";
+        let text = "[ERROR node-name-matches] the host name is \"other\", but the inventory names the node \"pve1\" (change \
+             one of the two names, and note that a node cannot be renamed once it is in a cluster)";
         assert_eq!(result["msg"].as_str().unwrap().lines().nth(1), Some(text));
     }
 }

@@ -1,33 +1,33 @@
-//! The option `nodes` as people write it: descriptions, names, addresses, or nothing. What is missing of this node comes from its
-//! facts. Pure.
+//! Normalises the `nodes` option, which may contain full descriptions, names or addresses, or may be omitted. Missing
+//! details of this node are taken from its facts. Pure.
 
 use formats::facts::NodeFacts;
 use formats::inventory::{WantedLink, WantedNode, node_name};
 use formats::network::is_same;
 
-/// The nodes, by how much is known of them.
+/// The requested nodes, grouped by how much is known about them.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
-    /// Those with an address, and this one.
+    /// The nodes that have an address, and this node.
     pub described: Vec<WantedNode>,
-    /// Names or addresses of the others, and of this one if it is among them.
+    /// The names or addresses of the remaining nodes, including this node if it was specified that way.
     pub named: Vec<String>,
-    /// No node came with an address.
-    pub is_plain: bool,
+    /// Whether no node was specified with an address field or links.
+    pub has_only_names: bool,
 }
 
-/// `own` is this node's name among them.
-pub(super) fn complete(written: Vec<WantedNode>, own: &str, facts: &NodeFacts) -> Nodes {
+/// Groups the requested nodes and fills in the details of this node. `own` is this node's name in the list.
+pub(super) fn complete(requested: Vec<WantedNode>, own: &str, facts: &NodeFacts) -> Nodes {
     let mut nodes = Nodes::default();
-    let has = |address: &str| facts.addresses.iter().any(|local| is_same(&local.address, address));
+    let is_local = |address: &str| facts.addresses.iter().any(|local| is_same(&local.address, address));
     let mut own_address = None;
-    for mut node in written {
+    for mut node in requested {
         if node.address.is_empty() {
             node.address = node.links().first().map(|link| link.address.clone()).unwrap_or_default();
         }
         if !node.address.is_empty() {
             nodes.described.push(node);
-        } else if has(&node.name) {
+        } else if is_local(&node.name) {
             own_address = Some(node.name);
             nodes.named.push(own.to_owned());
         } else if node_name(&node.name).eq_ignore_ascii_case(own) {
@@ -36,13 +36,13 @@ pub(super) fn complete(written: Vec<WantedNode>, own: &str, facts: &NodeFacts) -
             nodes.named.push(node.name);
         }
     }
-    nodes.is_plain = nodes.described.is_empty();
-    if nodes.is_plain || nodes.named.iter().any(|name| name == own) {
-        let address = facts.name_addresses.iter().find(|address| has(address)).cloned().or(own_address);
+    nodes.has_only_names = nodes.described.is_empty();
+    if nodes.has_only_names || nodes.named.iter().any(|name| name == own) {
+        let address = facts.name_addresses.iter().find(|address| is_local(address)).cloned().or(own_address);
         let this = |address| WantedNode {
             name: own.to_owned(),
             address,
-            links: links(facts),
+            links: configured_links(facts),
             ..WantedNode::default()
         };
         nodes.described.extend(address.map(this));
@@ -50,8 +50,9 @@ pub(super) fn complete(written: Vec<WantedNode>, own: &str, facts: &NodeFacts) -
     nodes
 }
 
-/// Those that a member has. A name as a link's address is corosync's to resolve.
-fn links(facts: &NodeFacts) -> Option<Vec<WantedLink>> {
+/// Returns a member's links from corosync.conf, or `None` if a link address is a name, which is left to corosync to
+/// resolve.
+fn configured_links(facts: &NodeFacts) -> Option<Vec<WantedLink>> {
     let listed = facts.cluster.as_ref()?.nodes.iter().find(|node| node.name == facts.node)?;
     let link = |(number, address): (&u8, &String)| {
         address.parse::<std::net::IpAddr>().ok()?;

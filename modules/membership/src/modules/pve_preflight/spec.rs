@@ -1,6 +1,6 @@
-//! The table of `pve_preflight`.
+//! The options, return values and documentation of `pve_preflight`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
@@ -12,56 +12,58 @@ use serde::{Deserialize, Deserializer};
 
 use crate::preflight::{Purpose, Wanted, WantedFile};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All nodes of the wanted cluster, this one too, also those that are not reached by this play. An element may be
-    /// just a name or an address, so an inventory's group will do. When not given, this node is checked by itself.
+    /// All nodes of the desired cluster, including this node and any that the play does not reach. An element may be
+    /// just a name or an address, so an inventory group can be passed directly. If omitted, this node is checked on its
+    /// own.
     ///
-    /// With addresses, the nodes must also reach each other, and their links are compared.
+    /// If addresses are given, the nodes must also be able to reach each other, and their links are compared.
     #[option(options = NAMED_NODE, shorthand = "name", most = limits::NODES)]
     pub nodes: Option<Vec<WantedNode>>,
-    /// This node's name in O(nodes). The host name up to the first dot when not given.
+    /// This node's name in O(nodes). Defaults to the host name up to the first dot.
     pub node: Option<String>,
-    /// The node's intended role. V(join) demands that it has no guests; V(create), for the first node of a cluster, and
-    /// V(member) do not. V(member) also does not demand that corosync is stopped.
+    /// The node's intended role. V(join) requires that the node has no guests. V(create), for the first node of a
+    /// cluster, and V(member) do not. V(member) also does not require corosync to be stopped.
     #[option(choices = ["join", "create", "member"], default = "join")]
     #[serde(deserialize_with = "purpose")]
     pub purpose: OrDefault<Purpose>,
-    /// The method by which nodes should join, as O(sddc.pve.pve_cluster_join#module:method) or the role has it: some
-    /// settings matter to some methods only.
+    /// The join method, as in O(sddc.pve.pve_cluster_join#module:method) or the role. Some settings matter only for
+    /// certain methods.
     pub method: Option<String>,
-    /// Whether the node takes its guests along when it joins: O(sddc.pve.pve_cluster_join#module:with_guests).
+    /// Whether the node imports its guests when it joins. See O(sddc.pve.pve_cluster_join#module:with_guests).
     #[option(default = false)]
     pub with_guests: bool,
-    /// Bridges that must be there and up.
+    /// The bridges that must exist and be up.
     #[option(default = ["vmbr0"])]
     pub bridges: OrDefault<Vec<String>>,
-    /// TCP ports that must be reachable on every other node. Connections are made in parallel; each may take 3 seconds.
+    /// The TCP ports that must be reachable on every other node. Connections are made in parallel, each with a timeout
+    /// of 3 seconds.
     #[option(default = [22, 8006], range = PORTS)]
     pub ports: Vec<u16>,
-    /// Packages that must be installed.
+    /// The packages that must be installed.
     #[option(default = [])]
     pub packages: Vec<String>,
-    /// Files that must have a certain content.
+    /// The files that must have specific content.
     #[option(kind = Dict, options = FILE, default = [])]
     pub files: Vec<WantedFile>,
-    /// Checks whose failure is only a warning. It stays visible. Checks that guard data (V(not-in-foreign-cluster),
-    /// V(no-name-clash), V(no-guests)) cannot be ignored.
+    /// The checks whose failure is only reported as a warning. The mandatory checks V(not-in-foreign-cluster),
+    /// V(no-name-clash) and V(no-guests) protect data and cannot be ignored.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Checks to skip. Checks that guard data always run.
+    /// The checks to skip. Mandatory checks always run.
     #[option(default = [])]
     pub skip: Vec<String>,
-    /// The only checks to run. All when not given.
+    /// The only checks to run. By default, all checks run.
     pub only: Option<Vec<String>>,
-    /// Never fail and never warn, whatever is found: for a play that repairs what it finds.
+    /// Return the findings without failing or warning. This is intended for a play that repairs the problems it finds.
     #[option(default = false)]
     pub report_only: bool,
-    /// Seconds that each program and each connection may take. All checks run in parallel, so this is about the limit of
-    /// the whole. A healthy node takes less than a second.
+    /// The timeout in seconds for each command and each connection. All checks run in parallel, so this is also roughly
+    /// the limit for the whole task. On a healthy node, the task takes less than a second.
     #[option(default = 15, range = SECONDS)]
     pub timeout: u64,
 }
@@ -94,23 +96,23 @@ fn purpose<'de, D: Deserializer<'de>>(deserializer: D) -> Result<OrDefault<Purpo
     .into())
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const FILE: &[Opt] = &[
-    Opt::new("path", Kind::Str, &["Path of the file."]).required(),
-    Opt::new("sha256", Kind::Str, &["SHA-256 of its content, in hexadecimal."]).required(),
+    Opt::new("path", Kind::Str, &["The path of the file."]).required(),
+    Opt::new("sha256", Kind::Str, &["The SHA-256 digest of the expected content, in hexadecimal."]).required(),
 ];
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Reads only, so check mode makes no difference."],
+    check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
     returns: &[
         CHECKS,
-        Ret::new("ok", Kind::Bool, &["Whether no check of severity V(error) failed, ignored ones apart."]),
-        Ret::new("is_member", Kind::Bool, &["Whether the node is in O(cluster_name) already."]),
+        Ret::new("ok", Kind::Bool, &["Whether no check of severity V(error) failed, not counting ignored checks."]),
+        Ret::new("is_member", Kind::Bool, &["Whether the node is already a member of O(cluster_name)."]),
         MSG,
         ELAPSED,
         STEPS,
@@ -119,9 +121,9 @@ const TABLE: Spec = Spec {
     seealso: &[
         SeeAlso::Module(
             "sddc.pve.pve_cluster_plan_info",
-            "Decides which node creates the cluster and which ones join.",
+            "Decides which node creates the cluster and which nodes join it.",
         ),
-        SeeAlso::Module("sddc.pve.pve_cluster_info", "The facts that the checks look at."),
+        SeeAlso::Module("sddc.pve.pve_cluster_info", "Returns the facts that the checks evaluate."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -130,38 +132,40 @@ const TABLE: Spec = Spec {
         "pve_preflight",
         "Check a Proxmox VE node before it becomes part of a cluster",
         &[
-            "Runs all checks, also after one has failed, and fails once with every finding and its remedy.",
-            "A check that could not be made counts as failed, and says so.",
-            "Unless O(nodes) has addresses, what does not keep a node from joining is only a warning: a clock that is not \
-             synchronised, a missing bridge if O(bridges) is not given, and guests if O(purpose) is not given, since the \
-             node may be the one that creates the cluster. M(sddc.pve.pve_cluster_join) refuses a node with guests in any case.",
-            "A node that is in O(cluster_name) already is checked as a member, whatever O(purpose) says.",
+            "Runs all checks even if one fails, and then fails once with every finding and its remedy.",
+            "A check that could not be performed is reported as such and counts as failed.",
+            "Unless O(nodes) contains addresses, problems that do not prevent a join are only warnings. These are an \
+             unsynchronised clock, a missing bridge if O(bridges) is omitted, and guests if O(purpose) is omitted, \
+             because the node may be the one that creates the cluster. M(sddc.pve.pve_cluster_join) refuses a node \
+             with guests in any case.",
+            "A node that is already in O(cluster_name) is checked as a member, regardless of O(purpose).",
         ],
     )
 };
 
-/// As other modules take a node, but its address may be left out.
+/// The node options that other modules use, except that the address is optional.
 const NAMED_NODE: &[Opt] = &{
     let [name, address, links, nodeid, votes, version, host, info] = NODE;
     [name, Opt { required: false, ..address }, links, nodeid, votes, version, host, info]
 };
 
-/// What stands before the table of checks.
+/// The notes that precede the table of checks.
 const NOTES: &[&str] = &[
-    "The checks cover what C(PVE::Cluster::Setup::assert_joinable) of pve-cluster looks at, and what it does not. Some \
-     compare this node with others, by the facts in O(nodes[].info): those that are not known are left out.",
+    "The checks cover everything that C(PVE::Cluster::Setup::assert_joinable) in pve-cluster checks, and more. Some \
+     checks compare this node with the others, using the facts in O(nodes[].info). Nodes without facts are left out \
+     of these comparisons.",
 ];
 
-const EXAMPLES: &str = r#"- name: Check each node by itself
+const EXAMPLES: &str = r#"- name: Check each node on its own
   sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
 
-- name: Check the nodes of an inventory's group
+- name: Check the nodes of an inventory group
   sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes: "{{ groups.proxmox_nodes }}"
 
-- name: Check that the nodes reach each other, and that their links fit
+- name: Check that the nodes can reach each other and that their links match
   sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes:
@@ -172,7 +176,7 @@ const EXAMPLES: &str = r#"- name: Check each node by itself
         address: 10.10.1.22
         links: [{number: 0, address: 10.10.1.22}]
 
-- name: A node with another bridge, whose time service is somebody else's concern
+- name: Check a node with a second bridge and an externally managed time service
   sddc.pve.pve_preflight:
     cluster_name: sddc-cluster
     nodes: "{{ my_nodes }}"
@@ -186,5 +190,5 @@ const EXAMPLES: &str = r#"- name: Check each node by itself
     only: [packages-installed]
     packages: [chrony]
     report_only: true
-  register: look
+  register: preflight
 "#;

@@ -1,4 +1,4 @@
-//! Joins into a cluster that has a quorum device, and of nodes that have guests.
+//! Tests of joins to a cluster with a quorum device, and of joining nodes that have guests.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn with_device(joiners: &[&str]) -> Request {
 }
 
 #[test]
-fn the_device_makes_way_and_returns_only_to_an_even_number() {
+fn device_is_removed_for_joins_and_restored_only_for_an_even_node_count() {
     for (joiners, device) in
         [(&["pve3"][..], Some(Device::Goes)), (&["pve3", "pve4"], Some(Device::Returns)), (&[], None)]
     {
@@ -23,19 +23,19 @@ fn the_device_makes_way_and_returns_only_to_an_even_number() {
 }
 
 #[test]
-fn it_stays_where_a_member_is_missing_or_could_be_fenced() {
+fn device_is_not_removed_if_a_member_is_missing_or_could_be_fenced() {
     let refusal = |request: &Request| plan(request).refusals().first().map(|(_, reason)| reason.to_string());
     let mut request = with_device(&["pve3"]);
     request.nodes[1].info.as_mut().unwrap().ha.active = true;
     assert!(refusal(&request).unwrap().contains("pve_ha_disarm=true"));
     request.may_disarm = true;
-    assert_eq!((refusal(&request), plan(&request).disarms), (None, true));
+    assert_eq!((refusal(&request), plan(&request).disarms_ha), (None, true));
     request.nodes[1].info = None;
-    assert!(refusal(&request).unwrap().contains("bring pve2 up"));
+    assert!(refusal(&request).unwrap().contains("bring pve2 online"));
 }
 
 #[test]
-fn guests_come_along_where_they_are_named_and_the_node_that_is_not_creates() {
+fn listed_node_imports_its_guests_and_the_unlisted_one_creates_the_cluster() {
     let with_guest = |name: &str| {
         let mut node = fresh(name);
         node.info.as_mut().unwrap().guests.push(Guest { vmid: 100, kind: "qemu".to_owned() });
@@ -52,7 +52,7 @@ fn guests_come_along_where_they_are_named_and_the_node_that_is_not_creates() {
 }
 
 #[test]
-fn each_refusal_names_all_nodes_whose_guests_must_come_along() {
+fn each_refusal_lists_all_nodes_whose_guests_must_be_imported() {
     let mut request = with_device(&["pve3", "pve4", "pve5", "pve6"]);
     for node in &mut request.nodes[..5] {
         node.info.as_mut().unwrap().guests.push(Guest { vmid: 100, kind: "qemu".to_owned() });
@@ -69,12 +69,12 @@ fn each_refusal_names_all_nodes_whose_guests_must_come_along() {
 }
 
 #[test]
-fn a_member_keeps_a_link_that_the_inventory_does_not_name_whatever_its_address() {
+fn link_missing_from_the_inventory_is_kept_regardless_of_the_node_address() {
     for (links, is_noted) in
         [(serde_json::json!([]), false), (serde_json::json!([{"number": 0, "address": "10.90.0.11"}]), true)]
     {
         let mut request = with_device(&[]);
-        let info = having(request.nodes[0].clone(), "10.90.0.11").info;
+        let info = with_address(request.nodes[0].clone(), "10.90.0.11").info;
         let host = serde_json::json!({"host": "pve1", "address": "10.90.0.11", "links": links, "info": info});
         request.nodes[0] =
             inventory::hosts::nodes(&[serde_json::from_value(host).unwrap()], "oracle").remove(0);
@@ -84,7 +84,7 @@ fn a_member_keeps_a_link_that_the_inventory_does_not_name_whatever_its_address()
 }
 
 #[test]
-fn other_links_or_priorities_name_the_playbook_that_changes_them() {
+fn differing_links_or_priorities_refer_to_the_links_playbook() {
     for (address, priority, is_named) in
         [("10.88.0.11", None, false), ("10.88.0.11", Some(5), true), ("10.90.0.11", None, true)]
     {
@@ -92,7 +92,7 @@ fn other_links_or_priorities_name_the_playbook_that_changes_them() {
         let link = formats::inventory::WantedLink { number: 0, address: address.to_owned(), priority };
         request.nodes[0].links = Some(vec![link]);
         let is_noted =
-            |note: &String| note.starts_with("pve1") && note.ends_with("sddc.pve.links changes its links");
+            |note: &String| note.starts_with("pve1") && note.ends_with("To change its links, run sddc.pve.links");
         assert_eq!(plan(&request).notes.iter().any(is_noted), is_named, "{address} {priority:?}");
     }
 }

@@ -1,10 +1,10 @@
-//! What the votes decide: two nodes that become three, members that are off, and those that come back.
+//! Tests of decisions that depend on votes: growing from two nodes to three, offline members and returning members.
 
 use super::*;
 
-/// A cluster of so many nodes, as `pve1` has it.
+/// Returns the corosync.conf on `pve1` for a cluster of `count` nodes, with extra lines in the `quorum` section.
 fn conf(count: u8, quorum: &str) -> String {
-    let mut conf = CorosyncConf::parse(&without(&["pve2", "pve3"])).unwrap();
+    let mut conf = CorosyncConf::parse(&conf_without(&["pve2", "pve3"])).unwrap();
     for number in 2..=count {
         let links = BTreeMap::from([(0, format!("10.88.0.1{number}"))]);
         let name = format!("pve{number}");
@@ -15,8 +15,8 @@ fn conf(count: u8, quorum: &str) -> String {
     CorosyncConf::parse(&text).unwrap().render()
 }
 
-/// A member, in a cluster all of whose nodes have been members.
-fn settled(name: &str, conf: &str, online: &[&str]) -> WantedNode {
+/// Returns a member of a cluster in which every node has completed its join.
+fn established_member(name: &str, conf: &str, online: &[&str]) -> WantedNode {
     let fake = Fake::member(name, &address(name), conf);
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
     fake.write(
@@ -34,11 +34,11 @@ fn settled(name: &str, conf: &str, online: &[&str]) -> WantedNode {
 }
 
 #[test]
-fn a_third_node_ends_two_node() {
+fn third_node_removes_the_two_node_option() {
     let two = conf(2, "  two_node: 1\n  wait_for_all: 0\n");
     let plan = plan(&request(vec![
-        settled("pve1", &two, &["pve2"]),
-        settled("pve2", &two, &["pve1"]),
+        established_member("pve1", &two, &["pve2"]),
+        established_member("pve2", &two, &["pve1"]),
         fresh("pve3"),
     ]));
     assert_eq!(
@@ -50,51 +50,52 @@ fn a_third_node_ends_two_node() {
     assert_eq!(
         lines(&plan)[3..5],
         [
-            "wave 1: pve3 joins: 2 of 2 votes, quorum 1, survives 1 failure -> 3 of 3 votes, quorum 2, survives 1 failure, \
-             quorate all the while",
-            "note: \"two_node: 1\" is removed from corosync.conf before pve3 is admitted: with more than two nodes \
-             every part of the cluster would have quorum",
+            "wave 1: pve3 joins: 2 of 2 votes, quorum 1, survives 1 failure -> 3 of 3 votes, quorum 2, survives 1 \
+             failure, quorate throughout",
+            "note: \"two_node: 1\" will be removed from corosync.conf before pve3 is admitted: with more than two \
+             nodes, every partition of the cluster would have quorum",
         ]
     );
 }
 
 #[test]
-fn two_nodes_that_go_on_alone_get_a_warning() {
+fn two_node_option_causes_a_warning() {
     let two = conf(2, "  two_node: 1\n");
-    let plan = plan(&request(vec![settled("pve1", &two, &["pve2"]), settled("pve2", &two, &["pve1"])]));
+    let plan = plan(&request(vec![established_member("pve1", &two, &["pve2"]), established_member("pve2", &two, &["pve1"])]));
     assert!(plan.outgrown.is_empty() && plan.conf_after == two);
     assert!(
         plan.notes[0]
-            .starts_with("two nodes and two_node: 1: when they don't see each other both keep quorum"),
+            .starts_with("two nodes with two_node: 1 both keep quorum if they lose contact with each other"),
         "{:?}",
         plan.notes
     );
 }
 
 #[test]
-fn a_node_joins_while_a_member_is_off_and_the_member_is_named() {
+fn node_joins_while_a_member_is_offline_and_that_member_is_reported() {
     let four = conf(4, "");
     let online = ["pve1", "pve2", "pve3"];
-    let mut nodes: Vec<WantedNode> = online.iter().map(|name| settled(name, &four, &online)).collect();
-    nodes.extend([unreached("pve4"), fresh("pve5")]);
+    let mut nodes: Vec<WantedNode> = online.iter().map(|name| established_member(name, &four, &online)).collect();
+    nodes.extend([unreachable_node("pve4"), fresh("pve5")]);
     let plan = plan(&request(nodes.clone()));
     assert_eq!(actions(&plan), [Nothing, Nothing, Nothing, Nothing, Join]);
     assert_eq!(
         (plan.absent.as_slice(), plan.forecast[0].quorate_meanwhile),
         (&["pve4".to_owned()][..], true)
     );
-    assert!(plan.notes[0].starts_with("pve4 not online: run sddc.pve.site as soon"), "{:?}", plan.notes);
-    // A second one would take quorum until it is up.
+    assert!(plan.notes[0].starts_with("the joins change corosync.conf with pve4 not online. A member with the old file cannot rejoin and disrupts \
+         the others: run sddc.pve.site as soon"), "{:?}", plan.notes);
+    // Admitting a second node in the same batch would cost quorum until it is online.
     nodes.push(fresh("pve6"));
     assert_eq!(super::plan(&request(nodes)).waves, [["pve5"], ["pve6"]]);
 }
 
 #[test]
-fn who_comes_back_with_an_older_configuration_gets_the_clusters() {
+fn returning_member_with_an_outdated_configuration_gets_the_current_one() {
     let (older, newer) = (conf(4, ""), conf(5, ""));
     let online = ["pve1", "pve2", "pve3", "pve5"];
-    let mut nodes: Vec<WantedNode> = online.iter().map(|name| settled(name, &newer, &online)).collect();
-    nodes.push(settled("pve4", &older, &[]));
+    let mut nodes: Vec<WantedNode> = online.iter().map(|name| established_member(name, &newer, &online)).collect();
+    nodes.push(established_member("pve4", &older, &[]));
     let returned = plan(&request(nodes.clone()));
     assert_eq!(
         (actions(&returned), returned.behind.as_slice()),
@@ -102,8 +103,8 @@ fn who_comes_back_with_an_older_configuration_gets_the_clusters() {
     );
     assert_eq!(
         reason(&returned, "pve4"),
-        "its corosync.conf is out of date (version 6, the cluster has 7), so corosync keeps it out: it gets the \
-         cluster's corosync.conf and comes back"
+        "its corosync.conf is out of date (version 6, the cluster has 7), so corosync keeps it out: it will receive \
+         the cluster's corosync.conf and rejoin"
     );
     assert!(returned.has_work() && !returned.has_joins());
     nodes[4].info.as_mut().unwrap().ha.active = true;
@@ -112,11 +113,11 @@ fn who_comes_back_with_an_older_configuration_gets_the_clusters() {
 }
 
 #[test]
-fn no_node_joins_where_high_availability_would_not_outlast_a_new_membership() {
+fn join_is_refused_if_forming_a_new_membership_would_take_too_long_for_ha() {
     let slow = conf(2, "").replace("token_coefficient: 125", "token_coefficient: 20000");
     let mut nodes = vec![
-        settled("pve1", &slow, &["pve1", "pve2"]),
-        settled("pve2", &slow, &["pve1", "pve2"]),
+        established_member("pve1", &slow, &["pve1", "pve2"]),
+        established_member("pve2", &slow, &["pve1", "pve2"]),
         fresh("pve3"),
     ];
     let is_named = |text: &str| text.contains("with 3 nodes corosync needs 50 s");

@@ -1,13 +1,13 @@
-//! Waves, the advice, and links by network.
+//! Tests of batches, advice, and link addresses that are chosen by network.
 
 use super::*;
 
-/// The names of nodes from one number to another.
+/// Returns the node names for an inclusive range of numbers.
 fn names(from: u8, to: u8) -> Vec<String> {
     (from..=to).map(|number| format!("pve{number}")).collect()
 }
 
-fn many(count: u8) -> Vec<WantedNode> {
+fn fresh_nodes(count: u8) -> Vec<WantedNode> {
     let one = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.{}", 10 + number));
         let info = gathered(&Fake::standalone(&name, &address));
@@ -17,8 +17,8 @@ fn many(count: u8) -> Vec<WantedNode> {
 }
 
 #[test]
-fn waves_double_and_cost_quorum_once() {
-    let plan = plan(&request(many(17)));
+fn batches_double_in_size_and_only_the_first_costs_quorum() {
+    let plan = plan(&request(fresh_nodes(17)));
     assert_eq!(plan.waves, [names(2, 3), names(4, 5), names(6, 9), names(10, 17)]);
     assert_eq!(plan.joins, names(2, 17));
     let meanwhile: Vec<bool> = plan.forecast.iter().map(|step| step.quorate_meanwhile).collect();
@@ -29,28 +29,29 @@ fn waves_double_and_cost_quorum_once() {
 }
 
 #[test]
-fn methods_that_cannot_do_otherwise_join_one_at_a_time() {
-    let mut wanted = request(many(5));
+fn wave_limit_of_one_joins_nodes_one_at_a_time() {
+    let mut wanted = request(fresh_nodes(5));
     wanted.wave_limit = Some(1);
     assert_eq!(plan(&wanted).waves, [["pve2"], ["pve3"], ["pve4"], ["pve5"]]);
 }
 
 #[test]
-fn votes_and_not_nodes_are_what_a_wave_is_measured_by() {
-    let mut nodes = many(5);
+fn batch_size_is_limited_by_votes_rather_than_nodes() {
+    let mut nodes = fresh_nodes(5);
     nodes[0].votes = Some(3);
     nodes[4].votes = Some(3);
-    // 3 of 3 votes: 2 more are outvoted. 5 of 5: 4 more would be, and the last has 3 beside 1.
+    // With 3 of 3 votes online, 2 more can be admitted. With 5 of 5, 4 more can be, and the last two nodes have 1 and 3
+    // votes.
     let wide = plan(&request(nodes));
     assert_eq!(wide.waves, [names(2, 3), names(4, 5)]);
     assert!(wide.forecast.iter().all(|step| step.quorate_meanwhile));
-    // Of 3, 1, 1, 1, 3 votes either heavy one may fail, and not both.
+    // With 3, 1, 1, 1 and 3 votes, either node with 3 votes can fail, but not both.
     assert_eq!(wide.forecast[2].after.tolerated_failures, 1);
 }
 
 #[test]
-fn a_wave_that_died_comes_up_as_a_whole_before_anybody_else() {
-    let mut conf = CorosyncConf::parse(&golden::file_in(THREE)).unwrap();
+fn interrupted_batch_is_completed_before_other_nodes_join() {
+    let mut conf = CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
     for number in [4, 5] {
         let links = BTreeMap::from([(0, format!("10.88.0.1{number}"))]);
         let name = format!("pve{number}");
@@ -64,8 +65,8 @@ fn a_wave_that_died_comes_up_as_a_whole_before_anybody_else() {
 }
 
 #[test]
-fn a_node_that_is_refused_does_not_hold_the_others_up() {
-    let mut nodes = many(5);
+fn refused_node_does_not_block_the_others() {
+    let mut nodes = fresh_nodes(5);
     nodes[3].info.as_mut().unwrap().guests = vec![Guest { vmid: 100, kind: "qemu".into() }];
     nodes[0].info.as_mut().unwrap().guests = vec![Guest { vmid: 101, kind: "qemu".into() }];
     let mut wanted = request(nodes);
@@ -74,18 +75,18 @@ fn a_node_that_is_refused_does_not_hold_the_others_up() {
 }
 
 #[test]
-fn advice_is_given_and_stops_nothing() {
-    let notes_of = |count: u8| plan(&request(many(count))).notes.join("\n");
-    assert!(notes_of(2).starts_with("two nodes: when either fails"), "{}", notes_of(2));
-    assert!(notes_of(4).starts_with("4 nodes with 4 votes: an even number"), "{}", notes_of(4));
-    assert!(notes_of(3).starts_with("one link: when its network fails"), "{}", notes_of(3));
+fn advice_is_reported_as_notes() {
+    let notes_of = |count: u8| plan(&request(fresh_nodes(count))).notes.join("\n");
+    assert!(notes_of(2).starts_with("the cluster has only two nodes, so if one fails"), "{}", notes_of(2));
+    assert!(notes_of(4).starts_with("4 nodes have 4 votes, and an even number"), "{}", notes_of(4));
+    assert!(notes_of(3).starts_with("the cluster has only one link, so every node loses quorum"), "{}", notes_of(3));
     assert_eq!(notes_of(1), "");
 }
 
 #[test]
-fn links_are_found_by_their_network() {
+fn link_addresses_are_chosen_by_network() {
     let with_second = |number: u8| {
-        let mut node = many(number).remove(usize::from(number) - 1);
+        let mut node = fresh_nodes(number).remove(usize::from(number) - 1);
         node.info.as_mut().unwrap().addresses.push(formats::facts::Address {
             interface: "eno2".into(),
             address: format!("10.89.0.{}", 10 + number),
@@ -107,7 +108,7 @@ fn links_are_found_by_their_network() {
     let missing = plan(&wanted);
     assert!(
         reason(&missing, "pve2")
-            .starts_with("it has no address in 10.89.0.0/24, the network of link 1 (it has")
+            .starts_with("it has no address in 10.89.0.0/24, the network of link 1 (its addresses are")
     );
     let extra = wanted.nodes[2].info.as_mut().unwrap();
     extra.addresses.push(formats::facts::Address {
@@ -116,7 +117,7 @@ fn links_are_found_by_their_network() {
         prefix: 24,
         mtu: None,
     });
-    assert!(reason(&plan(&wanted), "pve3").contains("10.89.0.13, 10.89.0.77: say which one"));
+    assert!(reason(&plan(&wanted), "pve3").contains("10.89.0.13, 10.89.0.77: specify which one"));
     let link = inventory::WantedLink { number: 1, address: "10.89.0.77".into(), priority: None };
     wanted.nodes[2].links = Some(vec![link]);
     assert_eq!(plan(&wanted).nodes[2].addresses()[&1], "10.89.0.77");

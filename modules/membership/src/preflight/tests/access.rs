@@ -1,28 +1,28 @@
-//! The ways into a node: what is reported for each, word by word.
+//! Tests the exact findings of the checks of remote access to a node.
 
 use formats::facts::ClusterState;
 use formats::root_keys;
 
-use super::depth::{passes, reports};
+use super::details::{assert_passes, assert_reports};
 use super::*;
 
 const PROXY: &str = "/etc/default/pveproxy";
-/// "AAAAkey1", as ssh-keygen would print it.
+/// The fingerprint of "AAAAkey1", as ssh-keygen would print it.
 const KEY: &str = "SHA256:wAPCjgd/0PCcxRKo9mbM2i4xEGrTrduWQjBvdXuZyRE";
 
-/// As cloud-init writes it for root where `disable_root` is on.
-const REFUSAL: &str = "no-port-forwarding,command=\"echo 'Please login as the user \\\"debian\\\" rather than the user \
+/// The line that cloud-init writes for root if `disable_root` is enabled.
+const CLOUD_INIT_LINE: &str = "no-port-forwarding,command=\"echo 'Please login as the user \\\"debian\\\" rather than the user \
                        \\\"root\\\".';echo;sleep 10;exit 142\" ssh-ed25519 AAAAkey1 desk\n";
 
 #[test]
-fn a_command_of_the_cluster_for_a_key_that_lets_in_here() {
+fn key_restricted_to_a_forced_command_in_the_cluster_is_reported() {
     let first = Fake::standalone("pve2", "10.88.0.12");
-    first.write(root_keys::SHARED, format!("{REFUSAL}# x\ncommand=\"backup\" ssh-rsa AAAAkey2 b\n"));
+    first.write(root_keys::SHARED, format!("{CLOUD_INIT_LINE}# x\ncommand=\"backup\" ssh-rsa AAAAkey2 b\n"));
     let facts = gather(&first.node(), TIMEOUT);
     assert_eq!(
         facts.forced_keys.into_values().collect::<Vec<_>>(),
         [3],
-        "cloud-init's own is taken out by the join"
+        "the join removes the line that cloud-init wrote"
     );
 
     let forced = |state: ClusterState| {
@@ -34,17 +34,17 @@ fn a_command_of_the_cluster_for_a_key_that_lets_in_here() {
         }
     };
     let finding = format!(
-        "keys that let root in here would only run a command in the cluster: {KEY}, by /etc/pve/priv/authorized_keys line 3 of \
-         pve2"
+        "keys that allow root to log in to this node would be restricted to a forced command in the cluster: {KEY}, \
+         in /etc/pve/priv/authorized_keys line 3 on pve2"
     );
-    reports(forced(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
-    // What a plan hands on has no state.
-    reports(forced(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
-    passes(forced(ClusterState::Standalone), "root-keys-kept", Purpose::Join);
+    assert_reports(forced(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
+    // The facts that a plan passes on have no state.
+    assert_reports(forced(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
+    assert_passes(forced(ClusterState::Standalone), "root-keys-kept", Purpose::Join);
 }
 
 #[test]
-fn a_proxy_that_does_not_know_the_nodes() {
+fn pveproxy_settings_that_reject_nodes_are_reported() {
     let hint = |text: &'static str| {
         let (fake, wanted) = healthy();
         fake.write(PROXY, text);
@@ -52,59 +52,59 @@ fn a_proxy_that_does_not_know_the_nodes() {
     };
     let office = "ALLOW_FROM=\"192.0.2.0/28\"\nDENY_FROM=\"all\"\n";
     let finding =
-        "pveproxy refuses 10.88.0.11, 10.88.0.12, 10.88.0.13, which are nodes: /etc/default/pveproxy";
-    reports(move |fake, _| fake.write(PROXY, office), "api-open-to-nodes", Severity::Error, finding);
+        "pveproxy rejects the node addresses 10.88.0.11, 10.88.0.12, 10.88.0.13 (see /etc/default/pveproxy)";
+    assert_reports(move |fake, _| fake.write(PROXY, office), "api-open-to-nodes", Severity::Error, finding);
     assert_eq!(
         hint(office),
-        "ALLOW_FROM=\"192.0.2.0/28,10.88.0.11,10.88.0.12,10.88.0.13\" in /etc/default/pveproxy, then systemctl restart \
-         pveproxy"
+        "set ALLOW_FROM=\"192.0.2.0/28,10.88.0.11,10.88.0.12,10.88.0.13\" in /etc/default/pveproxy, then run \
+         systemctl restart pveproxy"
     );
-    assert!(hint("DENY_FROM=all\nPOLICY=deny\n").contains("and none of them in DENY_FROM"));
+    assert!(hint("DENY_FROM=all\nPOLICY=deny\n").contains("and make sure that DENY_FROM matches none of them"));
     let listen = |fake: &Fake, _: &mut Wanted| fake.write(PROXY, "LISTEN_IP=192.0.2.7\n");
-    let finding = "the API is on 192.0.2.7 only, and the nodes ask for it on 10.88.0.11: LISTEN_IP in /etc/default/pveproxy";
-    reports(listen, "api-open-to-nodes", Severity::Error, finding);
+    let finding = "the API listens only on 192.0.2.7, but the nodes connect to 10.88.0.11 (LISTEN_IP in /etc/default/pveproxy)";
+    assert_reports(listen, "api-open-to-nodes", Severity::Error, finding);
 }
 
 #[test]
-fn names_that_cloud_init_resets() {
+fn cloud_init_settings_that_reset_names_are_reported() {
     const CONFIG: &str = "/etc/cloud/cloud.cfg";
     const MODULES: &str = "cloud_init_modules: [set_hostname, update_etc_hosts]\n";
-    let finding = "cloud-init writes /etc/hosts when the node boots (manage_etc_hosts: localhost in /etc/cloud/cloud.cfg): its name \
-                   is then on 127.0.1.1, and pve-cluster does not start";
+    let finding = "cloud-init rewrites /etc/hosts at boot (manage_etc_hosts: localhost in /etc/cloud/cloud.cfg), which maps \
+         the node's name to 127.0.1.1 and prevents pve-cluster from starting";
     let managed =
         |fake: &Fake, _: &mut Wanted| fake.write(CONFIG, format!("manage_etc_hosts: localhost\n{MODULES}"));
-    reports(managed, "hosts-kept", Severity::Warning, finding);
+    assert_reports(managed, "hosts-kept", Severity::Warning, finding);
     let renamed = |fake: &Fake, _: &mut Wanted| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
-    let finding = "cloud-init calls the node \"debian\" when it boots: /etc/cloud/cloud.cfg";
-    reports(renamed, "hosts-kept", Severity::Warning, finding);
+    let finding = "cloud-init renames the node to \"debian\" at boot (see /etc/cloud/cloud.cfg)";
+    assert_reports(renamed, "hosts-kept", Severity::Warning, finding);
     let by_template = |fake: &Fake, _: &mut Wanted| {
         fake.write(CONFIG, format!("manage_etc_hosts: true\n{MODULES}"));
         let template = "10.88.0.11 {{hostname}}\n10.88.0.12 pve2\n10.88.0.13 pve3\n";
         fake.write("/etc/cloud/templates/hosts.debian.tmpl", template);
     };
-    passes(by_template, "hosts-kept", Purpose::Join);
+    assert_passes(by_template, "hosts-kept", Purpose::Join);
 }
 
-/// Each is reported for a member that had another address when pmxcfs started, corosync.conf or the certificate was written.
+/// The member had a different address when pmxcfs started, or when corosync.conf or the certificate was written.
 #[test]
-fn an_address_of_before() {
+fn outdated_address_is_reported() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-    let finding = |spoil: &dyn Fn(&Fake)| {
+    let finding = |break_node: &dyn Fn(&Fake)| {
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         let (_, mut wanted) = healthy();
         wanted.only = Some(vec!["address-current".into()]);
-        spoil(&fake);
+        break_node(&fake);
         let report = check_for(&fake, &wanted, Purpose::Member).remove("address-current").unwrap();
         (report.severity, report.finding)
     };
-    assert_eq!(finding(&|_| ()), (Severity::Error, "10.88.0.11 everywhere".to_owned()));
+    assert_eq!(finding(&|_| ()), (Severity::Error, "the address 10.88.0.11 is used consistently".to_owned()));
     let moved = |fake: &Fake| {
         fake.machine().addresses[0].address = "10.88.0.77".into();
         fake.machine().names.insert("pve1".into(), vec!["10.88.0.77".into()]);
     };
     assert_eq!(
         finding(&moved).1,
-        "corosync.conf has 10.88.0.11 as link 0 of this node, which is on none of its interfaces"
+        "corosync.conf uses 10.88.0.11 for link 0 of this node, but no interface has that address"
     );
     let shown = |fake: &Fake| {
         let shown = fake.machine().read("/etc/pve/.members").replace("\"10.88.0.11\"", "\"10.88.0.99\"");
@@ -123,23 +123,25 @@ fn an_address_of_before() {
     };
     assert_eq!(
         finding(&certificate),
-        (Severity::Warning, "the node's certificate does not have its address 10.88.0.11".to_owned())
+        (Severity::Warning, "the node's certificate does not include its address 10.88.0.11".to_owned())
     );
 }
 
-/// A member whose own key the cluster's file has behind cloud-init's refusal, as after a join by other tools.
+/// The cluster's file restricts the member's own key with the forced command from cloud-init, as happens after a join
+/// with other tools.
 #[test]
-fn a_member_that_is_locked_out_gets_the_playbook() {
+fn locked_out_member_is_referred_to_the_trust_playbook() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     let (_, mut wanted) = healthy();
     wanted.only = Some(vec!["root-keys-kept".into()]);
     fake.write("/root/.ssh/authorized_keys2", "ssh-ed25519 AAAAkey1 desk\n");
-    fake.write(root_keys::SHARED, REFUSAL);
+    fake.write(root_keys::SHARED, CLOUD_INIT_LINE);
     let report = check_for(&fake, &wanted, Purpose::Member).remove("root-keys-kept").unwrap();
     assert_eq!(
         report.finding,
-        "keys that /root/.ssh/authorized_keys2 lets in only run a command: /etc/pve/priv/authorized_keys line 1, read first"
+        "keys that /root/.ssh/authorized_keys2 authorises are restricted to a forced command by \
+         /etc/pve/priv/authorized_keys line 1, which sshd reads first"
     );
     assert!(report.hint.ends_with("run sddc.pve.trust"), "{}", report.hint);
 }

@@ -1,34 +1,35 @@
-//! Every check has a node on which it passes and a fault by which it fails, with what was found and a remedy. A check that is
-//! added without both is found here.
+//! A passing and a failing case for every check. The failure must include a finding and a remedy. These tests fail if a
+//! check is added without both cases.
 
 use fake::FakeUnit;
 use formats::facts::Address;
 
 use super::*;
 
-/// What is done to a node or to what is wanted of it.
+/// A modification of a node or of its desired state.
 type Change = fn(&Fake, &mut Wanted);
 
-/// The node that a case begins with, among known others.
+/// The initial state of the node in a test case. The facts of its peers are known.
 #[derive(Clone, Copy)]
-enum Place {
-    /// Fresh, and to join.
+enum InitialState {
+    /// A fresh node that is about to join.
     Fresh,
-    /// A member already.
+    /// A node that is already a member.
     Member,
 }
 
-/// A check, on what kind of node, what lets it apply there, and what makes it fail.
-struct Case(&'static str, Place, Change, Change);
+/// A test case: the check ID, the initial state, the setup that makes the check applicable, and the fault that makes it
+/// fail.
+struct Case(&'static str, InitialState, Change, Change);
 
-use Place::{Fresh, Member};
+use InitialState::{Fresh, Member};
 
 const CASES: &[Case] = &[
-    Case("running-as-root", Fresh, nothing, |fake, _| {
+    Case("running-as-root", Fresh, no_setup, |fake, _| {
         fake.write("/proc/self/status", "Uid:\t1000\t1000\t1000\t1000\n");
     }),
-    Case("pve-installed", Fresh, nothing, |fake, _| fake.write("/var/lib/dpkg/status", "")),
-    Case("pve-version-supported", Fresh, nothing, |fake, _| {
+    Case("pve-installed", Fresh, no_setup, |fake, _| fake.write("/var/lib/dpkg/status", "")),
+    Case("pve-version-supported", Fresh, no_setup, |fake, _| {
         let status = "Package: pve-manager\nStatus: install ok installed\nVersion: 6.4-15\n";
         fake.write("/var/lib/dpkg/status", status);
     }),
@@ -48,64 +49,64 @@ const CASES: &[Case] = &[
         },
         |fake, _| fake.write("/etc/rules", "others\n"),
     ),
-    Case("pmxcfs-running", Fresh, nothing, |fake, _| fake.machine().stop("pve-cluster.service")),
-    Case("disks-writable", Fresh, nothing, |fake, _| {
+    Case("pmxcfs-running", Fresh, no_setup, |fake, _| fake.machine().stop("pve-cluster.service")),
+    Case("disks-writable", Fresh, no_setup, |fake, _| {
         fake.write("/proc/self/mounts", "/dev/sda1 / ext4 ro 0 0\n")
     }),
-    Case("disk-space", Fresh, nothing, |fake, _| {
+    Case("disk-space", Fresh, no_setup, |fake, _| {
         let text = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/sda1 9 9 9 99% /\n";
         fake.answer("df --portability --block-size=1024 -- / /var/lib/pve-cluster /var/log", 0, text);
     }),
-    Case("no-pending-upgrade", Fresh, nothing, |fake, _| {
+    Case("no-pending-upgrade", Fresh, no_setup, |fake, _| {
         let half = "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n";
         fake.write("/var/lib/dpkg/status", format!("{}{half}", fake.machine().read("/var/lib/dpkg/status")));
     }),
-    Case("apt-usable", Fresh, nothing, |fake, _| {
+    Case("apt-usable", Fresh, no_setup, |fake, _| {
         fake.on(|_, cmd| {
             let stderr = "E: The list of sources could not be read.\n".to_owned();
             let refused = host::Output { code: Some(100), stdout: String::new(), stderr };
             (cmd.program == "apt-get").then_some(Ok(refused))
         });
     }),
-    Case("repositories", Fresh, nothing, |fake, _| fake.write("/etc/apt/sources.list.d/pve.sources", "")),
-    Case("subscription", Fresh, nothing, |fake, _| {
+    Case("repositories", Fresh, no_setup, |fake, _| fake.write("/etc/apt/sources.list.d/pve.sources", "")),
+    Case("subscription", Fresh, no_setup, |fake, _| {
         let line = "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n";
         fake.write("/etc/apt/sources.list.d/enterprise.list", line);
     }),
-    Case("time-synchronised", Fresh, nothing, |fake, _| fake.machine().synchronised = Some(false)),
-    Case("time-source-reachable", Fresh, nothing, |fake, _| fake.answer("chronyc -c sources", 0, "")),
+    Case("time-synchronised", Fresh, no_setup, |fake, _| fake.machine().synchronised = Some(false)),
+    Case("time-source-reachable", Fresh, no_setup, |fake, _| fake.answer("chronyc -c sources", 0, "")),
     Case(
         "clock-agrees",
         Fresh,
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT"),
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:10:00 GMT"),
     ),
-    Case("cluster-name-valid", Fresh, nothing, |_, wanted| wanted.cluster_name = "under_score".into()),
-    Case("inventory-consistent", Fresh, nothing, |_, wanted| wanted.nodes[1].name = "pve3".into()),
-    Case("node-name-matches", Fresh, nothing, |_, wanted| wanted.own = "pve2".into()),
-    Case("hostname-kept", Fresh, nothing, |fake, _| fake.write("/etc/hostname", "old\n")),
+    Case("cluster-name-valid", Fresh, no_setup, |_, wanted| wanted.cluster_name = "under_score".into()),
+    Case("inventory-consistent", Fresh, no_setup, |_, wanted| wanted.nodes[1].name = "pve3".into()),
+    Case("node-name-matches", Fresh, no_setup, |_, wanted| wanted.own = "pve2".into()),
+    Case("hostname-kept", Fresh, no_setup, |fake, _| fake.write("/etc/hostname", "old\n")),
     Case(
         "hosts-kept",
         Fresh,
         |fake, _| fake.write("/etc/cloud/cloud.cfg", "manage_etc_hosts: false\n- update_etc_hosts\n"),
         |fake, _| fake.write("/etc/cloud/cloud.cfg.d/50-site.cfg", "manage_etc_hosts: true\n"),
     ),
-    Case("local-directory-own", Fresh, nothing, |fake, _| {
+    Case("local-directory-own", Fresh, no_setup, |fake, _| {
         std::fs::remove_dir_all(fake.path("/etc/pve/nodes/pve1")).unwrap();
     }),
-    Case("machine-id-unique", Fresh, nothing, |_, wanted| {
+    Case("machine-id-unique", Fresh, no_setup, |_, wanted| {
         wanted.nodes[1].info.as_mut().unwrap().machine_id = Some("0123456789abcdef0123456789abcdef".into());
     }),
-    Case("addresses-unique", Fresh, nothing, |_, wanted| {
+    Case("addresses-unique", Fresh, no_setup, |_, wanted| {
         wanted.nodes[1].info.as_mut().unwrap().node = "pve1".into();
     }),
-    Case("own-name-resolves", Fresh, nothing, |fake, _| _ = fake.machine().names.remove("pve1")),
-    Case("address-current", Member, nothing, |fake, _| {
+    Case("own-name-resolves", Fresh, no_setup, |fake, _| _ = fake.machine().names.remove("pve1")),
+    Case("address-current", Member, no_setup, |fake, _| {
         let shown = fake.machine().read("/etc/pve/.members").replace("\"10.88.0.11\"", "\"10.88.0.99\"");
         fake.machine().members = Some(shown);
     }),
-    Case("names-resolve", Fresh, nothing, |fake, _| _ = fake.machine().names.remove("pve3")),
-    Case("known-hosts-agree", Fresh, nothing, |fake, _| {
+    Case("names-resolve", Fresh, no_setup, |fake, _| _ = fake.machine().names.remove("pve3")),
+    Case("known-hosts-agree", Fresh, no_setup, |fake, _| {
         fake.write("/etc/ssh/ssh_known_hosts", "pve2 ssh-ed25519 AAAAother\n");
     }),
     Case("sshd-lets-root-in", Fresh, |fake, _| root_login(fake, "yes"), |fake, _| root_login(fake, "no")),
@@ -121,15 +122,15 @@ const CASES: &[Case] = &[
         },
         |_, wanted| forced_by_pve2(wanted, "AAAAkey1"),
     ),
-    Case("api-open-to-nodes", Fresh, nothing, |fake, _| {
+    Case("api-open-to-nodes", Fresh, no_setup, |fake, _| {
         fake.write("/etc/default/pveproxy", "ALLOW_FROM=\"10.88.0.11,192.0.2.1\"\nDENY_FROM=\"all\"\n");
     }),
-    Case("bridge-up", Fresh, nothing, |fake, _| fake.write("/sys/class/net/vmbr0/flags", "0x1002\n")),
-    Case("links-local", Fresh, nothing, |_, wanted| link(wanted, 0, "10.88.0.99")),
-    Case("link-interfaces", Fresh, nothing, |fake, _| fake.write("/sys/class/net/vmbr0/flags", "0x1002\n")),
-    Case("link-addresses", Fresh, nothing, |fake, _| address(fake, "vmbr0", "10.88.0.99")),
-    Case("link-networks", Fresh, nothing, |_, wanted| link(wanted, 2, "10.77.0.13")),
-    Case("link-mtu", Fresh, nothing, |_, wanted| {
+    Case("bridge-up", Fresh, no_setup, |fake, _| fake.write("/sys/class/net/vmbr0/flags", "0x1002\n")),
+    Case("links-local", Fresh, no_setup, |_, wanted| link(wanted, 0, "10.88.0.99")),
+    Case("link-interfaces", Fresh, no_setup, |fake, _| fake.write("/sys/class/net/vmbr0/flags", "0x1002\n")),
+    Case("link-addresses", Fresh, no_setup, |fake, _| address(fake, "vmbr0", "10.88.0.99")),
+    Case("link-networks", Fresh, no_setup, |_, wanted| link(wanted, 2, "10.77.0.13")),
+    Case("link-mtu", Fresh, no_setup, |_, wanted| {
         wanted.nodes[1].info.as_mut().unwrap().addresses[0].mtu = Some(9000);
     }),
     Case(
@@ -138,12 +139,12 @@ const CASES: &[Case] = &[
         |fake, _| bond(fake, "active-backup 1\n"),
         |fake, _| bond(fake, "balance-rr 0\n"),
     ),
-    Case("corosync-ports-free", Fresh, nothing, |fake, _| {
+    Case("corosync-ports-free", Fresh, no_setup, |fake, _| {
         let text = "  sl  local_address rem_address\n 1: 00000000:151D 00000000:0000 07\n";
         fake.write("/proc/net/udp", text);
     }),
     Case("firewall-open", Fresh, |fake, _| firewall(fake, 0), |fake, _| firewall(fake, 1)),
-    Case("packet-filter-open", Fresh, nothing, |fake, _| {
+    Case("packet-filter-open", Fresh, no_setup, |fake, _| {
         let rules = "*filter\n:INPUT DROP [0:0]\n-A INPUT -p udp -j ACCEPT\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
     }),
@@ -164,21 +165,21 @@ const CASES: &[Case] = &[
         },
         |fake, _| fake.write("/etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n"),
     ),
-    Case("peer-ports-reachable", Fresh, nothing, |fake, _| {
+    Case("peer-ports-reachable", Fresh, no_setup, |fake, _| {
         fake.machine().ports.remove(&"10.88.0.12:8006".parse().unwrap());
     }),
-    Case("versions-match", Fresh, nothing, |_, wanted| wanted.nodes[1].version = Some("8.4.1".into())),
-    Case("package-versions-match", Fresh, nothing, |_, wanted| {
+    Case("versions-match", Fresh, no_setup, |_, wanted| wanted.nodes[1].version = Some("8.4.1".into())),
+    Case("package-versions-match", Fresh, no_setup, |_, wanted| {
         let version = wanted.nodes[1].info.as_mut().unwrap().version.as_mut().unwrap();
         version.corosync = Some("3.1.7-pve3".into());
     }),
-    Case("certificate-valid", Fresh, nothing, |fake, _| {
+    Case("certificate-valid", Fresh, no_setup, |fake, _| {
         std::fs::remove_file(fake.path("/etc/pve/nodes/pve1/pve-ssl.pem")).unwrap();
     }),
-    Case("authkey-fits", Member, nothing, |fake, _| fake.write("/etc/corosync/authkey", [7; 100])),
-    Case("no-qdevice", Member, nothing, |fake, _| {
+    Case("authkey-fits", Member, no_setup, |fake, _| fake.write("/etc/corosync/authkey", [7; 100])),
+    Case("no-qdevice", Member, no_setup, |fake, _| {
         let device = "device {\n    model: net\n  }\n  provider: corosync_votequorum";
-        fake.write("/etc/pve/corosync.conf", three().replace("provider: corosync_votequorum", device));
+        fake.write("/etc/pve/corosync.conf", three_node_conf().replace("provider: corosync_votequorum", device));
     }),
     Case(
         "ha-quiet",
@@ -188,7 +189,7 @@ const CASES: &[Case] = &[
             fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
         },
     ),
-    Case("no-replication", Fresh, nothing, |fake, _| {
+    Case("no-replication", Fresh, no_setup, |fake, _| {
         fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
     }),
     Case(
@@ -203,33 +204,33 @@ const CASES: &[Case] = &[
         |_, wanted| wanted.method = Some("api".into()),
         |fake, _| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#),
     ),
-    Case("not-in-foreign-cluster", Member, nothing, |_, wanted| wanted.cluster_name = "prod".into()),
+    Case("not-in-foreign-cluster", Member, no_setup, |_, wanted| wanted.cluster_name = "prod".into()),
     Case(
         "no-name-clash",
         Fresh,
         |_, wanted| {
-            cluster_of_pve2(wanted, &three().replace("pve1", "pve9").replace("10.88.0.11", "10.88.0.19"))
+            cluster_of_pve2(wanted, &three_node_conf().replace("pve1", "pve9").replace("10.88.0.11", "10.88.0.19"))
         },
-        |_, wanted| cluster_of_pve2(wanted, &three().replace("10.88.0.11", "10.88.0.19")),
+        |_, wanted| cluster_of_pve2(wanted, &three_node_conf().replace("10.88.0.11", "10.88.0.19")),
     ),
-    Case("no-guests", Fresh, nothing, |fake, _| {
+    Case("no-guests", Fresh, no_setup, |fake, _| {
         fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
     }),
-    Case("no-remnants", Fresh, nothing, |fake, _| fake.write("/etc/corosync/authkey", "key")),
-    Case("corosync-not-running", Fresh, nothing, |fake, _| {
+    Case("no-remnants", Fresh, no_setup, |fake, _| fake.write("/etc/corosync/authkey", "key")),
+    Case("corosync-not-running", Fresh, no_setup, |fake, _| {
         fake.machine().units.get_mut("corosync.service").unwrap().active = "active".into();
     }),
 ];
 
-fn nothing(_: &Fake, _: &mut Wanted) {}
+fn no_setup(_: &Fake, _: &mut Wanted) {}
 
-fn three() -> String {
+fn three_node_conf() -> String {
     golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
 }
 
 fn root_login(fake: &Fake, value: &str) {
     let text = format!("permitrootlogin {value}\nauthorizedkeysfile .ssh/authorized_keys\n");
-    sshd(fake, move |_| text.clone());
+    fake_sshd(fake, move |_| text.clone());
 }
 
 fn forced_by_pve2(wanted: &mut Wanted, key: &str) {
@@ -265,63 +266,63 @@ fn cluster_of_pve2(wanted: &mut Wanted, conf: &str) {
     wanted.cluster_name = "oracle".into();
 }
 
-/// The node of a case before anything is done to it.
-fn begin(place: Place) -> (Fake, Wanted) {
-    let (fresh, mut wanted) = depth::among_known();
-    match place {
+/// Returns the node and desired state with which a test case starts.
+fn set_up(initial_state: InitialState) -> (Fake, Wanted) {
+    let (fresh, mut wanted) = details::with_known_peers();
+    match initial_state {
         Fresh => (fresh, wanted),
         Member => {
             wanted.cluster_name = "oracle".into();
-            (Fake::member("pve1", "10.88.0.11", &three()), wanted)
+            (Fake::member("pve1", "10.88.0.11", &three_node_conf()), wanted)
         }
     }
 }
 
 #[test]
-fn each_check_passes_and_fails_and_names_the_remedy() {
-    for Case(id, place, applies, fault) in CASES {
-        let (fake, mut wanted) = begin(*place);
-        let purpose = match place {
+fn each_check_can_pass_and_can_fail_with_a_remedy() {
+    for Case(id, initial_state, setup, fault) in CASES {
+        let (fake, mut wanted) = set_up(*initial_state);
+        let purpose = match initial_state {
             Fresh => Purpose::Join,
             Member => Purpose::Member,
         };
         wanted.only = Some(vec![(*id).to_owned()]);
-        let look = |wanted: &Wanted| check_for(&fake, wanted, purpose).remove(*id).unwrap();
-        applies(&fake, &mut wanted);
-        let report = look(&wanted);
+        let run_check = |wanted: &Wanted| check_for(&fake, wanted, purpose).remove(*id).unwrap();
+        setup(&fake, &mut wanted);
+        let report = run_check(&wanted);
         assert_eq!((report.status, report.hint.as_str()), (Status::Passed, ""), "{id}: {}", report.line());
         fault(&fake, &mut wanted);
-        let report = look(&wanted);
+        let report = run_check(&wanted);
         assert_eq!(report.status, Status::Failed, "{id}: {}", report.line());
-        assert!(report.finding.len() > 8, "{id} does not say what it found: {:?}", report.finding);
-        assert!(report.hint.len() > 8, "{id} names no remedy: {:?}", report.hint);
+        assert!(report.finding.len() > 8, "{id} does not report a finding: {:?}", report.finding);
+        assert!(report.hint.len() > 8, "{id} does not give a remedy: {:?}", report.hint);
     }
 }
 
 #[test]
-fn a_fault_fails_its_own_check_and_no_other() {
+fn each_fault_fails_only_its_own_check() {
     for (id, finding) in [
         ("running-as-root", "runs as user id 1000"),
         ("pve-installed", "pve-manager is not installed"),
-        ("pve-version-supported", "version 6.4-15 is not supported: 7 to 9"),
+        ("pve-version-supported", "version 6.4-15 is not supported (supported versions: 7 to 9)"),
         ("packages-installed", "not installed: chrony"),
-        ("time-synchronised", "the clock is not synchronised, says chrony"),
-        ("links-local", "link 0 is 10.88.0.99: not on this node, which has 10.88.0.11"),
-        ("versions-match", "this node has 9.1.10, pve2 has 8.4.1"),
+        ("time-synchronised", "the clock is not synchronised according to chrony"),
+        ("links-local", "link 0 uses 10.88.0.99, but this node only has 10.88.0.11"),
+        ("versions-match", "this node runs 9.1.10, but pve2 runs 8.4.1"),
         ("no-guests", "the node has guests: 100 (qemu)"),
         ("no-remnants", "/etc/corosync/authkey: the key of a cluster this node is not in"),
     ] {
-        let Case(_, _, applies, fault) = CASES.iter().find(|case| case.0 == id).unwrap();
-        let spoil = |fake: &Fake, wanted: &mut Wanted| {
-            applies(fake, wanted);
+        let Case(_, _, setup, fault) = CASES.iter().find(|case| case.0 == id).unwrap();
+        let break_node = |fake: &Fake, wanted: &mut Wanted| {
+            setup(fake, wanted);
             fault(fake, wanted);
         };
-        fails(spoil, id, finding);
+        assert_only_failure(break_node, id, finding);
     }
 }
 
 #[test]
-fn no_check_is_without_a_case() {
+fn every_check_has_a_test_case() {
     let cases: Vec<&str> = CASES.iter().map(|case| case.0).collect();
     let checks: Vec<&str> = CHECKS.iter().map(|check| check.id).collect();
     assert_eq!(cases, checks);

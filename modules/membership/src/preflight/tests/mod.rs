@@ -1,4 +1,4 @@
-//! Holds each check to its finding, its severity and its hint, over fake nodes.
+//! Tests the finding, severity and hint of each check on fake nodes.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use observe::gather::gather;
 use super::*;
 
 mod access;
-mod depth;
+mod details;
 mod each;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ fn wanted(names: &[&str]) -> Wanted {
     }
 }
 
-/// A fresh node with healthy peers.
+/// Returns a fresh node with healthy peers.
 fn healthy() -> (Fake, Wanted) {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     for (name, address) in [("pve2", "10.88.0.12"), ("pve3", "10.88.0.13")] {
@@ -44,12 +44,12 @@ fn healthy() -> (Fake, Wanted) {
 
 use std::net::SocketAddr;
 
-/// What sshd says of root's login, by the address that it comes from.
-fn sshd(fake: &Fake, says: impl Fn(&str) -> String + Send + 'static) {
+/// Fakes the sshd settings for a root login as a function of the source address.
+fn fake_sshd(fake: &Fake, settings: impl Fn(&str) -> String + Send + 'static) {
     fake.on(move |_, cmd| {
         let login = cmd.args.last().filter(|_| cmd.program == "sshd")?;
         let from = login.split(',').find_map(|word| word.strip_prefix("addr="))?;
-        Some(Ok(host::Output { code: Some(0), stdout: says(from), stderr: String::new() }))
+        Some(Ok(host::Output { code: Some(0), stdout: settings(from), stderr: String::new() }))
     });
 }
 
@@ -68,7 +68,7 @@ fn fatal(reports: &BTreeMap<String, Finding>) -> Vec<&str> {
 }
 
 #[test]
-fn a_healthy_fresh_node_passes_everything_that_applies() {
+fn healthy_fresh_node_passes_all_applicable_checks() {
     let (fake, wanted) = healthy();
     let reports = check(&fake, &wanted);
     assert_eq!(reports.len(), CHECKS.len());
@@ -82,10 +82,10 @@ fn a_healthy_fresh_node_passes_everything_that_applies() {
     assert_eq!(unmet, Vec::<&str>::new());
 }
 
-/// What is done to a healthy node, and the one check that must then fail, with its finding.
-fn fails(spoil: impl FnOnce(&Fake, &mut Wanted), id: &str, finding: &str) {
+/// Breaks a healthy node and asserts that only the check `id` fails, with the given finding.
+fn assert_only_failure(break_node: impl FnOnce(&Fake, &mut Wanted), id: &str, finding: &str) {
     let (fake, mut wanted) = healthy();
-    spoil(&fake, &mut wanted);
+    break_node(&fake, &mut wanted);
     let reports = check(&fake, &wanted);
     assert_eq!(fatal(&reports), [id]);
     assert_eq!(reports[id].finding, finding);
@@ -93,8 +93,8 @@ fn fails(spoil: impl FnOnce(&Fake, &mut Wanted), id: &str, finding: &str) {
 }
 
 #[test]
-fn nodes_with_the_same_id_are_named() {
-    fails(
+fn duplicate_node_ids_are_reported() {
+    assert_only_failure(
         |_, wanted| {
             wanted.nodes[1].nodeid = Some(4);
             wanted.nodes[2].nodeid = Some(4);
@@ -105,9 +105,9 @@ fn nodes_with_the_same_id_are_named() {
 }
 
 #[test]
-fn what_does_not_exist_or_is_too_long_is_named() {
-    fails(|_, wanted| wanted.bridges.push("vmbr1".into()), "bridge-up", "there is no vmbr1");
-    fails(
+fn missing_bridge_and_overlong_cluster_name_are_reported() {
+    assert_only_failure(|_, wanted| wanted.bridges.push("vmbr1".into()), "bridge-up", "bridge vmbr1 does not exist");
+    assert_only_failure(
         |_, wanted| wanted.cluster_name = "a-name-that-is-too-long".into(),
         "cluster-name-valid",
         "cluster name \"a-name-that-is-too-long\" has 23 characters: 15 at most",
@@ -115,7 +115,7 @@ fn what_does_not_exist_or_is_too_long_is_named() {
 }
 
 #[test]
-fn own_name_and_addresses_must_resolve_and_other_names_should() {
+fn unresolvable_own_name_or_address_fails_and_other_names_only_warn() {
     let (fake, wanted) = healthy();
     fake.machine().names.insert("pve2".into(), vec!["10.88.0.99".into()]);
     fake.machine().names.remove("pve3");
@@ -139,20 +139,20 @@ fn own_name_and_addresses_must_resolve_and_other_names_should() {
 }
 
 #[test]
-fn a_dead_port_is_named_with_its_reason() {
-    fails(
+fn unreachable_port_is_reported_with_the_reason() {
+    assert_only_failure(
         |fake, _| {
             let mut machine = fake.machine();
             machine.ports.remove(&"10.88.0.12:8006".parse().unwrap());
             machine.ports.insert("10.88.0.13:22".parse().unwrap(), Port::Silent);
         },
         "peer-ports-reachable",
-        "pve2 10.88.0.12:8006: refused; pve3 10.88.0.13:22: no answer within 1 s",
+        "pve2 10.88.0.12:8006: refused; pve3 10.88.0.13:22: no response within 1 s",
     );
 }
 
 #[test]
-fn a_node_of_another_cluster_fails_a_guard_that_cannot_be_ignored() {
+fn node_in_another_cluster_fails_a_check_that_cannot_be_ignored() {
     let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
     let (_, mut wanted) = healthy();
     wanted.nodes.truncate(1);
@@ -166,7 +166,7 @@ fn a_node_of_another_cluster_fails_a_guard_that_cannot_be_ignored() {
 }
 
 #[test]
-fn a_name_that_the_cluster_lists_for_another_machine_is_a_clash() {
+fn name_used_by_another_host_in_the_cluster_is_a_clash() {
     let (fake, mut wanted) = healthy();
     wanted.cluster_name = "oracle".into();
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
@@ -175,11 +175,11 @@ fn a_name_that_the_cluster_lists_for_another_machine_is_a_clash() {
     wanted.nodes[1].info = Some(Box::new(gather(&member.node(), TIMEOUT)));
     let reports = check(&fake, &wanted);
     assert_eq!(fatal(&reports), ["no-name-clash"]);
-    assert!(reports["no-name-clash"].finding.starts_with("cluster \"oracle\" already lists a node \"pve1\""));
+    assert!(reports["no-name-clash"].finding.starts_with("cluster \"oracle\" already has a different node named \"pve1\""));
 }
 
 #[test]
-fn a_node_that_is_being_joined_is_not_kept_from_going_on() {
+fn unfinished_join_is_not_blocked_by_its_own_intermediate_state() {
     let (fake, wanted) = healthy();
     fake.write("/etc/corosync/authkey", "key");
     fake.machine().stop("pve-cluster.service");
@@ -195,7 +195,7 @@ fn a_node_that_is_being_joined_is_not_kept_from_going_on() {
 }
 
 #[test]
-fn what_guards_a_joiner_does_not_apply_to_others() {
+fn checks_for_joining_nodes_do_not_apply_to_other_nodes() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let (fake, mut wanted) = healthy();
     let member = Fake::member("pve1", "10.88.0.11", &conf);
@@ -209,7 +209,7 @@ fn what_guards_a_joiner_does_not_apply_to_others() {
 }
 
 #[test]
-fn what_cannot_be_looked_at_is_distinguished_from_what_is_wrong() {
+fn check_that_cannot_run_is_distinguished_from_a_failed_check() {
     let (fake, wanted) = healthy();
     fake.answer("getent ahosts pve2", 1, "");
     let reports = check(&fake, &wanted);
@@ -218,7 +218,7 @@ fn what_cannot_be_looked_at_is_distinguished_from_what_is_wrong() {
 }
 
 #[test]
-fn only_and_ignore_take_known_ids() {
+fn only_and_ignore_require_known_check_ids() {
     let (fake, mut wanted) = healthy();
     wanted.only = Some(vec!["bridge-up".into()]);
     assert_eq!(check(&fake, &wanted).into_keys().collect::<Vec<_>>(), ["bridge-up"]);
@@ -233,7 +233,7 @@ fn only_and_ignore_take_known_ids() {
 }
 
 #[test]
-fn files_and_firewall_are_what_the_preparing_role_left() {
+fn files_and_firewall_must_match_what_node_prepare_installed() {
     let (fake, mut wanted) = healthy();
     let sha256 = formats::certificate::digest(b"rules\n").to_uppercase();
     wanted.files = vec![WantedFile { path: "/etc/sddc-pve/firewall.rules".into(), sha256 }];
@@ -244,8 +244,8 @@ fn files_and_firewall_are_what_the_preparing_role_left() {
     fake.machine().units.insert("sddc-pve-firewall.service".into(), unit);
     fake.answer("iptables -w -C INPUT -j SDDC-PVE", 1, "");
     let reports = check(&fake, &wanted);
-    assert_eq!(reports["files-current"].finding, "/etc/sddc-pve/firewall.rules has other content");
-    assert_eq!(reports["firewall-open"].finding, "chain INPUT does not lead to SDDC-PVE");
+    assert_eq!(reports["files-current"].finding, "/etc/sddc-pve/firewall.rules does not have the expected content");
+    assert_eq!(reports["firewall-open"].finding, "chain INPUT does not jump to SDDC-PVE");
     fake.write("/etc/sddc-pve/firewall.rules", "rules\n");
     fake.answer("iptables -w -C INPUT -j SDDC-PVE", 0, "");
     assert_eq!(fatal(&check(&fake, &wanted)), Vec::<&str>::new());

@@ -1,25 +1,25 @@
-//! What a node carries into the cluster: certificate, key, quorum device, high availability, second factors.
+//! Tests of the checks of cluster-related state: certificate, corosync key, quorum device, HA and second factors.
 
 use super::*;
 
 #[test]
-fn certificates() {
+fn invalid_and_expiring_certificates_are_reported() {
     let answer = |line: &'static str, code: i32, text: &'static str| {
         move |fake: &Fake, _: &mut Wanted| fake.answer(line, code, text)
     };
-    let ended = |fake: &Fake, _: &mut Wanted| {
+    let expired = |fake: &Fake, _: &mut Wanted| {
         for end in ["0", "2592000"] {
             fake.answer(&format!("openssl x509 -noout -checkend {end}"), 1, "Certificate will expire\n");
         }
     };
-    reports(
-        ended,
+    assert_reports(
+        expired,
         "certificate-valid",
         Severity::Error,
         "the certificate expired on Nov 22 15:00:00 2028 GMT",
     );
     let soon = answer("openssl x509 -noout -checkend 2592000", 1, "Certificate will expire\n");
-    reports(
+    assert_reports(
         soon,
         "certificate-valid",
         Severity::Warning,
@@ -30,13 +30,13 @@ fn certificates() {
         0,
         "notAfter=x\nHostname pve1 does NOT match certificate\n",
     );
-    reports(other, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
+    assert_reports(other, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
     let foreign = |fake: &Fake, _: &mut Wanted| {
         let line = format!("openssl verify -CAfile {}", fake.path("/etc/pve/pve-root-ca.pem").display());
         fake.answer(&line, 2, "");
     };
     let finding = "the certificate is not signed by this cluster's authority: ";
-    reports(foreign, "certificate-valid", Severity::Error, finding);
+    assert_reports(foreign, "certificate-valid", Severity::Error, finding);
     let other_key = |fake: &Fake, _: &mut Wanted| {
         fake.write("/etc/pve/nodes/pve1/pve-ssl.key", "key");
         fake.answer(
@@ -46,12 +46,12 @@ fn certificates() {
         );
     };
     let finding = "the certificate does not match the key pve-ssl.key";
-    reports(other_key, "certificate-valid", Severity::Error, finding);
-    let gone = |fake: &Fake, _: &mut Wanted| {
+    assert_reports(other_key, "certificate-valid", Severity::Error, finding);
+    let missing = |fake: &Fake, _: &mut Wanted| {
         std::fs::remove_file(fake.path("/etc/pve/nodes/pve1/pve-ssl.pem")).unwrap();
     };
     let finding = "/etc/pve/nodes/pve1/pve-ssl.pem is missing";
-    reports(gone, "certificate-valid", Severity::Error, finding);
+    assert_reports(missing, "certificate-valid", Severity::Error, finding);
 }
 
 #[test]
@@ -73,24 +73,24 @@ fn active_ha_on_a_member_is_a_warning_only_if_a_node_is_about_to_join() {
 }
 
 #[test]
-fn what_a_member_or_a_joiner_carries_along() {
+fn cluster_related_problems_of_members_and_joining_nodes_are_reported() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-    let member = |spoil: &dyn Fn(&Fake)| {
+    let member = |break_node: &dyn Fn(&Fake)| {
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
-        spoil(&fake);
+        break_node(&fake);
         let mut wanted = wanted(&["pve1"]);
         wanted.cluster_name = "oracle".into();
         wanted.method = Some("api".into());
         check_for(&fake, &wanted, Purpose::Member)
     };
-    let id_of = |spoil: &dyn Fn(&Fake), id: &str| {
+    let finding_of = |break_node: &dyn Fn(&Fake), id: &str| {
         assert!(!member(&|_| {})[id].is_unmet(), "{id} fails on a healthy member");
-        let report = member(spoil).remove(id).unwrap();
+        let report = member(break_node).remove(id).unwrap();
         assert!(report.is_unmet() && !report.hint.is_empty(), "{}", report.line());
         report.finding
     };
-    let short = id_of(&|fake| fake.write("/etc/corosync/authkey", [7; 100]), "authkey-fits");
-    assert_eq!(short, "/etc/corosync/authkey has 100 bytes, corosync takes 128 to 4096");
+    let short = finding_of(&|fake| fake.write("/etc/corosync/authkey", [7; 100]), "authkey-fits");
+    assert_eq!(short, "/etc/corosync/authkey has 100 bytes, but corosync requires 128 to 4096");
     let device = |fake: &Fake| {
         let text = conf.replace(
             "provider: corosync_votequorum",
@@ -98,14 +98,14 @@ fn what_a_member_or_a_joiner_carries_along() {
         );
         fake.write("/etc/pve/corosync.conf", text);
     };
-    assert!(id_of(&device, "no-qdevice").starts_with("the cluster has a quorum device"));
+    assert!(finding_of(&device, "no-qdevice").starts_with("the cluster has a quorum device"));
     let second =
         |fake: &Fake| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#);
-    let finding = "root@pam has a second factor (totp), which method api can't give";
-    assert_eq!(id_of(&second, "root-without-second-factor"), finding);
-    let of_realm = |fake: &Fake| fake.write("/etc/pve/domains.cfg", "pam: pam\n\ttfa type=oath\n");
-    let finding = "root@pam has a second factor (realm pam), which method api can't give";
-    assert_eq!(id_of(&of_realm, "root-without-second-factor"), finding);
+    let finding = "root@pam has a second factor (totp), which method api cannot provide";
+    assert_eq!(finding_of(&second, "root-without-second-factor"), finding);
+    let realm_factor = |fake: &Fake| fake.write("/etc/pve/domains.cfg", "pam: pam\n\ttfa type=oath\n");
+    let finding = "root@pam has a second factor (realm pam), which method api cannot provide";
+    assert_eq!(finding_of(&realm_factor, "root-without-second-factor"), finding);
     let damaged = |fake: &Fake| fake.write("/etc/pve/priv/tfa.cfg", "{");
     let report = &member(&damaged)["root-without-second-factor"];
     assert_eq!(report.status, Status::CouldNotCheck);
@@ -113,18 +113,18 @@ fn what_a_member_or_a_joiner_carries_along() {
 
     let resources =
         |fake: &Fake, _: &mut Wanted| fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
-    let finding = "high availability is set up for vm:100: joining replaces that by the cluster's";
-    reports(resources, "ha-quiet", Severity::Warning, finding);
+    let finding = "HA is configured for vm:100, and joining replaces this with the cluster's HA configuration";
+    assert_reports(resources, "ha-quiet", Severity::Warning, finding);
     let jobs =
         |fake: &Fake, _: &mut Wanted| fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
-    let finding = "replication is set up (local: 100-0): joining replaces that by the cluster's";
-    reports(jobs, "no-replication", Severity::Warning, finding);
+    let finding = "the node has replication jobs (local: 100-0), and joining replaces them with the cluster's jobs";
+    assert_reports(jobs, "no-replication", Severity::Warning, finding);
 }
 
 #[test]
-fn a_disabled_root_refuses_the_methods_that_log_in_to_the_api() {
+fn disabled_root_fails_the_methods_that_log_in_to_the_api() {
     let fails = |method: &str, conf: &str| {
-        let (_, mut wanted) = among_known();
+        let (_, mut wanted) = with_known_peers();
         (wanted.cluster_name, wanted.method) = ("oracle".into(), Some(method.into()));
         let fake = Fake::member("pve1", "10.88.0.11", conf);
         fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n");
@@ -141,12 +141,12 @@ fn a_disabled_root_refuses_the_methods_that_log_in_to_the_api() {
     }
     assert!(
         !fails("ticket", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")),
-        "no node joins"
+        "no node is about to join"
     );
 }
 
 #[test]
-fn a_disabled_root_gets_no_ticket_and_no_temporary_password() {
+fn disabled_root_gets_no_ticket_and_no_temporary_password() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n");
     let ticket = crate::credential::ticket::mint(&fake.node()).err().map(|error| error.to_string());

@@ -1,4 +1,4 @@
-//! pve-firewall and the rules of sddc.pve.node_prepare.
+//! Tests of the checks of pve-firewall and of the rules that sddc.pve.node_prepare installs.
 
 use fake::FakeUnit;
 
@@ -6,10 +6,10 @@ use super::*;
 
 const CLUSTER_FW: &str = "/etc/pve/firewall/cluster.fw";
 const CLOSED: &str =
-    "pve-firewall is on, and its own rule for corosync opens 5404 and 5405 only, not UDP 5406";
+    "pve-firewall is enabled, and its built-in corosync rule allows only UDP ports 5404 and 5405, not 5406";
 
-/// A second link, and pve-firewall with these rules.
-fn ruled(rules: &'static str) -> impl FnOnce(&Fake, &mut Wanted) {
+/// Returns a setup that adds a second link and enables pve-firewall with these rules.
+fn with_rules(rules: &'static str) -> impl FnOnce(&Fake, &mut Wanted) {
     move |fake, wanted| {
         with_second_link(fake, wanted, "eno2", "10.89.0");
         fake.write(CLUSTER_FW, format!("[OPTIONS]\n\nenable: 1\n\n[RULES]\n\n{rules}\n"));
@@ -24,7 +24,7 @@ fn pve_firewall_must_open_the_port_of_each_link() {
         "IN ACCEPT -source 10.88.0.0/24,10.89.0.12 -p udp -dport 5404:5412",
         "|IN ACCEPT -p udp -dport 5404:5412",
     ] {
-        reports(ruled(closed), "pve-firewall-open", Severity::Error, CLOSED);
+        assert_reports(with_rules(closed), "pve-firewall-open", Severity::Error, CLOSED);
     }
     for open in [
         "IN ACCEPT -p udp -dport 5405:5412 # links",
@@ -32,16 +32,16 @@ fn pve_firewall_must_open_the_port_of_each_link() {
         "IN ACCEPT -source 10.89.0.0/24 -p udp -dport 5406",
         "IN ACCEPT -source +dc/nodes -p udp -dport 5406",
     ] {
-        passes(ruled(open), "pve-firewall-open", Purpose::Join);
+        assert_passes(with_rules(open), "pve-firewall-open", Purpose::Join);
     }
 }
 
-/// As `iptables-save` reports it: a chain that comes before pve-firewall's.
+/// The rules are `iptables-save` output with a chain that precedes the pve-firewall chain.
 #[test]
-fn a_port_that_is_open_before_pve_firewall_is_open() {
+fn port_accepted_ahead_of_pve_firewall_counts_as_open() {
     let with_chain = |sources: &'static str| {
         move |fake: &Fake, wanted: &mut Wanted| {
-            ruled("")(fake, wanted);
+            with_rules("")(fake, wanted);
             let rules = format!(
                 "*filter\n:INPUT ACCEPT [0:0]\n:PVEFW-INPUT - [0:0]\n:SDDC-PVE - [0:0]\n-A INPUT -j SDDC-PVE\n\
                  -A INPUT -j PVEFW-INPUT\n-A PVEFW-INPUT -i lo -j ACCEPT\n-A PVEFW-INPUT -s 10.88.0.0/24 -j RETURN\n\
@@ -51,12 +51,12 @@ fn a_port_that_is_open_before_pve_firewall_is_open() {
             fake.answer("iptables-save -t filter", 0, &rules);
         }
     };
-    passes(with_chain("10.89.0.0/24"), "pve-firewall-open", Purpose::Join);
-    reports(with_chain("10.89.0.12/32"), "pve-firewall-open", Severity::Error, CLOSED);
+    assert_passes(with_chain("10.89.0.0/24"), "pve-firewall-open", Purpose::Join);
+    assert_reports(with_chain("10.89.0.12/32"), "pve-firewall-open", Severity::Error, CLOSED);
 }
 
 #[test]
-fn the_rules_of_the_role_are_where_the_node_filters() {
+fn node_prepare_rules_are_found_in_the_unit_or_in_cluster_fw() {
     let started = |unit: &'static str| {
         move |fake: &Fake, _: &mut Wanted| {
             let state = FakeUnit { active: "active".into(), enabled: "enabled".into() };
@@ -65,22 +65,22 @@ fn the_rules_of_the_role_are_where_the_node_filters() {
         }
     };
     let for_the_group = "StandardInputText=-4 -A SDDC-PVE -s 10.88.0.12 -p tcp -m tcp --dport 22 -j ACCEPT\n";
-    passes(started(for_the_group), "firewall-open", Purpose::Join);
-    reports(
+    assert_passes(started(for_the_group), "firewall-open", Purpose::Join);
+    assert_reports(
         started("StandardInputText=-A SDDC-PVE -p tcp --dport 22 -j ACCEPT\n"),
         "firewall-open",
         Severity::Warning,
-        "sddc-pve-firewall.service accepts everybody, before all other rules",
+        "sddc-pve-firewall.service accepts connections from any address, ahead of all other rules",
     );
     let handed_over = |fake: &Fake, _: &mut Wanted| {
         let rule = "IN ACCEPT -source 10.88.0.12 -p tcp -dport 22 # sddc.pve.node_prepare";
         fake.write(CLUSTER_FW, format!("[OPTIONS]\nenable: 1\n[RULES]\n{rule}\n"));
     };
-    passes(handed_over, "firewall-open", Purpose::Join);
+    assert_passes(handed_over, "firewall-open", Purpose::Join);
 }
 
 #[test]
-fn what_iptables_keeps_in_nftables_is_read_once() {
+fn iptables_rules_stored_in_nftables_are_evaluated_only_once() {
     let rules = |fake: &Fake, wanted: &mut Wanted| {
         let rule = "-A INPUT -p tcp -m multiport --dports 22,111,3128,8006,5900:5999,60000:60050 -j ACCEPT";
         let text = format!(
@@ -88,11 +88,11 @@ fn what_iptables_keeps_in_nftables_is_read_once() {
              -A INPUT -p udp -m udp --dport 5404:5412 -j ACCEPT\nCOMMIT\n"
         );
         fake.answer("iptables-save -t filter", 0, &text);
-        let again = r#"{"nftables": [{"chain": {"family": "ip", "table": "filter", "name": "INPUT", "type": "filter", "hook": "input", "policy": "drop"}},
+        let same_rules_in_nft = r#"{"nftables": [{"chain": {"family": "ip", "table": "filter", "name": "INPUT", "type": "filter", "hook": "input", "policy": "drop"}},
           {"rule": {"family": "ip", "table": "filter", "chain": "INPUT", "expr": [{"xt": {"type": "match", "name": "multiport"}}, {"accept": null}]}}]}"#;
-        fake.answer("nft --json list ruleset", 0, again);
+        fake.answer("nft --json list ruleset", 0, same_rules_in_nft);
         let report = check_for(fake, wanted, Purpose::Join).remove("packet-filter-open").unwrap();
         assert_eq!(report.finding, "the rules accept the cluster's packets");
     };
-    passes(rules, "packet-filter-open", Purpose::Join);
+    assert_passes(rules, "packet-filter-open", Purpose::Join);
 }

@@ -1,14 +1,15 @@
-//! Each further check fails by what it is there for, as error or as warning, names the remedy, and passes else.
+//! Detailed tests of individual checks. Each check must report the problem it targets with the right severity and a
+//! remedy, and must pass otherwise.
 
 use formats::facts::{Address, NodeFacts};
 
 use super::*;
 
-mod carried;
+mod membership;
 mod firewalls;
 
-/// A node that others are known to: their facts are given with the wanted nodes.
-pub(super) fn among_known() -> (Fake, Wanted) {
+/// Returns a healthy node and a desired state that includes the facts of its peers.
+pub(super) fn with_known_peers() -> (Fake, Wanted) {
     let (fake, mut wanted) = healthy();
     for node in &mut wanted.nodes[1..] {
         let peer = Fake::standalone(&node.name, &node.address);
@@ -22,22 +23,23 @@ fn peer(wanted: &mut Wanted) -> &mut NodeFacts {
     wanted.nodes[1].info.as_mut().unwrap()
 }
 
-/// What is done to a node among known ones, and what must come of one check: the others stay as they were.
-pub(super) fn reports(spoil: impl FnOnce(&Fake, &mut Wanted), id: &str, severity: Severity, finding: &str) {
-    reports_for(Purpose::Join, spoil, id, severity, finding);
+/// Breaks a node with known peers and asserts that only the check `id` reports a problem, with the given severity and
+/// finding.
+pub(super) fn assert_reports(break_node: impl FnOnce(&Fake, &mut Wanted), id: &str, severity: Severity, finding: &str) {
+    assert_reports_for(Purpose::Join, break_node, id, severity, finding);
 }
 
-fn reports_for(
+fn assert_reports_for(
     purpose: Purpose,
-    spoil: impl FnOnce(&Fake, &mut Wanted),
+    break_node: impl FnOnce(&Fake, &mut Wanted),
     id: &str,
     severity: Severity,
     finding: &str,
 ) {
-    let (fake, mut wanted) = among_known();
+    let (fake, mut wanted) = with_known_peers();
     let before = check_for(&fake, &wanted, purpose);
     assert!(!before[id].is_unmet(), "{id} fails on a healthy node: {}", before[id].line());
-    spoil(&fake, &mut wanted);
+    break_node(&fake, &mut wanted);
     let reports = check_for(&fake, &wanted, purpose);
     let unmet: Vec<&str> = reports.values().filter(|r| r.is_unmet()).map(|r| r.id.as_str()).collect();
     assert_eq!(unmet, [id], "{:?}", reports[id]);
@@ -45,23 +47,23 @@ fn reports_for(
     assert!(!reports[id].hint.is_empty());
 }
 
-/// The same, with the check passing once what is needed for it to apply is there.
-pub(super) fn passes(prepare: impl FnOnce(&Fake, &mut Wanted), id: &str, purpose: Purpose) {
-    let (fake, mut wanted) = among_known();
+/// Prepares a node with known peers so that the check `id` applies, and asserts that it passes.
+pub(super) fn assert_passes(prepare: impl FnOnce(&Fake, &mut Wanted), id: &str, purpose: Purpose) {
+    let (fake, mut wanted) = with_known_peers();
     prepare(&fake, &mut wanted);
     let report = check_for(&fake, &wanted, purpose).remove(id).unwrap();
     assert_eq!(report.status, Status::Passed, "{}", report.line());
 }
 
 #[test]
-fn disks() {
+fn read_only_and_full_disks_are_reported() {
     let read_only = |fake: &Fake, _: &mut Wanted| {
         fake.write(
             "/proc/self/mounts",
             "/dev/mapper/pve-root / ext4 ro,relatime 0 0\ntmpfs /run tmpfs ro 0 0\n",
         );
     };
-    reports(read_only, "disks-writable", Severity::Error, "/ mounted read-only");
+    assert_reports(read_only, "disks-writable", Severity::Error, "mounted read-only: /");
     let left = |kib: u64| {
         move |fake: &Fake, _: &mut Wanted| {
             let text = format!(
@@ -70,12 +72,12 @@ fn disks() {
             fake.answer("df --portability --block-size=1024 -- / /var/lib/pve-cluster /var/log", 0, &text);
         }
     };
-    reports(left(50 << 10), "disk-space", Severity::Error, "50 MiB left on /var/log");
-    reports(left(500 << 10), "disk-space", Severity::Warning, "500 MiB left on /var/log");
+    assert_reports(left(50 << 10), "disk-space", Severity::Error, "50 MiB left on /var/log");
+    assert_reports(left(500 << 10), "disk-space", Severity::Warning, "500 MiB left on /var/log");
 }
 
 #[test]
-fn packages_and_repositories() {
+fn package_and_repository_problems_are_reported() {
     let half = |fake: &Fake, _: &mut Wanted| {
         let text = std::fs::read_to_string(fake.path("/var/lib/dpkg/status")).unwrap();
         fake.write(
@@ -83,18 +85,18 @@ fn packages_and_repositories() {
             text + "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n",
         );
     };
-    reports(half, "no-pending-upgrade", Severity::Error, "packages are not configured: pve-firmware");
+    assert_reports(half, "no-pending-upgrade", Severity::Error, "some packages are not fully configured: pve-firmware");
     let newer = |fake: &Fake, _: &mut Wanted| {
         fake.write(
             "/etc/apt/sources.list",
             "deb [signed-by=/x] http://deb.example.org/debian forky-updates main\n",
         );
     };
-    reports(
+    assert_reports(
         newer,
         "no-pending-upgrade",
         Severity::Warning,
-        "the repositories are those of forky, the node is trixie",
+        "the repositories are for Debian forky, but the node runs trixie",
     );
     let enterprise = |fake: &Fake, _: &mut Wanted| {
         fake.write(
@@ -102,9 +104,9 @@ fn packages_and_repositories() {
             "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n",
         );
     };
-    let finding = "the enterprise repository is in use without a subscription: apt can't read it";
-    reports(enterprise, "subscription", Severity::Warning, finding);
-    passes(
+    let finding = "the enterprise repository is enabled, but APT cannot read it without a subscription";
+    assert_reports(enterprise, "subscription", Severity::Warning, finding);
+    assert_passes(
         |fake, wanted| {
             enterprise(fake, wanted);
             fake.write("/etc/subscription", "pve1c-0000000000\n");
@@ -116,56 +118,56 @@ fn packages_and_repositories() {
         let text = "Types: deb\nEnabled: no\nURIs: http://download.proxmox.com/debian/pve\nSuites: trixie\n";
         fake.write("/etc/apt/sources.list.d/pve.sources", text);
     };
-    reports(
+    assert_reports(
         off,
         "repositories",
         Severity::Info,
-        "none of 0 repositories is Proxmox VE's: it gets no updates",
+        "none of the 0 repositories provides Proxmox VE, so it receives no updates",
     );
     let manager = |_: &Fake, wanted: &mut Wanted| {
         peer(wanted).version.as_mut().unwrap().manager = "9.0.3".into();
     };
-    reports(manager, "package-versions-match", Severity::Warning, "pve-manager 9.1.10 here, 9.0.3 on pve2");
+    assert_reports(manager, "package-versions-match", Severity::Warning, "pve-manager is 9.1.10 on this node, but 9.0.3 on pve2");
 }
 
 #[test]
-fn time_sources() {
-    let silent = |fake: &Fake, _: &mut Wanted| {
+fn missing_or_unreachable_time_sources_are_reported() {
+    let unreachable = |fake: &Fake, _: &mut Wanted| {
         fake.answer("chronyc -c sources", 0, "^,?,ntp.example.org,0,6,0,4294967295,0.0,0.0,0.0\n");
     };
-    reports(silent, "time-source-reachable", Severity::Warning, "no time source answers: ntp.example.org");
+    assert_reports(unreachable, "time-source-reachable", Severity::Warning, "no time source responds: ntp.example.org");
     let none = |fake: &Fake, _: &mut Wanted| fake.answer("chronyc -c sources", 0, "");
-    reports(none, "time-source-reachable", Severity::Warning, "chrony has no source");
+    assert_reports(none, "time-source-reachable", Severity::Warning, "chrony has no time source");
 }
 
 #[test]
-fn clocks_are_compared_by_the_dates_of_the_apis() {
-    // The fake's clock stands at 2026-11-22 15:00:00 UTC.
+fn clocks_are_compared_using_the_dates_in_api_responses() {
+    // The fake node's clock reads 2026-11-22 15:00:00 UTC.
     let answering =
         |date: &'static str| move |fake: &Fake, _: &mut Wanted| fake.set_peer_date("10.88.0.12", date);
-    passes(answering("Sun, 22 Nov 2026 15:00:00 GMT"), "clock-agrees", Purpose::Join);
+    assert_passes(answering("Sun, 22 Nov 2026 15:00:00 GMT"), "clock-agrees", Purpose::Join);
     let finding = "the clock is at least 9.0 s ahead of that of pve2";
-    reports(answering("Sun, 22 Nov 2026 14:59:50 GMT"), "clock-agrees", Severity::Warning, finding);
+    assert_reports(answering("Sun, 22 Nov 2026 14:59:50 GMT"), "clock-agrees", Severity::Warning, finding);
     let finding = "the clock is at least 600.0 s behind that of pve2: tickets are refused from 300 s on";
-    reports(answering("Sun, 22 Nov 2026 15:10:00 GMT"), "clock-agrees", Severity::Error, finding);
+    assert_reports(answering("Sun, 22 Nov 2026 15:10:00 GMT"), "clock-agrees", Severity::Error, finding);
 }
 
 #[test]
-fn identities() {
+fn unstable_or_duplicate_identities_are_reported() {
     let renamed = |fake: &Fake, _: &mut Wanted| fake.write("/etc/hostname", "old\n");
-    let finding = "the host name is \"pve1\" now and will be \"old\" after a boot: /etc/hostname";
-    reports(renamed, "hostname-kept", Severity::Error, finding);
-    let of_old = |fake: &Fake, _: &mut Wanted| {
+    let finding = "the host name is \"pve1\", but /etc/hostname will change it to \"old\" at the next boot";
+    assert_reports(renamed, "hostname-kept", Severity::Error, finding);
+    let old_directory = |fake: &Fake, _: &mut Wanted| {
         std::fs::remove_file(fake.path("/etc/pve/local")).unwrap();
         std::os::unix::fs::symlink("nodes/old", fake.path("/etc/pve/local")).unwrap();
     };
-    let finding = "/etc/pve/local belongs to \"old\" and the node is \"pve1\"";
-    reports(of_old, "local-directory-own", Severity::Error, finding);
+    let finding = "/etc/pve/local points to the directory of \"old\", but the node is named \"pve1\"";
+    assert_reports(old_directory, "local-directory-own", Severity::Error, finding);
     let copied = |_: &Fake, wanted: &mut Wanted| {
         peer(wanted).machine_id = Some("0123456789abcdef0123456789abcdef".into());
     };
-    let finding = "pve2 has the same /etc/machine-id: one is a copy of the other";
-    reports(copied, "machine-id-unique", Severity::Error, finding);
+    let finding = "pve2 has the same /etc/machine-id, so one node is a clone of the other";
+    assert_reports(copied, "machine-id-unique", Severity::Error, finding);
     let shared = |_: &Fake, wanted: &mut Wanted| {
         peer(wanted).addresses.push(Address {
             interface: "eno2".into(),
@@ -174,62 +176,63 @@ fn identities() {
             mtu: None,
         });
     };
-    reports(shared, "addresses-unique", Severity::Error, "10.88.0.11 is on eno2 of pve2 too");
+    assert_reports(shared, "addresses-unique", Severity::Error, "10.88.0.11 is also configured on eno2 of pve2");
     let twin = |_: &Fake, wanted: &mut Wanted| peer(wanted).node = "pve1".into();
-    reports(twin, "addresses-unique", Severity::Error, "pve2 calls itself \"pve1\" as well");
+    assert_reports(twin, "addresses-unique", Severity::Error, "pve2 also has the host name \"pve1\"");
     let other_key = |fake: &Fake, _: &mut Wanted| {
         fake.write(
             "/root/.ssh/known_hosts",
             "pve9 ssh-ed25519 AAAA\npve2,10.88.0.12 ssh-ed25519 AAAAother\n",
         );
     };
-    let finding = "/root/.ssh/known_hosts has another ssh-ed25519 key of pve2";
-    reports(other_key, "known-hosts-agree", Severity::Warning, finding);
+    let finding = "/root/.ssh/known_hosts contains a different ssh-ed25519 key for pve2";
+    assert_reports(other_key, "known-hosts-agree", Severity::Warning, finding);
 }
 
 #[test]
-fn sshd_and_its_settings() {
-    let says = |fake: &Fake, text: &'static str| sshd(fake, move |_| format!("permitrootlogin yes\n{text}"));
-    let no = |fake: &Fake, _: &mut Wanted| sshd(fake, |_| "permitrootlogin no\n".to_owned());
-    reports(no, "sshd-lets-root-in", Severity::Warning, "sshd has PermitRootLogin no");
+fn sshd_settings_that_lock_root_out_are_reported() {
+    let with_settings = |fake: &Fake, text: &'static str| fake_sshd(fake, move |_| format!("permitrootlogin yes\n{text}"));
+    let no = |fake: &Fake, _: &mut Wanted| fake_sshd(fake, |_| "permitrootlogin no\n".to_owned());
+    assert_reports(no, "sshd-lets-root-in", Severity::Warning, "sshd is configured with PermitRootLogin no");
     for (text, setting) in [
         ("pubkeyauthentication no\n", "PubkeyAuthentication no"),
         ("allowusers admin\nallowusers ops@10.0.0.1\n", "AllowUsers admin ops"),
         ("denyusers root@10.0.0.1\n", "DenyUsers root"),
     ] {
-        let shut = move |fake: &Fake, _: &mut Wanted| says(fake, text);
-        reports(shut, "sshd-lets-root-in", Severity::Warning, &format!("sshd has {setting}"));
+        let locked_out = move |fake: &Fake, _: &mut Wanted| with_settings(fake, text);
+        assert_reports(locked_out, "sshd-lets-root-in", Severity::Warning, &format!("sshd is configured with {setting}"));
     }
-    let root_too =
-        |fake: &Fake, _: &mut Wanted| says(fake, "allowusers admin\nallowusers root@10.88.0.0/24\n");
-    passes(root_too, "sshd-lets-root-in", Purpose::Join);
+    let root_allowed =
+        |fake: &Fake, _: &mut Wanted| with_settings(fake, "allowusers admin\nallowusers root@10.88.0.0/24\n");
+    assert_passes(root_allowed, "sshd-lets-root-in", Purpose::Join);
     let no_for_ssh = |fake: &Fake, wanted: &mut Wanted| {
         wanted.method = Some("ssh".into());
         no(fake, wanted);
     };
-    reports(no_for_ssh, "sshd-lets-root-in", Severity::Error, "sshd has PermitRootLogin no");
-    let elsewhere = |fake: &Fake, _: &mut Wanted| says(fake, "authorizedkeysfile /etc/keys/%u\n");
-    let finding = "sshd reads root's keys from /etc/keys/%u only, not from .ssh/authorized_keys";
-    reports(elsewhere, "sshd-lets-root-in", Severity::Warning, finding);
-    let usual = |fake: &Fake, _: &mut Wanted| says(fake, "authorizedkeysfile .ssh/authorized_keys\n");
-    passes(usual, "sshd-lets-root-in", Purpose::Join);
+    assert_reports(no_for_ssh, "sshd-lets-root-in", Severity::Error, "sshd is configured with PermitRootLogin no");
+    let elsewhere = |fake: &Fake, _: &mut Wanted| with_settings(fake, "authorizedkeysfile /etc/keys/%u\n");
+    let finding = "sshd reads root's keys only from /etc/keys/%u, not from .ssh/authorized_keys";
+    assert_reports(elsewhere, "sshd-lets-root-in", Severity::Warning, finding);
+    let usual = |fake: &Fake, _: &mut Wanted| with_settings(fake, "authorizedkeysfile .ssh/authorized_keys\n");
+    assert_passes(usual, "sshd-lets-root-in", Purpose::Join);
 }
 
-/// As `PermitRootLogin no` with `Match Address` of the cluster's network and `PermitRootLogin prohibit-password`.
+/// Simulates `PermitRootLogin no` with a `Match Address` block for the cluster network that sets `PermitRootLogin
+/// prohibit-password`.
 #[test]
-fn sshd_is_asked_about_logins_of_the_other_nodes() {
+fn sshd_settings_are_evaluated_for_logins_from_the_other_nodes() {
     let only = |networks: &'static [&'static str]| {
         move |fake: &Fake, _: &mut Wanted| {
-            sshd(fake, move |from| {
+            fake_sshd(fake, move |from| {
                 let is_let_in = networks.iter().any(|network| from.starts_with(network));
                 format!("permitrootlogin {}\n", if is_let_in { "without-password" } else { "no" })
             });
         }
     };
-    passes(only(&["10.88.0."]), "sshd-lets-root-in", Purpose::Join);
-    let finding = "sshd has PermitRootLogin no for a login from pve3";
-    reports(only(&["10.88.0.12"]), "sshd-lets-root-in", Severity::Warning, finding);
-    reports(only(&["127."]), "sshd-lets-root-in", Severity::Warning, "sshd has PermitRootLogin no");
+    assert_passes(only(&["10.88.0."]), "sshd-lets-root-in", Purpose::Join);
+    let finding = "sshd is configured with PermitRootLogin no for logins from pve3";
+    assert_reports(only(&["10.88.0.12"]), "sshd-lets-root-in", Severity::Warning, finding);
+    assert_reports(only(&["127."]), "sshd-lets-root-in", Severity::Warning, "sshd is configured with PermitRootLogin no");
 }
 
 fn with_second_link(fake: &Fake, wanted: &mut Wanted, interface: &str, network: &str) {
@@ -249,37 +252,37 @@ fn with_second_link(fake: &Fake, wanted: &mut Wanted, interface: &str, network: 
 }
 
 #[test]
-fn interfaces_and_networks_of_links() {
+fn link_interface_and_network_problems_are_reported() {
     let down = |fake: &Fake, wanted: &mut Wanted| {
         with_second_link(fake, wanted, "eno2", "10.89.0");
         fake.write("/sys/class/net/eno2/flags", "0x1002\n");
     };
-    reports(down, "link-interfaces", Severity::Error, "eno2 of link 1 is down");
+    assert_reports(down, "link-interfaces", Severity::Error, "interface eno2 of link 1 is down");
     let same = |fake: &Fake, wanted: &mut Wanted| with_second_link(fake, wanted, "vmbr0", "10.89.0");
-    reports(same, "link-interfaces", Severity::Warning, "links 0 and 1 share interface vmbr0");
-    let further = |interface: &'static str, address: &'static str| {
+    assert_reports(same, "link-interfaces", Severity::Warning, "links 0 and 1 share interface vmbr0");
+    let extra_address = |interface: &'static str, address: &'static str| {
         move |fake: &Fake, _: &mut Wanted| {
             let (interface, address) = (interface.to_owned(), address.to_owned());
             fake.machine().addresses.push(Address { interface, address, prefix: 24, mtu: Some(1500) });
         }
     };
-    let finding = "10.88.0.99 on vmbr0 is in 10.88.0.0/24 of link 0 too";
-    reports(further("vmbr0", "10.88.0.99"), "link-addresses", Severity::Warning, finding);
-    let finding = "10.88.0.11 of link 0 is on eno9 too";
-    reports(further("eno9", "10.88.0.11"), "link-addresses", Severity::Warning, finding);
-    passes(further("vmbr0", "10.77.0.11"), "link-addresses", Purpose::Join);
+    let finding = "address 10.88.0.99 on vmbr0 is also in 10.88.0.0/24, the network of link 0";
+    assert_reports(extra_address("vmbr0", "10.88.0.99"), "link-addresses", Severity::Warning, finding);
+    let finding = "address 10.88.0.11 of link 0 is also configured on eno9";
+    assert_reports(extra_address("eno9", "10.88.0.11"), "link-addresses", Severity::Warning, finding);
+    assert_passes(extra_address("vmbr0", "10.77.0.11"), "link-addresses", Purpose::Join);
     let routed = |_: &Fake, wanted: &mut Wanted| {
         let link = formats::inventory::WantedLink { number: 0, address: "10.77.0.13".into(), priority: None };
         wanted.nodes[2].links = Some(vec![link]);
     };
-    reports(routed, "link-networks", Severity::Warning, "link 0 of pve3 is 10.77.0.13, not in 10.88.0.0/24");
-    passes(|fake, wanted| with_second_link(fake, wanted, "eno2", "10.89.0"), "link-networks", Purpose::Join);
+    assert_reports(routed, "link-networks", Severity::Warning, "link 0 of pve3 has the address 10.77.0.13, which is outside 10.88.0.0/24");
+    assert_passes(|fake, wanted| with_second_link(fake, wanted, "eno2", "10.89.0"), "link-networks", Purpose::Join);
     let jumbo = |_: &Fake, wanted: &mut Wanted| peer(wanted).addresses[0].mtu = Some(9000);
-    reports(jumbo, "link-mtu", Severity::Warning, "link 0: 1500 here, 9000 on pve2");
+    assert_reports(jumbo, "link-mtu", Severity::Warning, "link 0 has MTU 1500 on this node, but 9000 on pve2");
 }
 
 #[test]
-fn bonds_below_bridges_and_vlans() {
+fn unsuitable_bonds_are_found_below_bridges_and_vlans() {
     let bond = |mode: &'static str, rate: &'static str| {
         move |fake: &Fake, _: &mut Wanted| {
             fake.write("/sys/class/net/vmbr0/brif/bond0.7/state", "3\n");
@@ -288,30 +291,30 @@ fn bonds_below_bridges_and_vlans() {
             fake.write("/sys/class/net/bond0/bonding/lacp_rate", rate);
         }
     };
-    reports(
+    assert_reports(
         bond("balance-rr 0\n", ""),
         "bonds-suit",
         Severity::Warning,
         "link 0 is on bond0 with mode balance-rr",
     );
-    reports(
+    assert_reports(
         bond("802.3ad 4\n", "slow 0\n"),
         "bonds-suit",
         Severity::Warning,
         "link 0 is on bond0 with the slow LACP rate",
     );
-    passes(bond("802.3ad 4\n", "fast 1\n"), "bonds-suit", Purpose::Join);
-    passes(bond("active-backup 1\n", ""), "bonds-suit", Purpose::Join);
+    assert_passes(bond("802.3ad 4\n", "fast 1\n"), "bonds-suit", Purpose::Join);
+    assert_passes(bond("active-backup 1\n", ""), "bonds-suit", Purpose::Join);
 }
 
 #[test]
-fn ports_and_packet_filters() {
+fn used_and_filtered_ports_are_reported() {
     let taken = |fake: &Fake, _: &mut Wanted| {
         let text = "  sl  local_address rem_address\n 1: 0B00580A:151D 00000000:0000 07\n 2: 00000000:0044 00000000:0000 07\n";
         fake.write("/proc/net/udp", text);
     };
-    reports(taken, "corosync-ports-free", Severity::Error, "UDP 5405 in use on this node");
-    let (fake, mut wanted) = among_known();
+    assert_reports(taken, "corosync-ports-free", Severity::Error, "UDP ports are already in use on this node: 5405");
+    let (fake, mut wanted) = with_known_peers();
     taken(&fake, &mut wanted);
     fake.write("/run/systemd/transient/sddc-pve-link-probe.service", "");
     assert_eq!(check_for(&fake, &wanted, Purpose::Join)["corosync-ports-free"].status, Status::Skipped);
@@ -319,7 +322,7 @@ fn ports_and_packet_filters() {
         let rules = "*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -j ACCEPT\n-A INPUT -s 10.88.0.12 -p udp -j ACCEPT\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
     };
-    reports(closed, "packet-filter-open", Severity::Error, "the packet filter drops udp 5405 from pve3");
+    assert_reports(closed, "packet-filter-open", Severity::Error, "the packet filter drops udp 5405 from pve3");
     let nft = |fake: &Fake, _: &mut Wanted| {
         let text = r#"{"nftables": [{"chain": {"family": "inet", "table": "f", "name": "in", "type": "filter", "hook": "input", "policy": "accept"}},
           {"rule": {"family": "inet", "table": "f", "chain": "in", "expr": [
@@ -327,12 +330,12 @@ fn ports_and_packet_filters() {
             {"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "saddr"}}, "right": "10.88.0.13"}}, {"drop": null}]}}]}"#;
         fake.answer("nft --json list ruleset", 0, text);
     };
-    reports(nft, "packet-filter-open", Severity::Warning, "the packet filter drops tcp 3128 from pve3");
+    assert_reports(nft, "packet-filter-open", Severity::Warning, "the packet filter drops tcp 3128 from pve3");
     let within = |fake: &Fake, _: &mut Wanted| {
         let rules = "*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -s 10.88.0.13 -p tcp --dport 60010:60040 -j DROP\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
     };
-    reports(
+    assert_reports(
         within,
         "packet-filter-open",
         Severity::Warning,
@@ -341,8 +344,8 @@ fn ports_and_packet_filters() {
 }
 
 #[test]
-fn what_is_skipped_is_reported_and_a_guard_is_made_all_the_same() {
-    let (fake, mut wanted) = among_known();
+fn skipped_checks_are_reported_and_mandatory_checks_still_run() {
+    let (fake, mut wanted) = with_known_peers();
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
     fake.write("/etc/hostname", "old\n");
     wanted.skip = vec!["hostname-kept".into(), "no-guests".into()];
@@ -355,8 +358,8 @@ fn what_is_skipped_is_reported_and_a_guard_is_made_all_the_same() {
 }
 
 #[test]
-fn a_tool_that_fails_is_not_taken_for_a_fault() {
-    let (fake, wanted) = among_known();
+fn failing_command_is_reported_as_could_not_check() {
+    let (fake, wanted) = with_known_peers();
     fake.answer("df --portability --block-size=1024 -- / /var/lib/pve-cluster /var/log", 1, "");
     fake.answer("iptables-save -t filter", 1, "");
     let reports = check(&fake, &wanted);
