@@ -111,7 +111,7 @@ impl Operation for Request {
     }
 
     fn make_way(node: &Node) -> anyhow::Result<()> {
-        preparation::link_probe::unit::make_way(node)
+        preparation::link_probe::unit::release_ports(node)
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

@@ -1,4 +1,5 @@
-//! What a node gets, and what is measured, before it is in a cluster: packages, names, time, open ports, and the links for corosync.
+//! Prepares a node before it joins a cluster: installs packages, configures name resolution and time synchronisation,
+//! opens firewall ports, and measures the corosync links.
 
 pub mod link_probe;
 pub mod modules;

@@ -20,7 +20,7 @@ use health::validate::View;
 use membership::modules::pve_cluster_member::spec::Asked;
 use membership::modules::{pve_cluster_create, pve_cluster_join, pve_preflight};
 use observe::gather::gather;
-use preparation::link_probe::{Ear, Heard, Listener, Path, RoundTrip, Row};
+use preparation::link_probe::{Endpoint, ProbeCount, Listener, Path, RoundTrip, Row};
 use serde_json::{Map, Value, json};
 use site::{Call, Caller};
 
@@ -217,8 +217,8 @@ impl Host {
     }
 
     fn listener(&self, heard: &[String]) -> Result<Value> {
-        let links = vec![Ear { number: 0, address: address(&self.name)?, port: 5405, is_beside: false }];
-        let heard = heard.iter().map(|node| Heard { node: node.clone(), link: 0, count: PROBES }).collect();
+        let links = vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_beside: false }];
+        let heard = heard.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
         Ok(Listener { node: self.name.clone(), links, heard }.to_json())
     }
 

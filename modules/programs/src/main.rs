@@ -47,7 +47,7 @@ fn main() -> ExitCode {
             let say = |line: String| _ = writeln!(std::io::stdout(), "{line}");
             ended(shutdown::on_battery(&Node::real(), seconds.first().map(String::as_str), say))
         }
-        [_, command] if command == trial::COMMAND => printed(trial::undo_as_unit(&Node::real())),
+        [_, command] if command == trial::COMMAND => printed(trial::roll_back(&Node::real())),
         [_, command] if command == network::trial::COMMAND => {
             printed(network::trial::undo_as_unit(&Node::real()))
         }

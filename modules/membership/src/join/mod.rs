@@ -189,7 +189,7 @@ impl Operation for Request {
     }
 
     fn make_way(node: &Node) -> anyhow::Result<()> {
-        preparation::link_probe::unit::make_way(node)
+        preparation::link_probe::unit::release_ports(node)
     }
 
     fn elsewhere(&self) -> Option<Elsewhere> {

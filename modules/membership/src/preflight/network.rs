@@ -158,7 +158,7 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
     let state = units.get(name).cloned().unwrap_or_default();
     let hint = "sddc.pve.node_prepare installs and starts it";
     if !state.is_installed() {
-        if firewall::is_handed_over(context.node)? {
+        if firewall::is_managed_by_pve_firewall(context.node)? {
             return Finding::passed(
                 "the rules are in /etc/pve/firewall/cluster.fw and are applied by pve-firewall",
             );

@@ -1,5 +1,5 @@
-//! The datagrams of the probe and their key. Every one carries an HMAC-SHA256 over all of it, the padding too; an
-//! answer says no more than that it answers, and is never longer than what it answers.
+//! The datagram format of the link probe and its key. Each datagram carries an HMAC-SHA256 over its entire content,
+//! including the padding. A reply only acknowledges its probe and is never longer than that probe.
 //!
 //! ```text
 //! "SPL1" kind link session:8 sequence:4 length from… length to… padding… tag:32
@@ -10,105 +10,107 @@ use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 
 const MAGIC: &[u8; 4] = b"SPL1";
-const TAG: usize = 32;
-/// What stands before the names.
-const HEAD: usize = MAGIC.len() + 2 + 8 + 4;
-/// The longest node name (PVE::JSONSchema, format `pve-node`).
-const NAME: usize = 63;
-/// Fewer characters are no key.
-pub const SHORTEST_KEY: usize = 32;
+const TAG_LENGTH: usize = 32;
+/// Length of the fixed header that precedes the node names.
+const HEADER_LENGTH: usize = MAGIC.len() + 2 + 8 + 4;
+/// Maximum length of a node name (PVE::JSONSchema, format `pve-node`).
+const MAX_NAME_LENGTH: usize = 63;
+/// Minimum number of characters in a key.
+pub const MIN_KEY_LENGTH: usize = 32;
 
-/// The key of one run of the probe.
+/// The shared key for one run of the link probe.
 pub struct Key(SecretString);
 
-/// What a datagram is.
+/// The type of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A question of the usual length.
-    Ask,
-    /// A question as long as is to be found out whether it passes.
-    Sized,
-    /// An answer.
-    Answer,
+    /// An unpadded probe that measures latency and loss.
+    Probe,
+    /// A probe that is padded to test whether packets of that size get through.
+    MtuProbe,
+    /// The reply to either kind of probe.
+    Reply,
 }
 
-/// A datagram of the probe.
+/// A probe or a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Datagram {
-    /// What it is.
+    /// The datagram type.
     pub kind: Kind,
-    /// Number of the link it is about.
+    /// Number of the link being measured.
     pub link: u8,
-    /// Made up by who asks, for all its questions to one peer.
+    /// A random ID that the prober uses for all its probes to one peer.
     pub session: u64,
-    /// Number of the question, counted from 0.
+    /// Sequence number of the probe, starting at 0.
     pub sequence: u32,
-    /// Node that sends it.
+    /// Name of the sending node.
     pub from: String,
-    /// Node that it is for.
+    /// Name of the receiving node.
     pub to: String,
 }
 
 impl Key {
-    /// Takes a text that nobody can guess.
+    /// Creates a key from an unguessable string. Fails if the string is too short.
     pub fn new(text: SecretString) -> anyhow::Result<Self> {
         let length = text.expose_secret().len();
         anyhow::ensure!(
-            length >= SHORTEST_KEY,
-            "the key has {length} characters: make one of {SHORTEST_KEY} random ones or more, new ones for each run"
+            length >= MIN_KEY_LENGTH,
+            "the key has {length} characters, which is too short: generate a new key of at least {MIN_KEY_LENGTH} \
+             random characters for each run"
         );
         Ok(Self(text))
     }
 
-    /// The text, to hand it on.
+    /// Returns the secret string, so that it can be passed to the responder.
     pub fn expose(&self) -> &str {
         self.0.expose_secret()
     }
 
     fn mac(&self) -> Hmac<Sha256> {
-        Hmac::new_from_slice(self.0.expose_secret().as_bytes()).expect("HMAC takes keys of any length")
+        Hmac::new_from_slice(self.0.expose_secret().as_bytes()).expect("HMAC accepts keys of any length")
     }
 }
 
 impl Datagram {
-    /// Its bytes with a tag, padded to a length where they are shorter.
-    pub fn seal(&self, key: &Key, length: usize) -> Vec<u8> {
+    /// Encodes the datagram and appends the authentication tag. The result is padded to `length` bytes if it would be
+    /// shorter.
+    pub fn encode(&self, key: &Key, length: usize) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.push(self.kind.number());
         bytes.push(self.link);
         bytes.extend(self.session.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
         for name in [&self.from, &self.to] {
-            let name = &name.as_bytes()[..name.len().min(NAME)];
+            let name = &name.as_bytes()[..name.len().min(MAX_NAME_LENGTH)];
             bytes.push(name.len() as u8);
             bytes.extend(name);
         }
-        bytes.resize(bytes.len().max(length.saturating_sub(TAG)), 0);
+        bytes.resize(bytes.len().max(length.saturating_sub(TAG_LENGTH)), 0);
         let mut mac = key.mac();
         mac.update(&bytes);
         bytes.extend(mac.finalize().into_bytes());
         bytes
     }
 
-    /// Reads one that was made with this key; nothing of any other.
-    pub fn open(key: &Key, bytes: &[u8]) -> Option<Self> {
-        let (body, tag) = bytes.split_at_checked(bytes.len().checked_sub(TAG)?)?;
-        if body.len() < HEAD || !body.starts_with(MAGIC) {
+    /// Verifies and decodes a datagram. Returns `None` if it is malformed or was not authenticated with `key`.
+    pub fn decode(key: &Key, bytes: &[u8]) -> Option<Self> {
+        let (body, tag) = bytes.split_at_checked(bytes.len().checked_sub(TAG_LENGTH)?)?;
+        if body.len() < HEADER_LENGTH || !body.starts_with(MAGIC) {
             return None;
         }
         let mut mac = key.mac();
         mac.update(body);
-        // In constant time.
+        // The comparison runs in constant time.
         mac.verify_slice(tag).ok()?;
-        let (head, mut rest) = body.split_at(HEAD);
+        let (head, mut rest) = body.split_at(HEADER_LENGTH);
         let mut name = || {
             let (length, more) = rest.split_first()?;
             let (name, more) = more.split_at_checked(usize::from(*length))?;
             rest = more;
-            std::str::from_utf8(name).ok().filter(|name| name.len() <= NAME).map(str::to_owned)
+            std::str::from_utf8(name).ok().filter(|name| name.len() <= MAX_NAME_LENGTH).map(str::to_owned)
         };
         Some(Self {
-            kind: Kind::of(head[4])?,
+            kind: Kind::from_number(head[4])?,
             link: head[5],
             session: u64::from_be_bytes(head[6..14].try_into().ok()?),
             sequence: u32::from_be_bytes(head[14..18].try_into().ok()?),
@@ -117,24 +119,24 @@ impl Datagram {
         })
     }
 
-    /// The answer to it.
-    pub fn answer(&self) -> Self {
+    /// Returns the reply to this probe.
+    pub fn reply(&self) -> Self {
         let (from, to) = (self.to.clone(), self.from.clone());
-        Self { kind: Kind::Answer, from, to, ..*self }
+        Self { kind: Kind::Reply, from, to, ..*self }
     }
 }
 
 impl Kind {
     fn number(self) -> u8 {
         match self {
-            Self::Ask => 1,
-            Self::Sized => 2,
-            Self::Answer => 3,
+            Self::Probe => 1,
+            Self::MtuProbe => 2,
+            Self::Reply => 3,
         }
     }
 
-    fn of(number: u8) -> Option<Self> {
-        [Self::Ask, Self::Sized, Self::Answer].into_iter().find(|kind| kind.number() == number)
+    fn from_number(number: u8) -> Option<Self> {
+        [Self::Probe, Self::MtuProbe, Self::Reply].into_iter().find(|kind| kind.number() == number)
     }
 }
 
@@ -149,67 +151,68 @@ mod tests {
     }
 
     fn datagram(kind: u8, link: u8, session: u64, sequence: u32, from: &str, to: &str) -> Datagram {
-        let kind = Kind::of(kind).unwrap();
+        let kind = Kind::from_number(kind).unwrap();
         Datagram { kind, link, session, sequence, from: from.to_owned(), to: to.to_owned() }
     }
 
     #[test]
-    fn the_tag_is_hmac_sha256_of_all_that_stands_before_it() {
-        let ask = datagram(1, 1, 2, 3, "a", "b");
+    fn tag_is_the_hmac_sha256_of_all_preceding_bytes() {
+        let probe = datagram(1, 1, 2, 3, "a", "b");
         let key = Key::new("Jefe what do ya want for nothing".to_owned().into()).unwrap();
-        let bytes = ask.seal(&key, 0);
-        assert_eq!(bytes.len(), HEAD + 4 + TAG);
-        assert_eq!(bytes[..bytes.len() - TAG], *b"SPL1\x01\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01a\x01b");
-        let tag: String = bytes[bytes.len() - TAG..].iter().map(|byte| format!("{byte:02x}")).collect();
-        // Python's hmac.new(key, body, "sha256").
+        let bytes = probe.encode(&key, 0);
+        assert_eq!(bytes.len(), HEADER_LENGTH + 4 + TAG_LENGTH);
+        assert_eq!(bytes[..bytes.len() - TAG_LENGTH], *b"SPL1\x01\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01a\x01b");
+        let tag: String = bytes[bytes.len() - TAG_LENGTH..].iter().map(|byte| format!("{byte:02x}")).collect();
+        // The expected value was computed with Python's hmac.new(key, body, "sha256").
         assert_eq!(tag, "0764f5fa62a5e9d6e1d927f3f833ce635f4b5dc4b9d42b10732b23236e32fd77");
     }
 
     #[test]
-    fn a_short_key_is_refused() {
+    fn short_key_is_rejected() {
         let error = Key::new("guess".to_owned().into()).map(|_| ()).unwrap_err().to_string();
         assert_eq!(
             error,
-            "the key has 5 characters: make one of 32 random ones or more, new ones for each run"
+            "the key has 5 characters, which is too short: generate a new key of at least 32 random characters for \
+             each run"
         );
     }
 
     proptest! {
         #[test]
-        fn what_is_sealed_opens_with_the_same_key_only(
+        fn datagram_decodes_only_with_the_key_that_encoded_it(
             kind in 1_u8..=3, link in 0_u8..8, session: u64, sequence: u32,
             from in "[a-z0-9-]{1,63}", to in "[a-z0-9-]{1,63}", length in 0_usize..2000,
         ) {
             let sent = datagram(kind, link, session, sequence, &from, &to);
-            let bytes = sent.seal(&key("k"), length);
+            let bytes = sent.encode(&key("k"), length);
             prop_assert!(bytes.len() >= length);
-            prop_assert_eq!(Datagram::open(&key("k"), &bytes), Some(sent));
-            prop_assert_eq!(Datagram::open(&key("o"), &bytes), None);
+            prop_assert_eq!(Datagram::decode(&key("k"), &bytes), Some(sent));
+            prop_assert_eq!(Datagram::decode(&key("o"), &bytes), None);
         }
 
         #[test]
-        fn a_changed_byte_spoils_it(at: prop::sample::Index, bit in 0_u8..8, length in 0_usize..300) {
-            let mut bytes = datagram(1, 0, 7, 8, "pve1", "pve2").seal(&key("k"), length);
+        fn flipped_bit_invalidates_the_datagram(at: prop::sample::Index, bit in 0_u8..8, length in 0_usize..300) {
+            let mut bytes = datagram(1, 0, 7, 8, "pve1", "pve2").encode(&key("k"), length);
             *at.get_mut(&mut bytes) ^= 1 << bit;
-            prop_assert_eq!(Datagram::open(&key("k"), &bytes), None);
+            prop_assert_eq!(Datagram::decode(&key("k"), &bytes), None);
         }
 
         #[test]
-        fn any_bytes_are_read_without_harm(bytes: Vec<u8>) {
-            prop_assert_eq!(Datagram::open(&key("k"), &bytes), None);
-            // Behind a right tag too.
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
+            prop_assert_eq!(Datagram::decode(&key("k"), &bytes), None);
+            // Decoding must not panic even if the tag is valid.
             let mut mac = key("k").mac();
             let body = [&MAGIC[..], &bytes].concat();
             mac.update(&body);
-            let _ = Datagram::open(&key("k"), &[&body[..], &mac.finalize().into_bytes()].concat());
+            let _ = Datagram::decode(&key("k"), &[&body[..], &mac.finalize().into_bytes()].concat());
         }
 
         #[test]
-        fn an_answer_is_never_longer_than_the_question(
+        fn reply_is_never_longer_than_the_probe(
             from in "[a-z0-9-]{1,63}", to in "[a-z0-9-]{1,63}", length in 0_usize..300,
         ) {
-            let ask = datagram(1, 0, 1, 1, &from, &to);
-            prop_assert!(ask.answer().seal(&key("k"), 0).len() <= ask.seal(&key("k"), length).len());
+            let probe = datagram(1, 0, 1, 1, &from, &to);
+            prop_assert!(probe.reply().encode(&key("k"), 0).len() <= probe.encode(&key("k"), length).len());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Asks every other node on every link at the same time, and finds out why who does not answer is silent.
+//! Probes all other nodes on all links concurrently, and diagnoses the paths on which no reply arrives.
 
 use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -13,172 +13,173 @@ use host::{Cmd, Deadline, Node, Socket};
 use serde_json::Value;
 use tools::{cfgtool, network};
 
-use super::asker::{Asker, Due};
+use super::prober::{Prober, DueProbe};
 use super::datagram::{Datagram, Key, Kind};
-use super::responder::LONGEST;
-use super::{Corosync, Ear, Limits, Listener, Path, Row, Silence, parse_address};
+use super::responder::MAX_DATAGRAM_SIZE;
+use super::{CorosyncLink, Endpoint, Limits, Listener, Path, Row, SilenceReason, parse_address};
 
-/// How long each small program may take.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
-/// sshd, which every node runs: whoever takes or refuses a connection there is up.
-const SSH: u16 = 22;
-/// How long that may take.
-const HANDSHAKE: Duration = Duration::from_millis(700);
+/// Timeout for each external command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// The SSH port. Every node runs sshd, so a host that accepts or refuses a connection on this port is up.
+const SSH_PORT: u16 = 22;
+/// Timeout for the test connection to the SSH port.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// What is to be measured.
+/// The parameters of a measurement.
 pub struct Request {
     /// This node's name.
     pub own: String,
-    /// Where each node listens, this one too.
+    /// The responders of all nodes, including this one.
     pub listeners: Vec<Listener>,
-    /// The key of the run.
+    /// The shared key for this run.
     pub key: Key,
-    /// Questions to each node on each link.
+    /// Number of probes to send to each node on each link.
     pub count: u32,
-    /// What a path may cost.
+    /// The latency and loss thresholds.
     pub limits: Limits,
 }
 
-/// A path while it is measured; `asker` is nothing where no question can leave.
-struct Way {
-    asker: Option<Asker>,
-    ear: Ear,
+/// A path that is being measured. `prober` is `None` if no probe can be sent.
+struct Measurement {
+    prober: Option<Prober>,
+    endpoint: Endpoint,
     to: String,
     address: IpAddr,
-    silence: Option<Silence>,
+    silence: Option<SilenceReason>,
 }
 
-/// Measures this node's row.
+/// Measures the paths from this node to all other nodes.
 pub fn measure(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Row> {
     let own = request.listeners.iter().find(|listener| listener.node == request.own);
     let Some(own) = own else {
-        anyhow::bail!("there is no listener of {:?}: run state=listening on every node first", request.own);
+        anyhow::bail!("there is no listener for node {:?}: run state=listening on every node first", request.own);
     };
-    let addresses = network::addresses(node, TOOL_LIMIT)?;
-    let (mut ways, mut sockets) = (Vec::new(), Vec::new());
+    let addresses = network::addresses(node, COMMAND_TIMEOUT)?;
+    let (mut measurements, mut sockets) = (Vec::new(), Vec::new());
     for listener in request.listeners.iter().filter(|listener| listener.node != request.own) {
-        for ear in &listener.links {
-            let Some(local) = own.links.iter().find(|local| local.number == ear.number) else { continue };
-            let address = parse_address(&ear.address)?;
-            let mut way =
-                Way { asker: None, ear: ear.clone(), to: listener.node.clone(), address, silence: None };
-            match connected(node, parse_address(&local.address)?, SocketAddr::new(address, ear.port)) {
+        for endpoint in &listener.links {
+            let Some(local) = own.links.iter().find(|local| local.number == endpoint.number) else { continue };
+            let address = parse_address(&endpoint.address)?;
+            let mut measurement =
+                Measurement { prober: None, endpoint: endpoint.clone(), to: listener.node.clone(), address, silence: None };
+            match connect(node, parse_address(&local.address)?, SocketAddr::new(address, endpoint.port)) {
                 Ok(socket) => {
-                    way.asker = Some(way.asker(node, request, local, &addresses));
+                    measurement.prober = Some(measurement.prober(node, request, local, &addresses));
                     sockets.push(socket);
                 }
-                Err(error) => way.silence = silence(&error).or(Some(Silence::NoRoute)),
+                Err(error) => measurement.silence = silence_reason(&error).or(Some(SilenceReason::NoRoute)),
             }
-            ways.push(way);
+            measurements.push(measurement);
         }
     }
-    ask(node, &request.key, &mut ways, &sockets, deadline);
-    explain(node, &mut ways);
-    let is_beside = own.links.iter().any(|ear| ear.is_beside);
-    let corosync = if is_beside { cfgtool::query(node, TOOL_LIMIT)? } else { None };
+    exchange_probes(node, &request.key, &mut measurements, &sockets, deadline);
+    diagnose_silent_paths(node, &mut measurements);
+    let is_beside = own.links.iter().any(|endpoint| endpoint.is_beside);
+    let corosync = if is_beside { cfgtool::query(node, COMMAND_TIMEOUT)? } else { None };
     Ok(Row {
         node: request.own.clone(),
-        paths: ways.into_iter().map(|way| way.path(request.limits)).collect(),
-        corosync: corosync.map(|status| status.links.iter().map(of_corosync).collect()),
+        paths: measurements.into_iter().map(|measurement| measurement.into_path(request.limits)).collect(),
+        corosync: corosync.map(|status| status.links.iter().map(corosync_link).collect()),
     })
 }
 
-fn of_corosync(link: &Link) -> Corosync {
+fn corosync_link(link: &Link) -> CorosyncLink {
     let connected = link.peers.iter().filter(|peer| peer.connected).count();
-    Corosync { link: link.number, connected: connected as u32, nodes: link.peers.len() as u32 }
+    CorosyncLink { link: link.number, connected: connected as u32, nodes: link.peers.len() as u32 }
 }
 
-/// From this node's address on the link, at a port of its own.
-fn connected(node: &Node, local: IpAddr, peer: SocketAddr) -> Result<Socket, Error> {
+/// Opens a socket from an ephemeral port on this node's link address to `peer`.
+fn connect(node: &Node, local: IpAddr, peer: SocketAddr) -> Result<Socket, Error> {
     let socket = node.bind(SocketAddr::new(local, 0))?;
     socket.connect(peer)?;
     Ok(socket)
 }
 
-/// Asks and listens until every path is done or the time is over.
-fn ask(node: &Node, key: &Key, ways: &mut [Way], sockets: &[Socket], deadline: Deadline) {
-    let mut buffer = vec![0; LONGEST];
+/// Sends probes and receives replies until every path is measured or the deadline passes.
+fn exchange_probes(node: &Node, key: &Key, measurements: &mut [Measurement], sockets: &[Socket], deadline: Deadline) {
+    let mut buffer = vec![0; MAX_DATAGRAM_SIZE];
     while !deadline.is_over(node) {
         let mut wake: Option<Duration> = None;
-        for (way, socket) in ways.iter_mut().filter(|way| way.asker.is_some()).zip(sockets) {
-            let Some(asker) = &mut way.asker else { continue };
-            while let Some(due) = asker.due(key, node.monotonic()) {
-                way.silence = send(socket, &due).or(way.silence);
+        for (measurement, socket) in measurements.iter_mut().filter(|measurement| measurement.prober.is_some()).zip(sockets) {
+            let Some(prober) = &mut measurement.prober else { continue };
+            while let Some(due) = prober.due(key, node.monotonic()) {
+                measurement.silence = send(socket, &due).or(measurement.silence);
             }
             loop {
                 match socket.receive(&mut buffer) {
-                    Ok(Some((length, _))) => asker.hear(key, &buffer[..length], node.monotonic()),
+                    Ok(Some((length, _))) => prober.receive(key, &buffer[..length], node.monotonic()),
                     Ok(None) => break,
-                    Err(error) => way.silence = silence(&error).or(way.silence),
+                    Err(error) => measurement.silence = silence_reason(&error).or(measurement.silence),
                 }
             }
-            let next = asker.wake(node.monotonic());
+            let next = prober.next_wakeup(node.monotonic());
             wake = wake.into_iter().chain(next).min();
         }
         let Some(wake) = wake else { return };
-        let rest = wake.saturating_sub(node.monotonic()).min(deadline.left(node));
-        node.await_datagram(sockets, rest);
+        let wait = wake.saturating_sub(node.monotonic()).min(deadline.left(node));
+        node.await_datagram(sockets, wait);
     }
 }
 
-/// Sends a question; returns why it could not. One that is longer than the kernel would send in one piece stays here:
-/// in pieces it would pass.
-fn send(socket: &Socket, due: &Due) -> Option<Silence> {
+/// Sends a probe and returns the reason if it cannot be delivered. A probe that the kernel would fragment is not sent,
+/// because the fragments would get through and hide the MTU problem.
+fn send(socket: &Socket, due: &DueProbe) -> Option<SilenceReason> {
     if due.length.zip(socket.path_mtu()).is_some_and(|(length, mtu)| length > mtu) {
         return None;
     }
-    // What an earlier datagram met is reported at the next, which is then not sent.
+    // An error caused by an earlier datagram is reported on the next send, which then sends nothing and must be
+    // repeated.
     match socket.send(&due.bytes) {
         Ok(()) => None,
         Err(first) => match socket.send(&due.bytes) {
-            Ok(()) => silence(&first),
-            Err(error) => silence(&error),
+            Ok(()) => silence_reason(&first),
+            Err(error) => silence_reason(&error),
         },
     }
 }
 
-fn silence(error: &Error) -> Option<Silence> {
+fn silence_reason(error: &Error) -> Option<SilenceReason> {
     Some(match error.kind() {
-        ErrorKind::AddrNotAvailable => Silence::NotLocal,
-        ErrorKind::NetworkUnreachable => Silence::NoRoute,
-        ErrorKind::PermissionDenied => Silence::FilteredHere,
-        ErrorKind::ConnectionRefused => Silence::Refused,
-        ErrorKind::HostUnreachable => Silence::Absent,
+        ErrorKind::AddrNotAvailable => SilenceReason::NotLocal,
+        ErrorKind::NetworkUnreachable => SilenceReason::NoRoute,
+        ErrorKind::PermissionDenied => SilenceReason::FilteredHere,
+        ErrorKind::ConnectionRefused => SilenceReason::Refused,
+        ErrorKind::HostUnreachable => SilenceReason::Absent,
         _ => return None,
     })
 }
 
-/// Looks whether the hosts that do not answer are there at all.
-fn explain(node: &Node, ways: &mut [Way]) {
-    let is_open = |silence: Option<Silence>| matches!(silence, None | Some(Silence::Absent));
-    let mut silent: Vec<&mut Way> =
-        ways.iter_mut().filter(|way| way.is_silent() && is_open(way.silence)).collect();
-    let addresses = Vec::from_iter(silent.iter().map(|way| SocketAddr::new(way.address, SSH)));
-    let answers = node.together(&addresses, WAITING, |address| node.connect(*address, HANDSHAKE));
-    for (way, answer) in silent.iter_mut().zip(answers) {
-        // A rejection says "unreachable", too: of a host that is there.
-        let is_rejected = way.silence == Some(Silence::Absent);
-        way.silence = match answer {
-            Ok(_) => Some(if is_rejected { Silence::Refused } else { Silence::Dropped }),
-            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Some(Silence::Dropped),
-            Err(error) => silence(&error).or(way.silence),
+/// Determines why paths got no reply, by checking whether the target hosts are reachable at all.
+fn diagnose_silent_paths(node: &Node, measurements: &mut [Measurement]) {
+    let is_undiagnosed = |silence: Option<SilenceReason>| matches!(silence, None | Some(SilenceReason::Absent));
+    let mut silent: Vec<&mut Measurement> =
+        measurements.iter_mut().filter(|measurement| measurement.is_silent() && is_undiagnosed(measurement.silence)).collect();
+    let addresses = Vec::from_iter(silent.iter().map(|measurement| SocketAddr::new(measurement.address, SSH_PORT)));
+    let answers = node.together(&addresses, WAITING, |address| node.connect(*address, CONNECT_TIMEOUT));
+    for (measurement, answer) in silent.iter_mut().zip(answers) {
+        // A firewall rejection is also reported as "unreachable", even though the host is up.
+        let is_rejected = measurement.silence == Some(SilenceReason::Absent);
+        measurement.silence = match answer {
+            Ok(_) => Some(if is_rejected { SilenceReason::Refused } else { SilenceReason::Dropped }),
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Some(SilenceReason::Dropped),
+            Err(error) => silence_reason(&error).or(measurement.silence),
         };
     }
-    silent.retain(|way| way.silence.is_none());
+    silent.retain(|measurement| measurement.silence.is_none());
     if silent.is_empty() {
         return;
     }
     let missing = missing_neighbours(node);
-    for way in silent {
-        let is_missing = missing.iter().any(|address| is_same(address, &way.ear.address));
-        way.silence = Some(if is_missing { Silence::Absent } else { Silence::Unknown });
+    for measurement in silent {
+        let is_missing = missing.iter().any(|address| is_same(address, &measurement.endpoint.address));
+        measurement.silence = Some(if is_missing { SilenceReason::Absent } else { SilenceReason::Unknown });
     }
 }
 
-/// Addresses on this node's networks for which no host has answered (ip-neighbour(8)).
+/// Returns the addresses on this node's networks for which neighbour resolution has not succeeded (ip-neighbour(8)).
 fn missing_neighbours(node: &Node) -> Vec<String> {
-    let printed = node.run(&Cmd::new("ip", ["-json", "neighbour"], TOOL_LIMIT));
-    let text = printed.map(|output| output.stdout).unwrap_or_default();
+    let result = node.run(&Cmd::new("ip", ["-json", "neighbour"], COMMAND_TIMEOUT));
+    let text = result.map(|output| output.stdout).unwrap_or_default();
     let all: Value = serde_json::from_str(&text).unwrap_or_default();
     let is_missing = |neighbour: &&Value| {
         let mut states = neighbour["state"].as_array().into_iter().flatten();
@@ -188,38 +189,38 @@ fn missing_neighbours(node: &Node) -> Vec<String> {
     missing.filter_map(|neighbour| neighbour["dst"].as_str().map(str::to_owned)).collect()
 }
 
-impl Way {
-    fn asker(&self, node: &Node, request: &Request, local: &Ear, addresses: &[Address]) -> Asker {
+impl Measurement {
+    fn prober(&self, node: &Node, request: &Request, local: &Endpoint, addresses: &[Address]) -> Prober {
         let own = addresses.iter().find(|own| is_same(&own.address, &local.address));
-        let about = Datagram {
-            kind: Kind::Ask,
+        let template = Datagram {
+            kind: Kind::Probe,
             link: local.number,
             session: OsRng.next_u64(),
             sequence: 0,
             from: request.own.clone(),
             to: self.to.clone(),
         };
-        let most = own.and_then(|own| own.mtu);
-        Asker::new(about, self.address.is_ipv6(), most, request.count, node.monotonic())
-            .again_beyond(request.limits)
+        let mtu = own.and_then(|own| own.mtu);
+        Prober::new(template, self.address.is_ipv6(), mtu, request.count, node.monotonic())
+            .retry_beyond(request.limits)
     }
 
     fn is_silent(&self) -> bool {
-        self.asker.as_ref().is_none_or(|asker| asker.path().answered == 0)
+        self.prober.as_ref().is_none_or(|prober| prober.path().answered == 0)
     }
 
-    fn path(self, limits: Limits) -> Path {
-        let measured = self.asker.as_ref().map(Asker::path).unwrap_or_default();
+    fn into_path(self, limits: Limits) -> Path {
+        let measured = self.prober.as_ref().map(Prober::path).unwrap_or_default();
         let silence = self.silence.filter(|_| measured.answered == 0);
         let path = Path {
-            link: self.ear.number,
+            link: self.endpoint.number,
             to: self.to,
-            address: self.ear.address,
-            port: self.ear.port,
-            is_beside: self.ear.is_beside,
+            address: self.endpoint.address,
+            port: self.endpoint.port,
+            is_beside: self.endpoint.is_beside,
             silence,
             ..measured
         };
-        Path { grade: path.graded(limits), ..path }
+        Path { grade: path.evaluate(limits), ..path }
     }
 }

@@ -1,14 +1,15 @@
-//! The probe of corosync's links, before any corosync runs: what each node measures to each other one on each link,
-//! over the very ports that corosync will use, and what all of it says together.
+//! Probes the corosync links before corosync is running. Each node measures the path to every other node on every link,
+//! using the same UDP ports as corosync, and the results of all nodes are then evaluated together.
 //!
-//! A node listens with a responder that ends by itself (`responder`, in a unit of its own: `unit`), asks all others
-//! (`asker` what and when, `measure` over the network), and the rows of all are compared (`compare`). Who has not the
-//! key of the run gets no answer (`datagram`, `replay`).
+//! Each node starts a responder with a limited lifetime (`responder`) in a systemd unit (`unit`). It then probes all
+//! other nodes: `prober` decides what to send and when, and `measure` does the network I/O. Finally, `compare`
+//! evaluates the rows of all nodes. Probes that are not authenticated with the key of the current run, or that are
+//! replayed, get no reply (`datagram`, `replay`).
 
-pub mod asker;
+pub mod prober;
 pub mod compare;
 pub mod datagram;
-mod figures;
+mod statistics;
 pub mod measure;
 mod record;
 mod replay;
@@ -19,159 +20,163 @@ use std::net::IpAddr;
 
 use anyhow::Context;
 
-/// corosync's port of link 0; each further link has the next (corosync.conf(5), mcastport; knet adds the number).
+/// The corosync port of link 0. Each further link uses the next port: knet adds the link number to mcastport
+/// (corosync.conf(5)).
 pub const FIRST_PORT: u16 = 5405;
-/// Where the ports that firewalls let through for corosync end. Beside a corosync that runs the probe counts from here.
+/// The last port of the range that firewalls open for corosync. If corosync is running, the probe counts down from this
+/// port instead.
 const LAST_PORT: u16 = 5412;
 
-/// What a responder has of a link.
+/// The address and port on which a responder listens for one link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ear {
+pub struct Endpoint {
     /// Link number.
     pub number: u8,
-    /// Address of the node on it.
+    /// The node's address on the link.
     pub address: String,
-    /// Where it listens.
+    /// The UDP port that the responder is bound to.
     pub port: u16,
-    /// Another program, mostly corosync itself, has corosync's port.
+    /// Whether `port` is the fallback port, because another program (usually corosync itself) is using the corosync
+    /// port.
     pub is_beside: bool,
 }
 
-/// A responder, and what it has heard so far.
+/// The state of a responder: where it listens and which probes it has received so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listener {
-    /// The node that listens.
+    /// Name of the node that runs the responder.
     pub node: String,
-    /// Where.
-    pub links: Vec<Ear>,
-    /// Whom it has heard.
-    pub heard: Vec<Heard>,
+    /// One endpoint per link.
+    pub links: Vec<Endpoint>,
+    /// The probes received, counted per sender and link.
+    pub heard: Vec<ProbeCount>,
 }
 
-/// Questions of a node on a link.
+/// The number of probes received from one node on one link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
-    /// Who asked.
+pub struct ProbeCount {
+    /// Name of the sending node.
     pub node: String,
-    /// On which link.
+    /// Link number.
     pub link: u8,
-    /// How many of its questions came, those about the length apart.
+    /// Number of probes received, excluding MTU probes.
     pub count: u32,
 }
 
-/// What a node measured: its row of the mesh.
+/// The measurements taken by one node, which form its row of the mesh.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Row {
-    /// Who measured.
+    /// Name of the node that took the measurements.
     pub node: String,
-    /// To each other node on each link.
+    /// One path per other node and link.
     pub paths: Vec<Path>,
-    /// What corosync itself says of its links, where it runs.
-    pub corosync: Option<Vec<Corosync>>,
+    /// The link status reported by corosync, if it is running.
+    pub corosync: Option<Vec<CorosyncLink>>,
 }
 
-/// What corosync says of a link.
+/// The status of one link as reported by corosync.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Corosync {
-    /// Its number.
+pub struct CorosyncLink {
+    /// Link number.
     pub link: u8,
-    /// Other nodes that it connects.
+    /// Number of other nodes that are connected over this link.
     pub connected: u32,
-    /// Other nodes that there are.
+    /// Total number of other nodes.
     pub nodes: u32,
 }
 
-/// One way from a node to another.
+/// The measurements from one node to another on one link.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Path {
     /// Link number.
     pub link: u8,
-    /// The other node.
+    /// Name of the target node.
     pub to: String,
-    /// Its address.
+    /// Address of the target node.
     pub address: String,
-    /// Its port.
+    /// UDP port of the target's responder.
     pub port: u16,
-    /// That is not corosync's own.
+    /// Whether `port` is the fallback port rather than the corosync port.
     pub is_beside: bool,
-    /// Questions that left this node.
+    /// Number of probes sent.
     pub sent: u32,
-    /// Answers that came.
+    /// Number of replies received.
     pub answered: u32,
-    /// In percent of the questions.
+    /// Percentage of probes that got no reply.
     pub loss: f64,
-    /// Nothing when no answer came.
+    /// Round-trip times, or `None` if no reply arrived.
     pub round_trip: Option<RoundTrip>,
-    /// The largest packet that came through whole, in bytes with its headers; nothing where none did.
+    /// Size of the largest packet that arrived unfragmented, in bytes including headers, or `None` if none did.
     pub path_mtu: Option<u32>,
-    /// The largest that the interface sends.
+    /// MTU of the sending interface.
     pub interface_mtu: Option<u32>,
-    /// Why no answer came, as far as this node can tell.
-    pub silence: Option<Silence>,
-    /// What PVE's rule says of it.
+    /// Why no reply arrived, as far as the sending node can tell.
+    pub silence: Option<SilenceReason>,
+    /// The rating according to the network requirements of Proxmox VE.
     pub grade: Grade,
 }
 
-/// Times of round trips in milliseconds.
+/// Round-trip time statistics, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct RoundTrip {
-    /// The shortest.
+    /// The minimum.
     pub fastest: f64,
-    /// Half of them took no longer.
+    /// The 50th percentile.
     pub median: f64,
-    /// All but one in a hundred took no longer.
+    /// The 99th percentile.
     pub p99: f64,
-    /// Mean difference between one and the next.
+    /// The mean difference between consecutive round-trip times.
     pub jitter: f64,
 }
 
-/// Why a path is silent.
+/// The reason why no reply arrived on a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Silence {
-    /// The node that asks has not the address that the link is to have.
+pub enum SilenceReason {
+    /// The link address is not configured on the sending node.
     NotLocal,
-    /// It knows no way there.
+    /// The sending node has no route to the target.
     NoRoute,
-    /// Its own firewall lets the question not out.
+    /// The sending node's own firewall blocks the probe.
     FilteredHere,
-    /// Somebody says on the way, or there, that nobody listens: a firewall that rejects does too.
+    /// The target or a device on the path reported that the port is closed. A firewall that rejects packets has the
+    /// same effect.
     Refused,
-    /// No host answers for the address on its network.
+    /// No host on the target network responds to the address.
     Absent,
-    /// The host answers otherwise, so it is up, and the question or the answer is dropped.
+    /// The host responds to other traffic, so it is up, but the probe or the reply is dropped.
     Dropped,
-    /// Nothing comes back of any kind.
+    /// There is no response of any kind.
     Unknown,
 }
 
-/// A path by PVE's rule: below 5 ms wanted, above 10 ms unlikely to work.
-/// From the best to the worst.
+/// The rating of a path, ordered from best to worst. Proxmox VE requires a latency below 5 ms and considers more than
+/// 10 ms unlikely to work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Grade {
-    /// The median is below 5 ms, and nothing was lost.
+    /// The median is below 5 ms and no packet was lost.
     Good,
-    /// Something is worth a warning.
+    /// The path is usable but warrants a warning.
     Fair,
-    /// It is too slow, or loses too much, for corosync.
+    /// The path is too slow or too lossy for corosync.
     Bad,
-    /// No answer came.
+    /// No reply arrived.
     #[default]
     Silent,
 }
 
-/// What a path may cost.
+/// The thresholds at which a path is unfit for corosync.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Milliseconds of a round trip.
+    /// Round-trip time in milliseconds.
     pub latency: f64,
-    /// Percent of lost questions.
+    /// Packet loss in percent.
     pub loss: f64,
 }
 
-/// Below so many milliseconds all is well (pvecm(1), "Network Requirements").
-const WELL: f64 = 5.0;
+/// Latency in milliseconds below which a path is good (pvecm(1), "Network Requirements").
+const GOOD_LATENCY_MS: f64 = 5.0;
 
-impl Silence {
+impl SilenceReason {
     const ALL: [Self; 7] = [
         Self::NotLocal,
         Self::NoRoute,
@@ -182,7 +187,7 @@ impl Silence {
         Self::Unknown,
     ];
 
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Self::NotLocal => "not_local",
             Self::NoRoute => "no_route",
@@ -196,7 +201,7 @@ impl Silence {
 }
 
 impl Grade {
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Self::Good => "good",
             Self::Fair => "fair",
@@ -207,21 +212,21 @@ impl Grade {
 }
 
 impl Path {
-    /// What the rule says of it. Only the fastest round trip shows that the network is slow: a machine that has much
-    /// to do makes the others slow, too.
-    pub fn graded(&self, limits: Limits) -> Grade {
+    /// Rates the path against the limits. Only the minimum round-trip time shows that the network itself is slow,
+    /// because a busy host also increases the other statistics.
+    pub fn evaluate(&self, limits: Limits) -> Grade {
         let Some(trip) = self.round_trip else { return Grade::Silent };
-        if trip.fastest >= limits.latency || self.loss >= limits.loss || self.is_narrow() {
+        if trip.fastest >= limits.latency || self.loss >= limits.loss || self.has_mtu_mismatch() {
             return Grade::Bad;
         }
-        match trip.median < WELL.min(limits.latency) && trip.jitter < WELL && self.loss == 0.0 {
+        match trip.median < GOOD_LATENCY_MS.min(limits.latency) && trip.jitter < GOOD_LATENCY_MS && self.loss == 0.0 {
             true => Grade::Good,
             false => Grade::Fair,
         }
     }
 
-    /// Whether packets that the interface sends are lost for their length.
-    fn is_narrow(&self) -> bool {
+    /// Whether the path MTU is lower than the interface MTU, so that full-size packets are lost.
+    fn has_mtu_mismatch(&self) -> bool {
         self.path_mtu.zip(self.interface_mtu).is_some_and(|(path, interface)| path < interface)
     }
 }
@@ -230,7 +235,7 @@ fn parse_address(text: &str) -> anyhow::Result<IpAddr> {
     text.parse().with_context(|| format!("{text:?} is not an IP address"))
 }
 
-/// Where corosync listens on a link, and where the probe does beside it.
+/// Returns the corosync port of a link and the fallback port that the probe uses if that port is taken.
 fn ports(link: u8) -> [u16; 2] {
     let link = u16::from(link).min(LAST_PORT - FIRST_PORT);
     [FIRST_PORT + link, LAST_PORT - link]

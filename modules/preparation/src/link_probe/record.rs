@@ -1,33 +1,34 @@
-//! Rows and listeners as JSON, for their way to the other nodes and back. Read field by field, and leniently: what is
-//! not there is nothing. A reader of each type, as serde makes them, would weigh ten times as much in the binary.
+//! Converts rows and listeners to and from JSON, so that they can be passed between nodes. Parsing is manual and
+//! lenient: missing fields get default values. Deserialisers derived by serde would take ten times as much space in the
+//! binary.
 
 use serde_json::{Value, json};
 
-use super::{Corosync, Ear, Heard, Listener, Path, RoundTrip, Row, Silence};
+use super::{CorosyncLink, Endpoint, ProbeCount, Listener, Path, RoundTrip, Row, SilenceReason};
 
 impl Listener {
-    /// As JSON.
+    /// Converts the listener to JSON.
     pub fn to_json(&self) -> Value {
-        let ears = self.links.iter().map(|ear| {
-            json!({"number": ear.number, "address": ear.address, "port": ear.port, "is_beside": ear.is_beside})
+        let endpoints = self.links.iter().map(|endpoint| {
+            json!({"number": endpoint.number, "address": endpoint.address, "port": endpoint.port, "is_beside": endpoint.is_beside})
         });
         let heard = self
             .heard
             .iter()
             .map(|heard| json!({"node": heard.node, "link": heard.link, "count": heard.count}));
-        let (ears, heard) = (ears.collect::<Value>(), heard.collect::<Value>());
-        json!({"node": self.node, "links": ears, "heard": heard})
+        let (endpoints, heard) = (endpoints.collect::<Value>(), heard.collect::<Value>());
+        json!({"node": self.node, "links": endpoints, "heard": heard})
     }
 
-    /// From JSON; nothing of what names no node.
-    pub fn of_json(value: &Value) -> Option<Self> {
-        let links = list(&value["links"], |ear| Ear {
-            number: number(&ear["number"]) as u8,
-            address: text(&ear["address"]),
-            port: number(&ear["port"]) as u16,
-            is_beside: ear["is_beside"] == true,
+    /// Parses a listener from JSON. Returns `None` if the node name is missing.
+    pub fn from_json(value: &Value) -> Option<Self> {
+        let links = list(&value["links"], |endpoint| Endpoint {
+            number: number(&endpoint["number"]) as u8,
+            address: text(&endpoint["address"]),
+            port: number(&endpoint["port"]) as u16,
+            is_beside: endpoint["is_beside"] == true,
         });
-        let heard = list(&value["heard"], |heard| Heard {
+        let heard = list(&value["heard"], |heard| ProbeCount {
             node: text(&heard["node"]),
             link: number(&heard["link"]) as u8,
             count: number(&heard["count"]),
@@ -37,7 +38,7 @@ impl Listener {
 }
 
 impl Row {
-    /// As JSON.
+    /// Converts the row to JSON.
     pub fn to_json(&self) -> Value {
         let corosync = self.corosync.as_ref().map(|links| {
             let links = links.iter();
@@ -49,16 +50,16 @@ impl Row {
         json!({"node": self.node, "paths": paths, "corosync": corosync})
     }
 
-    /// From JSON; nothing of what names no node.
-    pub fn of_json(value: &Value) -> Option<Self> {
+    /// Parses a row from JSON. Returns `None` if the node name is missing.
+    pub fn from_json(value: &Value) -> Option<Self> {
         let corosync = value["corosync"].is_array().then(|| {
-            list(&value["corosync"], |link| Corosync {
+            list(&value["corosync"], |link| CorosyncLink {
                 link: number(&link["link"]) as u8,
                 connected: number(&link["connected"]),
                 nodes: number(&link["nodes"]),
             })
         });
-        let paths = list(&value["paths"], Path::of_json);
+        let paths = list(&value["paths"], Path::from_json);
         Some(Self { node: text(&value["node"]), paths, corosync }).filter(|row| !row.node.is_empty())
     }
 }
@@ -72,12 +73,12 @@ impl Path {
             "link": self.link, "to": self.to, "address": self.address, "port": self.port, "is_beside": self.is_beside,
             "sent": self.sent, "answered": self.answered, "loss": self.loss, "round_trip": round_trip,
             "path_mtu": self.path_mtu, "interface_mtu": self.interface_mtu,
-            "silence": self.silence.map(Silence::word), "grade": self.grade.word(),
+            "silence": self.silence.map(SilenceReason::as_str), "grade": self.grade.as_str(),
         })
     }
 
-    /// The grade is judged again by who reads it.
-    fn of_json(value: &Value) -> Self {
+    /// Parses a path from JSON. The grade is not read, because the consumer computes it again.
+    fn from_json(value: &Value) -> Self {
         let trip = &value["round_trip"];
         let millis = |key: &str| trip[key].as_f64().unwrap_or(0.0);
         let round_trip = trip.is_object().then(|| RoundTrip {
@@ -87,7 +88,7 @@ impl Path {
             jitter: millis("jitter"),
         });
         let mtu = |key: &str| Some(number(&value[key])).filter(|mtu| *mtu > 0);
-        let silence = Silence::ALL.into_iter().find(|silence| value["silence"] == silence.word());
+        let silence = SilenceReason::ALL.into_iter().find(|silence| value["silence"] == silence.as_str());
         Self {
             link: number(&value["link"]) as u8,
             to: text(&value["to"]),
@@ -123,13 +124,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_back() {
-        let ear = Ear { number: 1, address: "fd00::1".into(), port: 5411, is_beside: true };
-        let heard = Heard { node: "pve2".into(), link: 1, count: 7 };
-        let listener = Listener { node: "pve1".into(), links: vec![ear], heard: vec![heard] };
-        assert_eq!(Listener::of_json(&listener.to_json()), Some(listener));
+    fn listener_and_row_survive_a_json_round_trip() {
+        let endpoint = Endpoint { number: 1, address: "fd00::1".into(), port: 5411, is_beside: true };
+        let heard = ProbeCount { node: "pve2".into(), link: 1, count: 7 };
+        let listener = Listener { node: "pve1".into(), links: vec![endpoint], heard: vec![heard] };
+        assert_eq!(Listener::from_json(&listener.to_json()), Some(listener));
         let trip = RoundTrip { fastest: 0.25, median: 1.0, p99: 2.5, jitter: 0.125 };
-        let paths = Silence::ALL.into_iter().map(|silence| Path {
+        let paths = SilenceReason::ALL.into_iter().map(|silence| Path {
             link: 7,
             to: "pve2".into(),
             address: "10.0.0.1".into(),
@@ -144,18 +145,18 @@ mod tests {
             silence: Some(silence),
             ..Path::default()
         });
-        let corosync = Some(vec![Corosync { link: 0, connected: 1, nodes: 2 }]);
+        let corosync = Some(vec![CorosyncLink { link: 0, connected: 1, nodes: 2 }]);
         let row = Row { node: "pve1".into(), paths: paths.collect(), corosync };
-        assert_eq!(Row::of_json(&row.to_json()), Some(row));
+        assert_eq!(Row::from_json(&row.to_json()), Some(row));
     }
 
     #[test]
-    fn what_is_no_record_is_nothing_or_empty() {
+    fn malformed_json_yields_none_or_defaults() {
         for value in [Value::Null, json!([]), json!("pve1"), json!({"links": 7})] {
-            assert_eq!((Listener::of_json(&value), Row::of_json(&value)), (None, None));
+            assert_eq!((Listener::from_json(&value), Row::from_json(&value)), (None, None));
         }
-        let odd = json!({"node": "pve1", "paths": [7, {"port": -1, "loss": "much", "silence": "odd"}], "corosync": 1});
-        let row = Row::of_json(&odd).unwrap();
+        let malformed = json!({"node": "pve1", "paths": [7, {"port": -1, "loss": "much", "silence": "odd"}], "corosync": 1});
+        let row = Row::from_json(&malformed).unwrap();
         assert_eq!((row.paths, row.corosync), (vec![Path::default(), Path::default()], None));
     }
 }

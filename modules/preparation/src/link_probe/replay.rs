@@ -1,32 +1,32 @@
-//! Which questions of a session were heard already: the newest one and 127 before it. What is older is taken for
-//! heard, so a datagram that is sent again is never answered again.
+//! Replay protection. A sliding window records which probes of a session have been received: the newest one and the 127
+//! before it. Older probes count as already received, so a replayed datagram never gets a second reply.
 
-/// Questions that are told apart from repeated ones though they overtake each other.
+/// Size of the window. Within it, reordered probes can be distinguished from duplicates.
 const WIDTH: u32 = 128;
 
-/// The window of one session.
+/// The replay window of one session.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Window {
-    /// Number of questions up to the newest: one more than its sequence number.
+    /// The highest sequence number received, plus one.
     next: u64,
-    /// Bit 0 is the newest one.
-    heard: u128,
+    /// Bitmap of the probes received. Bit 0 is the newest.
+    received: u128,
 }
 
 impl Window {
-    /// Whether a question is heard for the first time.
-    pub fn admit(&mut self, sequence: u32) -> bool {
+    /// Records a sequence number and returns whether it is new.
+    pub fn accept(&mut self, sequence: u32) -> bool {
         let number = u64::from(sequence) + 1;
         if number > self.next {
             let ahead = u32::try_from(number - self.next).unwrap_or(WIDTH);
-            self.heard = self.heard.checked_shl(ahead).unwrap_or(0) | 1;
+            self.received = self.received.checked_shl(ahead).unwrap_or(0) | 1;
             self.next = number;
             return true;
         }
         let behind = u32::try_from(self.next - number).unwrap_or(WIDTH);
         let Some(bit) = 1_u128.checked_shl(behind) else { return false };
-        let is_new = self.heard & bit == 0;
-        self.heard |= bit;
+        let is_new = self.received & bit == 0;
+        self.received |= bit;
         is_new
     }
 }
@@ -40,24 +40,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_admitted_once_and_old_ones_not_at_all() {
+    fn each_sequence_number_is_accepted_once_and_old_ones_are_rejected() {
         let mut window = Window::default();
-        let mut admit = |sequence| window.admit(sequence);
-        assert!(admit(0) && !admit(0) && admit(2) && admit(1) && !admit(1) && !admit(2));
-        assert!(admit(129));
-        assert!(!admit(1) && !admit(2) && admit(3));
-        assert!(admit(u32::MAX) && !admit(u32::MAX) && !admit(129) && admit(u32::MAX - 127));
-        assert!(!admit(u32::MAX - 128));
+        let mut accept = |sequence| window.accept(sequence);
+        assert!(accept(0) && !accept(0) && accept(2) && accept(1) && !accept(1) && !accept(2));
+        assert!(accept(129));
+        assert!(!accept(1) && !accept(2) && accept(3));
+        assert!(accept(u32::MAX) && !accept(u32::MAX) && !accept(129) && accept(u32::MAX - 127));
+        assert!(!accept(u32::MAX - 128));
     }
 
     proptest! {
         #[test]
-        fn it_agrees_with_a_set(sequences in prop::collection::vec(0_u32..400, 0..300)) {
+        fn window_behaves_like_a_set_of_recent_sequence_numbers(sequences in prop::collection::vec(0_u32..400, 0..300)) {
             let (mut window, mut seen, mut newest) = (Window::default(), BTreeSet::new(), 0);
             for sequence in sequences {
                 newest = newest.max(sequence);
                 let expected = newest - sequence < WIDTH && seen.insert(sequence);
-                prop_assert_eq!(window.admit(sequence), expected, "{}", sequence);
+                prop_assert_eq!(window.accept(sequence), expected, "{}", sequence);
             }
         }
     }

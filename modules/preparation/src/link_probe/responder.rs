@@ -1,5 +1,6 @@
-//! The responder: answers who has the key of the run, each question once, with nothing that is longer than the
-//! question, and counts whom it hears. Everything else it leaves unanswered. Ends when its time is over.
+//! The responder of the link probe. It replies once to each probe that is authenticated with the key of the current
+//! run, and counts the probes per sender. A reply is never longer than its probe, and all other datagrams are ignored.
+//! The responder exits when its lifetime expires.
 
 use std::io::{Error, ErrorKind};
 use std::net::SocketAddr;
@@ -10,22 +11,22 @@ use host::{Deadline, Node, Socket};
 
 use super::datagram::{Datagram, Key, Kind};
 use super::replay::Window;
-use super::{Ear, Heard, Listener, parse_address, ports};
+use super::{Endpoint, ProbeCount, Listener, parse_address, ports};
 
-/// Sessions that are remembered. They are never forgotten, or their questions could be asked again; beyond it nobody
-/// new is answered.
-const SESSIONS: usize = 4096;
-/// The longest datagram that is read: jumbo frames are shorter.
-pub(super) const LONGEST: usize = 9216;
-/// How often what was heard is written down.
-const NOTE: Duration = Duration::from_millis(50);
+/// Maximum number of sessions. Sessions are never evicted, because their probes could then be replayed. Once the limit
+/// is reached, new sessions get no reply.
+const MAX_SESSIONS: usize = 4096;
+/// Size of the receive buffer, large enough for jumbo frames.
+pub(super) const MAX_DATAGRAM_SIZE: usize = 9216;
+/// Minimum interval between two reports of the probe counts.
+const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Who has been heard, and what of it.
+/// Validates probes, builds the replies and counts the probes per sender.
 pub struct Responder {
     own: String,
     key: Key,
     sessions: Vec<Session>,
-    heard: Vec<Heard>,
+    probe_counts: Vec<ProbeCount>,
 }
 
 struct Session {
@@ -36,121 +37,122 @@ struct Session {
 }
 
 impl Responder {
-    /// A responder that has heard nobody.
+    /// Creates a responder for the node named `own`.
     pub fn new(own: &str, key: Key) -> Self {
-        Self { own: own.to_owned(), key, sessions: Vec::new(), heard: Vec::new() }
+        Self { own: own.to_owned(), key, sessions: Vec::new(), probe_counts: Vec::new() }
     }
 
-    /// The answer to a datagram that came on a link, if it is owed one.
-    pub fn answer(&mut self, link: u8, bytes: &[u8]) -> Option<Vec<u8>> {
-        let ask = Datagram::open(&self.key, bytes)?;
-        if ask.kind == Kind::Answer || ask.to != self.own || ask.link != link {
+    /// Returns the reply to a datagram received on `link`, or `None` if the datagram must be ignored.
+    pub fn reply(&mut self, link: u8, bytes: &[u8]) -> Option<Vec<u8>> {
+        let probe = Datagram::decode(&self.key, bytes)?;
+        if probe.kind == Kind::Reply || probe.to != self.own || probe.link != link {
             return None;
         }
-        if !self.session(&ask)?.window.admit(ask.sequence) {
+        if !self.session(&probe)?.window.accept(probe.sequence) {
             return None;
         }
-        if ask.kind == Kind::Ask {
-            self.count(&ask);
+        if probe.kind == Kind::Probe {
+            self.count(&probe);
         }
-        let answer = ask.answer().seal(&self.key, 0);
-        (answer.len() <= bytes.len()).then_some(answer)
+        let reply = probe.reply().encode(&self.key, 0);
+        (reply.len() <= bytes.len()).then_some(reply)
     }
 
-    /// Whom it has heard.
-    pub fn heard(&self) -> &[Heard] {
-        &self.heard
+    /// Returns the number of probes received per sender and link.
+    pub fn probe_counts(&self) -> &[ProbeCount] {
+        &self.probe_counts
     }
 
-    fn session(&mut self, ask: &Datagram) -> Option<&mut Session> {
-        let is_it =
-            |known: &Session| known.id == ask.session && known.link == ask.link && known.from == ask.from;
-        let at = match self.sessions.iter().position(is_it) {
+    fn session(&mut self, probe: &Datagram) -> Option<&mut Session> {
+        let is_same_session =
+            |known: &Session| known.id == probe.session && known.link == probe.link && known.from == probe.from;
+        let at = match self.sessions.iter().position(is_same_session) {
             Some(at) => at,
-            None if self.sessions.len() >= SESSIONS => return None,
+            None if self.sessions.len() >= MAX_SESSIONS => return None,
             None => {
-                let (from, window) = (ask.from.clone(), Window::default());
-                self.sessions.push(Session { from, link: ask.link, id: ask.session, window });
+                let (from, window) = (probe.from.clone(), Window::default());
+                self.sessions.push(Session { from, link: probe.link, id: probe.session, window });
                 self.sessions.len() - 1
             }
         };
         self.sessions.get_mut(at)
     }
 
-    fn count(&mut self, ask: &Datagram) {
-        let known = self.heard.iter_mut().find(|heard| heard.node == ask.from && heard.link == ask.link);
+    fn count(&mut self, probe: &Datagram) {
+        let known = self.probe_counts.iter_mut().find(|heard| heard.node == probe.from && heard.link == probe.link);
         match known {
             Some(heard) => heard.count += 1,
-            None => self.heard.push(Heard { node: ask.from.clone(), link: ask.link, count: 1 }),
+            None => self.probe_counts.push(ProbeCount { node: probe.from.clone(), link: probe.link, count: 1 }),
         }
     }
 }
 
-/// Binds to each link: to corosync's port, or beside who has it.
-pub(super) fn listen(node: &Node, links: &[LinkAddress]) -> anyhow::Result<Vec<(Ear, Socket)>> {
+/// Binds a socket for each link, on the corosync port or, if that is in use, on the fallback port.
+pub(super) fn listen(node: &Node, links: &[LinkAddress]) -> anyhow::Result<Vec<(Endpoint, Socket)>> {
     let mut bound = Vec::new();
     for link in links {
         let address = parse_address(&link.address)?;
         let bind = |port: u16| node.bind(SocketAddr::new(address, port));
-        let [own, beside] = ports(link.number);
-        let (port, socket) = match bind(own) {
-            Err(error) if error.kind() == ErrorKind::AddrInUse => (beside, bind(beside)),
-            socket => (own, socket),
+        let [corosync_port, fallback] = ports(link.number);
+        let (port, socket) = match bind(corosync_port) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse => (fallback, bind(fallback)),
+            socket => (corosync_port, socket),
         };
-        let socket = socket.map_err(|error| refusal(link, own, port, &error))?;
-        let ear = Ear { number: link.number, address: link.address.clone(), port, is_beside: port != own };
-        bound.push((ear, socket));
+        let socket = socket.map_err(|error| bind_error(link, corosync_port, port, &error))?;
+        let endpoint = Endpoint { number: link.number, address: link.address.clone(), port, is_beside: port != corosync_port };
+        bound.push((endpoint, socket));
     }
     Ok(bound)
 }
 
-fn refusal(link: &LinkAddress, own: u16, port: u16, error: &Error) -> anyhow::Error {
+fn bind_error(link: &LinkAddress, corosync_port: u16, port: u16, error: &Error) -> anyhow::Error {
     let (number, address) = (link.number, &link.address);
     match error.kind() {
         ErrorKind::AddrNotAvailable => anyhow::anyhow!(
-            "link {number}: {address} is not an address of this node: correct the inventory, or see \"ip address\""
+            "link {number}: {address} is not an address of this node: check \"ip address\" and correct the inventory"
         ),
         ErrorKind::AddrInUse => anyhow::anyhow!(
-            "link {number}: UDP {own} and {port} of {address} are both taken: see \"ss -ulpn\", and stop what has them"
+            "link {number}: UDP ports {corosync_port} and {port} on {address} are both in use: find the programs with \"ss \
+             -ulpn\" and stop them"
         ),
-        _ => anyhow::anyhow!("link {number}: cannot listen on UDP {port} of {address}: {error}"),
+        _ => anyhow::anyhow!("link {number}: cannot listen on UDP port {port} on {address}: {error}"),
     }
 }
 
-/// Answers until the time is over, and has it written down whenever more was heard.
+/// Replies to probes until the deadline. Calls `report` at the start and whenever the probe counts have changed.
 pub(super) fn serve(
     node: &Node,
     own: &str,
     key: Key,
-    bound: Vec<(Ear, Socket)>,
+    bound: Vec<(Endpoint, Socket)>,
     deadline: Deadline,
-    mut note: impl FnMut(&Listener) -> anyhow::Result<()>,
+    mut report: impl FnMut(&Listener) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let (ears, sockets): (Vec<Ear>, Vec<Socket>) = bound.into_iter().unzip();
+    let (endpoints, sockets): (Vec<Endpoint>, Vec<Socket>) = bound.into_iter().unzip();
     let mut responder = Responder::new(own, key);
-    let mut listener = Listener { node: own.to_owned(), links: ears, ..Listener::default() };
-    note(&listener)?;
-    let mut buffer = vec![0; LONGEST];
-    let mut noted = node.monotonic();
+    let mut listener = Listener { node: own.to_owned(), links: endpoints, ..Listener::default() };
+    report(&listener)?;
+    let mut buffer = vec![0; MAX_DATAGRAM_SIZE];
+    let mut reported_at = node.monotonic();
     while !deadline.is_over(node) {
-        for (socket, ear) in sockets.iter().zip(&listener.links) {
-            // A refusal of an earlier answer comes as an error: that asker is gone.
+        for (socket, endpoint) in sockets.iter().zip(&listener.links) {
+            // If an earlier reply was refused, receiving returns an error. It only means that the prober has exited.
             while let Ok(Some((length, from))) = socket.receive(&mut buffer) {
-                if let Some(answer) = responder.answer(ear.number, &buffer[..length]) {
-                    let _ = socket.send_to(&answer, from);
+                if let Some(reply) = responder.reply(endpoint.number, &buffer[..length]) {
+                    let _ = socket.send_to(&reply, from);
                 }
             }
         }
-        let is_news = responder.heard() != listener.heard;
-        let due = noted.saturating_add(NOTE).saturating_sub(node.monotonic());
-        if is_news && due.is_zero() {
-            listener.heard = responder.heard().to_vec();
-            note(&listener)?;
-            noted = node.monotonic();
+        let has_changed = responder.probe_counts() != listener.heard;
+        let due = reported_at.saturating_add(REPORT_INTERVAL).saturating_sub(node.monotonic());
+        if has_changed && due.is_zero() {
+            listener.heard = responder.probe_counts().to_vec();
+            report(&listener)?;
+            reported_at = node.monotonic();
             continue;
         }
-        let rest = deadline.left(node).min(Duration::from_secs(60));
-        node.await_datagram(&sockets, if is_news { due.min(rest) } else { rest });
+        let remaining = deadline.left(node).min(Duration::from_secs(60));
+        node.await_datagram(&sockets, if has_changed { due.min(remaining) } else { remaining });
     }
     Ok(())
 }
@@ -163,55 +165,55 @@ mod tests {
         Key::new("k".repeat(32).into()).unwrap()
     }
 
-    fn ask(sequence: u32) -> Datagram {
+    fn probe(sequence: u32) -> Datagram {
         let (from, to) = ("pve2".to_owned(), "pve1".to_owned());
-        Datagram { kind: Kind::Ask, link: 0, session: 7, sequence, from, to }
+        Datagram { kind: Kind::Probe, link: 0, session: 7, sequence, from, to }
     }
 
     #[test]
-    fn each_question_is_answered_once_and_counted() {
+    fn each_probe_is_answered_once_and_counted() {
         let mut responder = Responder::new("pve1", key());
-        let bytes = ask(0).seal(&key(), 200);
-        let answer = responder.answer(0, &bytes).unwrap();
-        assert_eq!(Datagram::open(&key(), &answer), Some(ask(0).answer()));
-        assert!(answer.len() < bytes.len());
-        assert_eq!(responder.answer(0, &bytes), None);
-        assert!(responder.answer(0, &ask(1).seal(&key(), 0)).is_some());
-        let sized = Datagram { kind: Kind::Sized, ..ask(2) };
-        assert!(responder.answer(0, &sized.seal(&key(), 1400)).is_some());
-        assert_eq!(responder.heard(), [Heard { node: "pve2".into(), link: 0, count: 2 }]);
+        let bytes = probe(0).encode(&key(), 200);
+        let reply = responder.reply(0, &bytes).unwrap();
+        assert_eq!(Datagram::decode(&key(), &reply), Some(probe(0).reply()));
+        assert!(reply.len() < bytes.len());
+        assert_eq!(responder.reply(0, &bytes), None);
+        assert!(responder.reply(0, &probe(1).encode(&key(), 0)).is_some());
+        let sized = Datagram { kind: Kind::MtuProbe, ..probe(2) };
+        assert!(responder.reply(0, &sized.encode(&key(), 1400)).is_some());
+        assert_eq!(responder.probe_counts(), [ProbeCount { node: "pve2".into(), link: 0, count: 2 }]);
     }
 
     #[test]
-    fn what_is_not_its_own_business_gets_no_answer_and_is_not_counted() {
+    fn invalid_or_misdirected_datagrams_are_neither_answered_nor_counted() {
         let mut responder = Responder::new("pve1", key());
         let other = Key::new("o".repeat(32).into()).unwrap();
         let cases = [
-            ("forged", ask(0).seal(&other, 0)),
-            ("for another node", Datagram { to: "pve3".into(), ..ask(0) }.seal(&key(), 0)),
-            ("for another link", Datagram { link: 1, ..ask(0) }.seal(&key(), 0)),
-            ("an answer", ask(0).answer().seal(&key(), 0)),
+            ("forged", probe(0).encode(&other, 0)),
+            ("for another node", Datagram { to: "pve3".into(), ..probe(0) }.encode(&key(), 0)),
+            ("for another link", Datagram { link: 1, ..probe(0) }.encode(&key(), 0)),
+            ("a reply", probe(0).reply().encode(&key(), 0)),
             (
-                "an answer of its own, sent back",
-                Datagram { to: "pve1".into(), ..ask(0).answer() }.seal(&key(), 0),
+                "the responder's own reply, reflected",
+                Datagram { to: "pve1".into(), ..probe(0).reply() }.encode(&key(), 0),
             ),
             ("nothing", Vec::new()),
-            ("cut short", ask(0).seal(&key(), 0)[..40].to_vec()),
+            ("truncated", probe(0).encode(&key(), 0)[..40].to_vec()),
         ];
         for (what, bytes) in cases {
-            assert_eq!(responder.answer(0, &bytes), None, "{what}");
+            assert_eq!(responder.reply(0, &bytes), None, "{what}");
         }
-        assert!(responder.heard().is_empty());
-        assert!(responder.answer(0, &ask(0).seal(&key(), 0)).is_some());
+        assert!(responder.probe_counts().is_empty());
+        assert!(responder.reply(0, &probe(0).encode(&key(), 0)).is_some());
     }
 
     #[test]
-    fn who_comes_when_all_places_are_taken_is_not_answered() {
+    fn new_sessions_are_ignored_once_the_session_limit_is_reached() {
         let mut responder = Responder::new("pve1", key());
-        let of = |session: usize| Datagram { session: session as u64, ..ask(0) }.seal(&key(), 0);
-        assert!((0..SESSIONS).all(|session| responder.answer(0, &of(session)).is_some()));
-        assert_eq!(responder.answer(0, &of(SESSIONS)), None);
-        assert_eq!(responder.answer(0, &of(0)), None);
-        assert!(responder.answer(0, &Datagram { session: 0, ..ask(1) }.seal(&key(), 0)).is_some());
+        let probe_in_session = |session: usize| Datagram { session: session as u64, ..probe(0) }.encode(&key(), 0);
+        assert!((0..MAX_SESSIONS).all(|session| responder.reply(0, &probe_in_session(session)).is_some()));
+        assert_eq!(responder.reply(0, &probe_in_session(MAX_SESSIONS)), None);
+        assert_eq!(responder.reply(0, &probe_in_session(0)), None);
+        assert!(responder.reply(0, &Datagram { session: 0, ..probe(1) }.encode(&key(), 0)).is_some());
     }
 }

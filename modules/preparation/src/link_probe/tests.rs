@@ -1,4 +1,4 @@
-//! Nodes on this machine's loopback addresses: a responder and who asks it over real sockets.
+//! Tests the responder and the prober over real sockets, with loopback addresses acting as nodes.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
@@ -18,17 +18,17 @@ use super::*;
 const LIMITS: Limits = Limits { latency: 10.0, loss: 10.0 };
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The real machine's sockets, and programs that a test makes up.
+/// A host with real sockets and simulated commands.
 struct Loopback {
     real: RealHost,
-    /// How many times slower than the real one its clock is.
-    slowness: u32,
-    /// Ends what waits.
-    is_over: Arc<AtomicBool>,
+    /// The factor by which this host's clock runs slower than real time.
+    slowdown: u32,
+    /// Set to end any wait in progress.
+    should_stop: Arc<AtomicBool>,
 }
 
-/// Slow enough that a busy machine loses no answer.
-const SLOW: u32 = 10;
+/// A slowdown large enough that replies do not time out on a busy test host.
+const SLOWDOWN: u32 = 10;
 
 impl Host for Loopback {
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
@@ -37,7 +37,7 @@ impl Host for Loopback {
         let stdout = match cmd.line().as_str() {
             "ip -json address" => interface.to_string(),
             "ip -json neighbour" => "[]".to_owned(),
-            other => panic!("{other} is not expected"),
+            other => panic!("unexpected command: {other}"),
         };
         Ok(Output { code: Some(0), stdout, stderr: String::new() })
     }
@@ -51,37 +51,37 @@ impl Host for Loopback {
         self.real.now()
     }
     fn monotonic(&self) -> Duration {
-        self.real.monotonic() / self.slowness
+        self.real.monotonic() / self.slowdown
     }
     fn is_terminating(&self) -> bool {
-        self.is_over.load(Ordering::SeqCst)
+        self.should_stop.load(Ordering::SeqCst)
     }
     fn sleep(&self, duration: Duration) {
         self.real.sleep(duration);
     }
 }
 
-fn node_with(slowness: u32, is_over: Arc<AtomicBool>) -> Node {
-    Node::new(Box::new(Loopback { real: RealHost::default(), slowness, is_over }), "/nowhere".into())
+fn node_with(slowdown: u32, should_stop: Arc<AtomicBool>) -> Node {
+    Node::new(Box::new(Loopback { real: RealHost::default(), slowdown, should_stop }), "/nowhere".into())
 }
 
-/// For tests that expect no answer.
+/// Returns a node with a real-time clock, for tests that expect no reply.
 fn node() -> Node {
     node_with(1, Arc::default())
 }
 
-/// IPv6 has one loopback address, so test processes take turns on its port. An abstract socket has the scope of that port, and
-/// ends with its process.
+/// Serialises the test processes that use the port on the only IPv6 loopback address. The lock is an abstract socket,
+/// which has the same scope as that port and is released when the process exits.
 fn reserve_ipv6_port() -> UnixListener {
     let (node, name) = (node(), unix::SocketAddr::from_abstract_name("sddc-pve-link-probe-test").unwrap());
     let take = || {
         Ok(UnixListener::bind_addr(&name)
             .map_or_else(|error| Progress::Pending(error.to_string()), Progress::Done))
     };
-    Deadline::after(&node, 10 * MINUTE).wait(&node, "the port", Duration::from_millis(50), take).unwrap()
+    Deadline::after(&node, 10 * MINUTE).wait(&node, "the IPv6 test port to become free", Duration::from_millis(50), take).unwrap()
 }
 
-/// An address of this process's own, so that tests beside each other do not meet.
+/// Returns a loopback address derived from the process ID, so that concurrent test processes do not collide.
 fn own_address(last: u8) -> String {
     let [high, low] = (std::process::id() as u16).to_be_bytes();
     format!("127.{high}.{low}.{last}")
@@ -95,40 +95,41 @@ fn link(address: &str) -> LinkAddress {
     LinkAddress { number: 0, address: address.to_owned(), priority: None }
 }
 
-/// Runs a responder beside a test, which gets what it notes.
-fn beside_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<Listener>)) {
+/// Runs `test` while a responder is running. The test receives the responder's initial state and a channel with its
+/// later reports.
+fn with_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<Listener>)) {
     let bound = responder::listen(&node(), &[link(address)]).unwrap();
-    let (note, noted) = mpsc::channel();
-    let is_over = Arc::new(AtomicBool::new(false));
-    let node = node_with(SLOW, is_over.clone());
+    let (sender, reports) = mpsc::channel();
+    let should_stop = Arc::new(AtomicBool::new(false));
+    let node = node_with(SLOWDOWN, should_stop.clone());
     let serving = thread::spawn(move || {
         let deadline = Deadline::after(&node, MINUTE);
-        responder::serve(&node, "pve2", key(), bound, deadline, |report| Ok(note.send(report.clone())?))
+        responder::serve(&node, "pve2", key(), bound, deadline, |report| Ok(sender.send(report.clone())?))
     });
-    let first = noted.recv_timeout(MINUTE).unwrap();
+    let first = reports.recv_timeout(MINUTE).unwrap();
     let port = first.links[0].port;
-    test(first, &noted);
-    is_over.store(true, Ordering::SeqCst);
-    // It looks at the time when a datagram comes.
+    test(first, &reports);
+    should_stop.store(true, Ordering::SeqCst);
+    // Wake the responder with a datagram, so that it checks its deadline.
     UdpSocket::bind((address, 0)).unwrap().send_to(&[0], (address, port)).unwrap();
     serving.join().unwrap().unwrap();
 }
 
 fn request(own: &str, peer: Listener) -> Request {
-    let ear = Ear { number: 0, address: own.to_owned(), port: 5405, is_beside: false };
-    let own = Listener { node: "pve1".into(), links: vec![ear], ..Listener::default() };
-    // Slow answers would cause a second train of questions.
+    let endpoint = Endpoint { number: 0, address: own.to_owned(), port: 5405, is_beside: false };
+    let own = Listener { node: "pve1".into(), links: vec![endpoint], ..Listener::default() };
+    // Slow replies would otherwise trigger a second burst of probes.
     let limits = Limits { latency: f64::INFINITY, ..LIMITS };
     Request { own: "pve1".into(), listeners: vec![own, peer], key: key(), count: 10, limits }
 }
 
-fn row(slowness: u32, own: &str, peer: Listener) -> Row {
-    let node = node_with(slowness, Arc::default());
+fn row(slowdown: u32, own: &str, peer: Listener) -> Row {
+    let node = node_with(slowdown, Arc::default());
     measure(&node, &request(own, peer), Deadline::after(&node, Duration::from_secs(20))).unwrap()
 }
 
 #[test]
-fn the_responder_ends_by_itself() {
+fn responder_exits_at_its_deadline() {
     let node = node();
     let bound = responder::listen(&node, &[link(&own_address(6))]).unwrap();
     let deadline = Deadline::after(&node, Duration::from_millis(20));
@@ -137,88 +138,88 @@ fn the_responder_ends_by_itself() {
 }
 
 #[test]
-fn a_path_is_measured_over_both_families() {
-    let _turn = reserve_ipv6_port();
+fn path_is_measured_over_ipv4_and_ipv6() {
+    let _lock = reserve_ipv6_port();
     let families = [(own_address(1), own_address(2)), ("::1".to_owned(), "::1".to_owned())];
-    let is_there = |address: &str| UdpSocket::bind((address, 0)).is_ok();
-    for (own, peer) in families.into_iter().filter(|(own, _)| is_there(own)) {
-        beside_responder(&peer, |listener, noted| {
+    let is_available = |address: &str| UdpSocket::bind((address, 0)).is_ok();
+    for (own, peer) in families.into_iter().filter(|(own, _)| is_available(own)) {
+        with_responder(&peer, |listener, reports| {
             assert!(!listener.links[0].is_beside && listener.links[0].port == 5405);
-            let path = &row(SLOW, &own, listener).paths[0];
+            let path = &row(SLOWDOWN, &own, listener).paths[0];
             assert_eq!((path.to.as_str(), path.sent, path.answered, path.loss), ("pve2", 10, 10, 0.0));
             assert_eq!((path.path_mtu, path.interface_mtu, path.silence), (Some(1500), Some(1500), None));
             let trip = path.round_trip.unwrap();
             assert!(trip.fastest > 0.0 && trip.fastest <= trip.median && trip.median <= trip.p99, "{trip:?}");
-            let all = [Heard { node: "pve1".into(), link: 0, count: 10 }];
-            assert!(std::iter::from_fn(|| noted.recv_timeout(MINUTE).ok()).any(|note| note.heard == all));
+            let all = [ProbeCount { node: "pve1".into(), link: 0, count: 10 }];
+            assert!(std::iter::from_fn(|| reports.recv_timeout(MINUTE).ok()).any(|note| note.heard == all));
         });
     }
 }
 
 #[test]
-fn beside_a_program_that_has_the_port_another_one_is_used() {
+fn fallback_port_is_used_when_the_corosync_port_is_taken() {
     let address = own_address(3);
     let corosync = UdpSocket::bind((address.as_str(), 5405)).unwrap();
     corosync.set_nonblocking(true).unwrap();
-    beside_responder(&address, |listener, _| {
+    with_responder(&address, |listener, _| {
         assert_eq!((listener.links[0].port, listener.links[0].is_beside), (5412, true));
-        let path = &row(SLOW, &own_address(1), listener).paths[0];
+        let path = &row(SLOWDOWN, &own_address(1), listener).paths[0];
         assert_eq!((path.answered, path.port, path.is_beside), (10, 5412, true));
     });
     assert_eq!(corosync.recv(&mut [0; 64]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
     let _other = UdpSocket::bind((address.as_str(), 5412)).unwrap();
     let error = responder::listen(&node(), &[link(&address)]).map(|_| ()).unwrap_err().to_string();
-    assert!(error.contains("UDP 5405 and 5412 of") && error.contains("ss -ulpn"), "{error}");
+    assert!(error.contains("UDP ports 5405 and 5412 on") && error.contains("ss -ulpn"), "{error}");
 }
 
 #[test]
-fn forged_and_replayed_datagrams_get_no_answer() {
+fn forged_and_replayed_datagrams_get_no_reply() {
     let address = own_address(4);
-    beside_responder(&address, |_, _| {
+    with_responder(&address, |_, _| {
         let socket = UdpSocket::bind((own_address(1).as_str(), 0)).unwrap();
         socket.connect((address.as_str(), 5405)).unwrap();
         socket.set_read_timeout(Some(MINUTE)).unwrap();
-        let ask = |sequence, key: &Key| {
+        let probe = |sequence, key: &Key| {
             let (from, to) = ("pve1".to_owned(), "pve2".to_owned());
-            Datagram { kind: Kind::Ask, link: 0, session: 1, sequence, from, to }.seal(key, 500)
+            Datagram { kind: Kind::Probe, link: 0, session: 1, sequence, from, to }.encode(key, 500)
         };
         let forger = Key::new("f".repeat(40).into()).unwrap();
-        for bytes in [ask(0, &forger), ask(1, &key()), ask(1, &key()), ask(2, &key())] {
+        for bytes in [probe(0, &forger), probe(1, &key()), probe(1, &key()), probe(2, &key())] {
             socket.send(&bytes).unwrap();
         }
-        // Answers come in the order of their questions.
+        // Replies arrive in the order of their probes.
         for sequence in [1, 2] {
-            let mut answer = [0; 2000];
-            let length = socket.recv(&mut answer).unwrap();
-            assert!(length < 500, "an answer of {length} bytes");
-            assert_eq!(Datagram::open(&key(), &answer[..length]).unwrap().sequence, sequence);
+            let mut reply = [0; 2000];
+            let length = socket.recv(&mut reply).unwrap();
+            assert!(length < 500, "the reply is {length} bytes long");
+            assert_eq!(Datagram::decode(&key(), &reply[..length]).unwrap().sequence, sequence);
         }
     });
 }
 
 #[test]
-fn nobody_who_listens_is_a_refusal_and_no_address_of_its_own_is_reported() {
+fn closed_port_and_missing_local_address_are_diagnosed() {
     let silent = |address: &str| {
-        let ear = Ear { number: 0, address: address.to_owned(), port: 5405, is_beside: false };
-        Listener { node: "pve2".into(), links: vec![ear], ..Listener::default() }
+        let endpoint = Endpoint { number: 0, address: address.to_owned(), port: 5405, is_beside: false };
+        Listener { node: "pve2".into(), links: vec![endpoint], ..Listener::default() }
     };
     let refused = &row(1, &own_address(1), silent(&own_address(5))).paths[0];
     assert_eq!(
         (refused.silence, refused.answered, refused.grade),
-        (Some(Silence::Refused), 0, Grade::Silent)
+        (Some(SilenceReason::Refused), 0, Grade::Silent)
     );
     let elsewhere = &row(1, "192.0.2.1", silent(&own_address(5))).paths[0];
-    assert_eq!((elsewhere.silence, elsewhere.sent), (Some(Silence::NotLocal), 0));
+    assert_eq!((elsewhere.silence, elsewhere.sent), (Some(SilenceReason::NotLocal), 0));
     let error = responder::listen(&node(), &[link("192.0.2.1")]).map(|_| ()).unwrap_err().to_string();
     assert!(error.contains("192.0.2.1 is not an address of this node"), "{error}");
 }
 
 #[test]
-fn grades_go_by_the_rule() {
+fn paths_are_graded_by_latency_loss_and_mtu() {
     let graded = |fastest: f64, median: f64, loss: f64, path_mtu: u32| {
         let round_trip = Some(RoundTrip { fastest, median, p99: median, jitter: 0.1 });
         let interface_mtu = Some(1500);
-        Path { round_trip, loss, path_mtu: Some(path_mtu), interface_mtu, ..Path::default() }.graded(LIMITS)
+        Path { round_trip, loss, path_mtu: Some(path_mtu), interface_mtu, ..Path::default() }.evaluate(LIMITS)
     };
     assert_eq!(graded(0.1, 0.2, 0.0, 1500), Grade::Good);
     assert_eq!(graded(0.1, 5.0, 0.0, 1500), Grade::Fair);
@@ -227,10 +228,10 @@ fn grades_go_by_the_rule() {
     assert_eq!(graded(10.0, 12.0, 0.0, 1500), Grade::Bad);
     assert_eq!(graded(0.1, 0.2, 10.0, 1500), Grade::Bad);
     assert_eq!(graded(0.1, 0.2, 0.0, 1404), Grade::Bad);
-    assert_eq!(Path::default().graded(LIMITS), Grade::Silent);
+    assert_eq!(Path::default().evaluate(LIMITS), Grade::Silent);
 }
 
 #[test]
-fn a_link_has_its_port_and_one_beside_it() {
+fn each_link_has_a_corosync_port_and_a_fallback_port() {
     assert_eq!([ports(0), ports(1), ports(7)], [[5405, 5412], [5406, 5411], [5412, 5405]]);
 }

@@ -1,5 +1,5 @@
-//! The responder as a transient unit: it outlives the task that started it and ends by itself. The key reaches it in
-//! a file that only root reads and that is gone before the first answer.
+//! Runs the responder as a transient systemd unit, so that it outlives the task that started it and exits
+//! automatically. The key is passed in a file that only root can read, which is removed before the first reply is sent.
 
 use std::time::Duration;
 
@@ -13,29 +13,30 @@ use zeroize::Zeroizing;
 use super::datagram::Key;
 use super::{Listener, responder};
 
-/// Name of the unit.
+/// Name of the responder's systemd unit.
 pub const NAME: &str = "sddc-pve-link-probe.service";
-/// The program's word for being the responder.
+/// The subcommand of the `pve` binary that runs the responder.
 pub const COMMAND: &str = "__link-responder";
-/// Its settings.
-const ORDER: &str = "/run/sddc-pve/link-probe.order";
-/// What it reports; stays when it has ended.
-const STATE: &str = "/run/sddc-pve/link-probe.json";
-/// There as long as systemd knows the unit.
-const TRANSIENT: &str = "/run/systemd/transient/sddc-pve-link-probe.service";
-/// How often the state is looked for: it is there within a few milliseconds.
-const LOOK: Duration = Duration::from_millis(5);
+/// The file that passes the settings to the responder.
+const SETTINGS_FILE: &str = "/run/sddc-pve/link-probe.order";
+/// The file in which the responder reports its state. It remains after the responder exits.
+const STATE_FILE: &str = "/run/sddc-pve/link-probe.json";
+/// The transient unit file, which exists as long as the unit is loaded.
+const TRANSIENT_UNIT_FILE: &str = "/run/systemd/transient/sddc-pve-link-probe.service";
+/// Poll interval for the state file, which appears within a few milliseconds.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The responder's settings: a line each for key, node and seconds, and for each link its number and address.
-struct Order {
+/// The responder's settings. The file has one line each for the key, the node name and the lifetime in seconds,
+/// followed by one line per link with its number and address.
+struct Settings {
     key: Key,
     node: String,
     lifetime: u64,
     links: Vec<LinkAddress>,
 }
 
-impl Order {
-    fn text(key: &Key, node: &str, lifetime: u64, links: &[LinkAddress]) -> Zeroizing<String> {
+impl Settings {
+    fn render(key: &Key, node: &str, lifetime: u64, links: &[LinkAddress]) -> Zeroizing<String> {
         let links = links.iter().map(|link| format!("{} {}\n", link.number, link.address));
         Zeroizing::new(format!("{}\n{node}\n{lifetime}\n{}", key.expose(), links.collect::<String>()))
     }
@@ -56,17 +57,17 @@ impl Order {
     }
 }
 
-/// Whether a responder runs.
+/// Whether a responder is running.
 pub fn is_running(node: &Node) -> bool {
-    node.exists(TRANSIENT)
+    node.exists(TRANSIENT_UNIT_FILE)
 }
 
-/// Whether there is anything that `stop` takes away.
+/// Whether there is a responder or a leftover file for `stop` to remove.
 pub fn is_present(node: &Node) -> bool {
-    is_running(node) || node.exists(STATE) || node.exists(ORDER)
+    is_running(node) || node.exists(STATE_FILE) || node.exists(SETTINGS_FILE)
 }
 
-/// Starts a responder in place of one that may run; returns where it listens.
+/// Starts a responder, replacing any that is running, and returns its endpoints.
 pub fn start(
     node: &Node,
     own: &str,
@@ -77,16 +78,16 @@ pub fn start(
 ) -> anyhow::Result<Listener> {
     stop(node, deadline)?;
     let program = operation::install(node)?;
-    let order = Order::text(key, own, lifetime, &links);
+    let settings = Settings::render(key, own, lifetime, &links);
     node.create_private_dir(RUNTIME_DIR)?;
-    node.write(ORDER, order.as_bytes(), FileMode::Private)?;
+    node.write(SETTINGS_FILE, settings.as_bytes(), FileMode::Private)?;
     let args = [
         &format!("--unit={NAME}"),
         "--description=sddc.pve: answers the probe of corosync's links",
         "--collect",
         "--quiet",
         "--service-type=exec",
-        // A backstop only: it keeps its own time.
+        // This is only a safety net: the responder enforces its own lifetime.
         &format!("--property=RuntimeMaxSec={}", lifetime + 10),
         "--property=UMask=0077",
         "--property=LimitCORE=0",
@@ -95,73 +96,73 @@ pub fn start(
         COMMAND,
     ];
     let started = node.run_ok(&Cmd::new("systemd-run", args, deadline.left(node))).map(drop);
-    let listens = started.and_then(|()| {
-        deadline.wait(node, "the responder to listen", LOOK, || match state(node)? {
+    let listening = started.and_then(|()| {
+        deadline.wait(node, "the responder to start listening", POLL_INTERVAL, || match read_state(node)? {
             Some(report) => Ok(Progress::Done(report)),
-            None => Ok(Progress::Pending(format!("it has said nothing yet, see \"journalctl -u {NAME}\""))),
+            None => Ok(Progress::Pending(format!("the responder has not reported its state yet, see \"journalctl -u {NAME}\""))),
         })
     });
-    let report = listens.context("cannot start the responder as a transient systemd unit");
-    let failed = match report.map(|report| (Listener::of_json(&report), report)) {
+    let report = listening.context("cannot start the responder as a transient systemd unit");
+    let failed = match report.map(|report| (Listener::from_json(&report), report)) {
         Ok((Some(listener), _)) => return Ok(listener),
         Ok((None, report)) => {
-            anyhow::anyhow!("{}", report["error"].as_str().unwrap_or("it does not say why"))
+            anyhow::anyhow!("{}", report["error"].as_str().unwrap_or("the responder failed without reporting a reason"))
         }
         Err(error) => error,
     };
-    // Whatever else is wrong: the key does not stay.
-    let removed = node.remove(ORDER);
+    // Remove the key first, so that it is not left behind if another step fails.
+    let removed = node.remove(SETTINGS_FILE);
     stop(node, Deadline::after(node, Duration::from_secs(10)))?;
     removed?;
     Err(failed)
 }
 
-/// Stops the responder; returns what it heard, if there was one since the last time.
+/// Stops the responder and returns its last state, or `None` if no responder has run since the previous call.
 pub fn stop(node: &Node, deadline: Deadline) -> anyhow::Result<Option<Listener>> {
     if is_running(node) {
-        // One that ends just now is as good.
+        // The exit status is ignored, because the responder may be exiting on its own at this moment.
         node.run(&Cmd::new("systemctl", ["stop", NAME], deadline.left(node)))?;
         operation::until_gone(node, NAME, deadline)?;
     }
-    let report = state(node);
-    node.remove(ORDER)?;
-    node.remove(STATE)?;
-    Ok(report?.as_ref().and_then(Listener::of_json))
+    let report = read_state(node);
+    node.remove(SETTINGS_FILE)?;
+    node.remove(STATE_FILE)?;
+    Ok(report?.as_ref().and_then(Listener::from_json))
 }
 
-/// Makes way for corosync, which needs the ports.
-pub fn make_way(node: &Node) -> anyhow::Result<()> {
+/// Stops a running responder, because corosync needs its ports.
+pub fn release_ports(node: &Node) -> anyhow::Result<()> {
     match is_running(node) {
         true => stop(node, Deadline::after(node, Duration::from_secs(20))).map(drop),
         false => Ok(()),
     }
 }
 
-/// The entry of the unit: answers until its time is over.
+/// The entry point of the unit. Replies to probes until the lifetime expires.
 pub fn run(node: &Node) -> anyhow::Result<()> {
-    let text = node.read_bytes(ORDER)?.map(Zeroizing::new);
-    node.remove(ORDER)?;
-    let text = text.with_context(|| format!("there is no {ORDER:?}"))?;
-    let Some(order) = std::str::from_utf8(&text).ok().and_then(Order::parse) else {
-        bail!("{ORDER:?} has a format that this program does not know");
+    let text = node.read_bytes(SETTINGS_FILE)?.map(Zeroizing::new);
+    node.remove(SETTINGS_FILE)?;
+    let text = text.with_context(|| format!("the settings file {SETTINGS_FILE:?} does not exist"))?;
+    let Some(settings) = std::str::from_utf8(&text).ok().and_then(Settings::parse) else {
+        bail!("the settings file {SETTINGS_FILE:?} has an unknown format");
     };
-    let deadline = Deadline::after(node, Duration::from_secs(order.lifetime));
-    match responder::listen(node, &order.links) {
-        Ok(bound) => responder::serve(node, &order.node, order.key, bound, deadline, |listener| {
+    let deadline = Deadline::after(node, Duration::from_secs(settings.lifetime));
+    match responder::listen(node, &settings.links) {
+        Ok(bound) => responder::serve(node, &settings.node, settings.key, bound, deadline, |listener| {
             write_state(node, &listener.to_json())
         }),
         Err(error) => write_state(node, &json!({"error": format!("{error:#}")})),
     }
 }
 
-fn state(node: &Node) -> anyhow::Result<Option<Value>> {
-    let text = node.read(STATE)?;
-    text.map(|text| serde_json::from_str(&text).with_context(|| format!("{STATE:?} is damaged: remove it")))
+fn read_state(node: &Node) -> anyhow::Result<Option<Value>> {
+    let text = node.read(STATE_FILE)?;
+    text.map(|text| serde_json::from_str(&text).with_context(|| format!("{STATE_FILE:?} is corrupt: remove it")))
         .transpose()
 }
 
 fn write_state(node: &Node, report: &Value) -> anyhow::Result<()> {
-    node.write(STATE, report.to_string().as_bytes(), FileMode::Private).map(drop)
+    node.write(STATE_FILE, report.to_string().as_bytes(), FileMode::Private).map(drop)
 }
 
 #[cfg(test)]
@@ -169,19 +170,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_is_read_as_it_was_written() {
+    fn settings_are_parsed_as_they_were_written() {
         let key = Key::new("k".repeat(40).into()).unwrap();
         let links = [(0, "10.88.0.11"), (7, "fd00::1")].map(|(number, address)| LinkAddress {
             number,
             address: address.into(),
             priority: None,
         });
-        let text = Order::text(&key, "pve1", 300, &links);
-        let order = Order::parse(&text).unwrap();
-        assert_eq!((order.key.expose(), order.node.as_str(), order.lifetime), (key.expose(), "pve1", 300));
-        assert_eq!(order.links, links);
+        let text = Settings::render(&key, "pve1", 300, &links);
+        let settings = Settings::parse(&text).unwrap();
+        assert_eq!((settings.key.expose(), settings.node.as_str(), settings.lifetime), (key.expose(), "pve1", 300));
+        assert_eq!(settings.links, links);
         for text in ["", "short\npve1\n300\n", &text.replace("300", "long"), &format!("{}odd\n", *text)] {
-            assert!(Order::parse(text).is_none(), "{text:?}");
+            assert!(Settings::parse(text).is_none(), "{text:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this crate, one per directory.
 
 use ansible_module::Module;
 
@@ -8,7 +8,7 @@ pub mod pve_link_probe;
 pub mod pve_link_probe_info;
 pub mod pve_node_prepare;
 
-/// Those of the program for nodes.
+/// The modules that are built into the `pve` binary, which runs on the nodes.
 pub static ON_NODES: &[&Module] = &[
     &pve_node_prepare::MODULE,
     &pve_link_probe::MODULE,

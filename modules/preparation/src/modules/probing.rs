@@ -1,4 +1,4 @@
-//! What the three modules of the link probe share: options, results, and how they are read.
+//! Options, return values and argument parsing shared by the three link probe modules.
 
 use ansible_module::{Kind, Opt, Ret};
 use host::Node;
@@ -7,21 +7,22 @@ use serde_json::Value;
 use tools::names;
 
 pub(super) const NODE: Opt =
-    Opt::new("node", Kind::Str, &["This node's name. The host name up to the first dot when not given."]);
+    Opt::new("node", Kind::Str, &["The name of this node. Defaults to the host name up to the first dot."]);
 
 pub(super) const KEY: Opt = Opt::new(
     "key",
     Kind::Str,
-    &["What proves to a responder that it is asked by one of the nodes: 32 random characters or more, new for \
-       each run, the same on all nodes. Nobody else gets an answer. The responder takes it from a file that only \
-       root reads and removes that before its first answer."],
+    &["The shared secret that authenticates probes. Use at least 32 random characters, the same on all nodes, and \
+         generate a new key for each run. Probes without this key get no reply. The responder reads the key from a \
+         file that only root can read, and removes that file before it sends its first reply."],
 )
 .no_log();
 
 pub(super) const COUNT: Opt = Opt::new(
     "count",
     Kind::Int,
-    &["Probes to each node on each link, one every 10 milliseconds. More measure the loss more finely."],
+    &["Number of probes to send to each node on each link, at intervals of 10 milliseconds. More probes measure \
+         packet loss more precisely."],
 )
 .range(1..=1024)
 .default("20");
@@ -29,15 +30,17 @@ pub(super) const COUNT: Opt = Opt::new(
 pub(super) const LATENCY_LIMIT: Opt = Opt::new(
     "latency_limit",
     Kind::Int,
-    &["Milliseconds. A link whose fastest round trip takes so long is refused; one whose median does, or takes 5 or more, is \
-       worth a warning: a busy machine answers late on the best of networks."],
+    &["Latency limit in milliseconds. A link fails if its minimum round-trip time reaches this limit. A median \
+         that reaches this limit or 5 milliseconds only causes a warning, because a busy host replies late even on a \
+         fast network."],
 ).range(1..=1000)
 .default("10");
 
 pub(super) const LOSS_LIMIT: Opt = Opt::new(
     "loss_limit",
     Kind::Int,
-    &["Percent. A direction that loses as much is refused, one that loses anything is worth a warning."],
+    &["Packet loss limit in percent. A direction fails if its loss reaches this limit. Any lower loss causes a \
+         warning."],
 )
 .range(1..=100)
 .default("10");
@@ -45,8 +48,8 @@ pub(super) const LOSS_LIMIT: Opt = Opt::new(
 pub(super) const IGNORE: Opt = Opt::new(
     "ignore",
     Kind::List,
-    &["Checks whose failure is only a warning: V(links-pass), V(link-answers), V(link-latency), \
-       V(link-jitter), V(link-loss), V(path-mtu). It stays visible."],
+    &["Checks whose failure is still reported, but only as a warning: V(links-pass), V(link-answers), \
+         V(link-latency), V(link-jitter), V(link-loss), V(path-mtu)."],
 )
 .elements(Kind::Str)
 .default("[]");
@@ -54,44 +57,44 @@ pub(super) const IGNORE: Opt = Opt::new(
 pub(super) const TIMEOUT: Opt = Opt::new(
     "timeout",
     Kind::Int,
-    &["Seconds after which it gives up. Measuring takes a third of one, and some more where links are bad."],
+    &["Timeout in seconds. The measurement takes about a third of a second, or a few seconds if links are faulty."],
 )
 .default("30")
 .range(SECONDS);
 
-pub(super) const ROW: Ret = Ret::new("row", Kind::Dict, &["What this node measured."]).contains(&[
-    Ret::new("node", Kind::Str, &["The node that measured."]),
-    Ret::new("paths", Kind::List, &["The path to each other node on each link."]).elements(Kind::Dict).contains(&[
-        Ret::new("link", Kind::Int, &["Number of the link."]),
-        Ret::new("to", Kind::Str, &["The other node."]),
-        Ret::new("address", Kind::Str, &["Its address."]),
-        Ret::new("port", Kind::Int, &["Its UDP port."]),
-        Ret::new("is_beside", Kind::Bool, &["Whether that is not corosync's own."]),
-        Ret::new("sent", Kind::Int, &["Probes that were sent."]),
-        Ret::new("answered", Kind::Int, &["Answers that came."]),
-        Ret::new("loss", Kind::Float, &["Percent of probes without an answer."]),
-        Ret::new("round_trip", Kind::Dict, &["C(fastest), C(median), C(p99) and C(jitter) in milliseconds, jitter being the \
-                                              mean difference from one to the next. C(null) without an answer."]),
-        Ret::new("path_mtu", Kind::Int, &["Bytes of the longest packet that came through."]),
-        Ret::new("interface_mtu", Kind::Int, &["Bytes of the longest packet that the interface sends."]),
-        Ret::new("silence", Kind::Str, &["Why no answer came, as far as this node knows: V(not_local), V(no_route), \
-                                          V(filtered_here), V(refused), V(absent) (no host answers for the address), \
-                                          V(dropped) (the host is up) or V(unknown)."]),
-        Ret::new("grade", Kind::Str, &["V(good), V(fair), V(bad) or V(silent)."]),
+pub(super) const ROW: Ret = Ret::new("row", Kind::Dict, &["The measurements taken by this node."]).contains(&[
+    Ret::new("node", Kind::Str, &["Name of the node that took the measurements."]),
+    Ret::new("paths", Kind::List, &["One entry for each other node on each link."]).elements(Kind::Dict).contains(&[
+        Ret::new("link", Kind::Int, &["Link number."]),
+        Ret::new("to", Kind::Str, &["Name of the target node."]),
+        Ret::new("address", Kind::Str, &["Address of the target node."]),
+        Ret::new("port", Kind::Int, &["UDP port of the target node."]),
+        Ret::new("is_beside", Kind::Bool, &["Whether a fallback port was used instead of the corosync port."]),
+        Ret::new("sent", Kind::Int, &["Number of probes sent."]),
+        Ret::new("answered", Kind::Int, &["Number of replies received."]),
+        Ret::new("loss", Kind::Float, &["Percentage of probes that got no reply."]),
+        Ret::new("round_trip", Kind::Dict, &["The round-trip times C(fastest), C(median), C(p99) and C(jitter), in milliseconds. Jitter is the mean \
+             difference between consecutive round-trip times. C(null) if no reply arrived."]),
+        Ret::new("path_mtu", Kind::Int, &["Size in bytes of the largest packet that got through."]),
+        Ret::new("interface_mtu", Kind::Int, &["MTU of the sending interface, in bytes."]),
+        Ret::new("silence", Kind::Str, &["Why no reply arrived, as far as this node can tell: V(not_local), V(no_route), V(filtered_here), \
+             V(refused), V(absent) (no host responds at the address), V(dropped) (the host is up) or V(unknown)."]),
+        Ret::new("grade", Kind::Str, &["The rating of the path: V(good), V(fair), V(bad) or V(silent)."]),
     ]),
-    Ret::new("corosync", Kind::List, &["Where corosync runs, of each C(link) how many nodes it has C(connected), of how many C(nodes); else C(null)."]).elements(Kind::Dict),
+    Ret::new("corosync", Kind::List, &["If corosync is running, one entry per C(link) with the number of C(connected) nodes and the total number of \
+         other C(nodes). Otherwise C(null)."]).elements(Kind::Dict),
 ]);
 
 pub(super) const OK: Ret = Ret::new("ok", Kind::Bool, &["Whether every link is fit for corosync."]);
 pub(super) const REPORT: Ret =
-    Ret::new("report", Kind::List, &["A table: each node and link with the worst of its paths."])
+    Ret::new("report", Kind::List, &["The lines of a table that shows the worst values for each node and link."])
         .elements(Kind::Str);
 
 pub(super) fn own_name(node: &Node, given: Option<String>) -> anyhow::Result<String> {
     given.map_or_else(|| names::own_name(node), Ok)
 }
 
-/// What a module returned on the nodes, null where it returned nothing.
-pub(super) fn returned<T>(values: &[Value], read: fn(&Value) -> Option<T>) -> Vec<T> {
+/// Parses the values that a module returned on the nodes, skipping the nulls of nodes that returned nothing.
+pub(super) fn parse_results<T>(values: &[Value], read: fn(&Value) -> Option<T>) -> Vec<T> {
     values.iter().filter_map(read).collect()
 }

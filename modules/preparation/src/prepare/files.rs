@@ -1,4 +1,5 @@
-//! Files that preparing a node writes: /etc/hosts, the host keys of all nodes, the rotation of the audit trail.
+//! The files written when a node is prepared: /etc/hosts, the SSH host keys of all nodes, and the logrotate
+//! configuration for the audit log.
 
 use std::fmt::Write;
 
@@ -9,28 +10,29 @@ use host::Node;
 use super::{Change, Request};
 
 const HOSTS: &str = "/etc/hosts";
-/// sshd and ssh read it beside `ssh_known_hosts`, and PVE never writes it.
+/// Both sshd and ssh read this file in addition to `ssh_known_hosts`, and Proxmox VE never writes to it.
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts2";
 const LOGROTATE: &str = "/etc/logrotate.d/sddc-pve";
-/// Where bytes that are no UTF-8 stand among the characters.
-const FOREIGN: u32 = 0xf700;
+/// Start of the Unicode private-use range to which bytes that are not valid UTF-8 are mapped.
+const RAW_BYTE_BASE: u32 = 0xf700;
 
-/// Those whose content is another one.
-pub(super) fn differing(node: &Node, request: &Request, own: &str) -> anyhow::Result<Vec<Change>> {
-    let mut wanted = Vec::new();
+/// Returns the changes for the files that do not have the desired content.
+pub(super) fn pending_changes(node: &Node, request: &Request, own: &str) -> anyhow::Result<Vec<Change>> {
+    let mut desired = Vec::new();
     if request.names {
         let text = read(node, HOSTS)?;
-        wanted.push((HOSTS, hosts_file::name_nodes(&text, &request.cluster_name, own, &named(request))));
+        desired.push((HOSTS, hosts_file::name_nodes(&text, &request.cluster_name, own, &hosts_entries(request))));
     }
-    // All keys or none: a file without the keys of those that were not reached would come and go.
+    // Write the keys only if all nodes were reached. Otherwise, keys would disappear and reappear from one run to the
+    // next.
     if request.host_keys && request.nodes.iter().all(|node| node.facts().is_some()) {
-        wanted.push((KNOWN_HOSTS, known_hosts(&request.nodes)));
+        desired.push((KNOWN_HOSTS, known_hosts(&request.nodes)));
     }
     if let Some(keep) = request.audit_keep {
-        wanted.push((LOGROTATE, logrotate(keep)));
+        desired.push((LOGROTATE, logrotate(keep)));
     }
     let mut changes = Vec::new();
-    for (path, after) in wanted {
+    for (path, after) in desired {
         let before = read(node, path)?;
         if before != after {
             changes.push(Change { path: path.to_owned(), before, after });
@@ -39,31 +41,31 @@ pub(super) fn differing(node: &Node, request: &Request, own: &str) -> anyhow::Re
     Ok(changes)
 }
 
-/// A text in whatever encoding: a byte that is no UTF-8 becomes a character of a private range, which [`encode`] makes the byte
-/// again.
+/// Reads a file in any encoding. Each byte that is not valid UTF-8 is mapped to a private-use character, which
+/// [`encode`] maps back.
 pub(super) fn read(node: &Node, path: &str) -> anyhow::Result<String> {
     let bytes = node.read_bytes(path)?.unwrap_or_default();
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
-        text.extend(chunk.invalid().iter().filter_map(|byte| char::from_u32(FOREIGN + u32::from(*byte))));
+        text.extend(chunk.invalid().iter().filter_map(|byte| char::from_u32(RAW_BYTE_BASE + u32::from(*byte))));
     }
     Ok(text)
 }
 
-/// The bytes of a text that was read so.
+/// Converts text returned by [`read`] back to bytes.
 pub(super) fn encode(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
-    for letter in text.chars() {
-        match u32::from(letter).checked_sub(FOREIGN).and_then(|byte| u8::try_from(byte).ok()) {
+    for character in text.chars() {
+        match u32::from(character).checked_sub(RAW_BYTE_BASE).and_then(|byte| u8::try_from(byte).ok()) {
             Some(byte) => bytes.push(byte),
-            None => bytes.extend(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+            None => bytes.extend(character.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
     bytes
 }
 
-fn named(request: &Request) -> Vec<Named> {
+fn hosts_entries(request: &Request) -> Vec<Named> {
     let node = |node: &WantedNode| Named {
         name: node.name.clone(),
         address: node.address.clone(),
@@ -95,7 +97,8 @@ fn known_hosts(nodes: &[WantedNode]) -> String {
     text
 }
 
-/// Numbers, not dates, and the newest unpacked: `pve audit verify` follows the chain over all files.
+/// Returns the logrotate configuration. Rotated files are numbered rather than dated and the newest one stays
+/// uncompressed, because `pve audit verify` follows the chain across all files.
 fn logrotate(keep: u32) -> String {
     format!(
         "# Written by sddc.pve. Numbers, not dates, and the newest unpacked: `pve audit verify` follows the chain over all files.\n\

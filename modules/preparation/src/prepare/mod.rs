@@ -1,6 +1,6 @@
-//! What a node lacks to be part of a cluster, and supplying it: package sources, packages, names, time, open ports, host keys, the
-//! rotation of the audit trail. One look shows all that would change; nothing is written by a look, nor anywhere before the nodes that are
-//! asked for and what they say of themselves agree.
+//! Finds and supplies what a node needs to be part of a cluster: package sources, packages, name resolution, time
+//! synchronisation, open ports, SSH host keys and rotation of the audit log. A single read-only inspection determines
+//! all changes. Nothing is written unless the inventory matches the facts that the nodes report.
 
 mod files;
 pub mod firewall;
@@ -17,53 +17,53 @@ use tools::names;
 
 pub use repositories::Repository;
 
-/// A file that is to be written, as it is and as it will be.
+/// A pending change to a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Its path.
+    /// Absolute path of the file.
     pub path: String,
-    /// Its text; empty where there is no such file.
+    /// The current content, or an empty string if the file does not exist.
     pub before: String,
-    /// The text that it gets.
+    /// The new content.
     pub after: String,
 }
 
-/// What a node must have.
+/// The desired state of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// The cluster that it is or will be in.
+    /// Name of the cluster that the node belongs to or will join.
     pub cluster_name: String,
-    /// All nodes, each with what is known of it.
+    /// All nodes of the cluster, with their facts if available.
     pub nodes: Vec<WantedNode>,
-    /// Where the packages of Proxmox VE come from.
+    /// The repository to install Proxmox VE packages from.
     pub repository: Repository,
-    /// Packages.
+    /// Packages that must be installed.
     pub packages: Vec<String>,
-    /// Whether /etc/hosts must name every node.
+    /// Whether /etc/hosts must list every node.
     pub names: bool,
-    /// Seconds that a time service may take to synchronise; `None` leaves time alone.
+    /// How many seconds to wait for the clock to synchronise. `None` leaves time synchronisation unmanaged.
     pub time_wait: Option<u64>,
-    /// Whether the node must know the host keys of all.
+    /// Whether the node must know the SSH host keys of all nodes.
     pub host_keys: bool,
-    /// How many months of the audit trail are kept; `None` leaves its rotation alone.
+    /// How many months of the audit log to keep. `None` leaves log rotation unmanaged.
     pub audit_keep: Option<u32>,
 }
 
-/// What a node lacks.
+/// The changes needed to bring a node into the desired state.
 #[derive(Debug, Default)]
-pub struct Lack {
-    /// Files of package sources; one without a text is to go.
+pub struct Plan {
+    /// Changes to apt source files. A file whose new content is empty is removed.
     pub repositories: Vec<Change>,
     /// Packages that are not installed.
     pub packages: Vec<String>,
-    /// Files of other content.
+    /// Changes to other files.
     pub files: Vec<Change>,
-    /// How the clock is kept, where it follows no reference.
+    /// A description of the clock's state, if it is not synchronised.
     pub clock: Option<String>,
 }
 
-impl Lack {
-    /// Whether there is nothing to supply.
+impl Plan {
+    /// Whether the node needs no changes.
     pub fn is_empty(&self) -> bool {
         self.repositories.is_empty()
             && self.packages.is_empty()
@@ -72,74 +72,75 @@ impl Lack {
     }
 }
 
-/// Looks for what this node lacks. An error where the nodes that are asked for are not those that answered: whoever has two
-/// addresses mixed up would give each node the other's name.
-pub fn look(node: &Node, request: &Request, timeout: Duration) -> anyhow::Result<Lack> {
+/// Determines the changes that this node needs. Fails if the inventory does not match the nodes that responded, because
+/// two swapped addresses would otherwise give each node the other's name.
+pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Result<Plan> {
     let own = names::own_name(node)?;
-    agree(request, &own)?;
-    Ok(Lack {
-        repositories: repositories::differing(node, request.repository)?,
+    verify_inventory(request, &own)?;
+    Ok(Plan {
+        repositories: repositories::pending_changes(node, request.repository)?,
         packages: tools::packages::missing(node, &request.packages)?,
-        files: files::differing(node, request, &own)?,
+        files: files::pending_changes(node, request, &own)?,
         clock: match request.time_wait {
-            Some(_) => time::unsynchronised(node, timeout)?,
+            Some(_) => time::unsynchronised_state(node, timeout)?,
             None => None,
         },
     })
 }
 
-fn agree(request: &Request, own: &str) -> anyhow::Result<()> {
-    let mut faults = inventory::findings(&request.nodes);
-    faults.extend(inventory::cluster_name_fault(&request.cluster_name));
-    // /etc/hosts takes no name in the place of an address, and a line of it ends where the text does.
+fn verify_inventory(request: &Request, own: &str) -> anyhow::Result<()> {
+    let mut problems = inventory::findings(&request.nodes);
+    problems.extend(inventory::cluster_name_fault(&request.cluster_name));
+    // /etc/hosts does not accept a host name in place of an address, and a line break in the value would start a new
+    // entry.
     for node in request.nodes.iter().filter(|node| node.address.parse::<IpAddr>().is_err()) {
-        faults.push(format!(
-            "the address of {} is {:?}, which is not an IP address: give that as its pve_address",
+        problems.push(format!(
+            "the address of {} is {:?}, which is not an IP address: set its pve_address to an IP address",
             node.describe(),
             node.address
         ));
     }
     for node in &request.nodes {
-        faults.extend(node.misfit(&request.nodes).map(|reason| format!("{}: {reason}", node.describe())));
+        problems.extend(node.misfit(&request.nodes).map(|reason| format!("{}: {reason}", node.describe())));
     }
     if !request.nodes.iter().any(|node| node.name == own) {
         let names: Vec<String> = request.nodes.iter().map(WantedNode::describe).collect();
-        faults.push(format!("this node is {own:?}, which is not among {}", names.join(", ")));
+        problems.push(format!("this node is {own:?}, which is not one of the specified nodes: {}", names.join(", ")));
     }
     anyhow::ensure!(
-        faults.is_empty(),
-        "nothing was changed, since the inventory does not match the nodes: {}",
-        faults.join("; ")
+        problems.is_empty(),
+        "nothing was changed because the inventory does not match the nodes: {}",
+        problems.join("; ")
     );
     Ok(())
 }
 
-/// Supplies what is lacking; returns what a person should know though it stops nothing.
-pub fn supply(
+/// Applies the plan and returns any warnings for the administrator.
+pub fn apply(
     node: &Node,
     request: &Request,
-    lack: &Lack,
+    plan: &Plan,
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
-    let mut notes = Vec::new();
-    if !lack.repositories.is_empty() {
-        write(node, &lack.repositories)?;
-        notes.extend(packages::refresh(node, deadline)?);
+    let mut warnings = Vec::new();
+    if !plan.repositories.is_empty() {
+        write(node, &plan.repositories)?;
+        warnings.extend(packages::refresh(node, deadline)?);
     }
-    packages::install(node, &lack.packages, deadline)?;
-    write(node, &lack.files)?;
-    // A package that has just been installed may have brought the time with it.
-    if let Some(wait) = request.time_wait.filter(|_| lack.clock.is_some()) {
-        notes.extend(time::synchronise(node, deadline.within(node, Duration::from_secs(wait)))?);
+    packages::install(node, &plan.packages, deadline)?;
+    write(node, &plan.files)?;
+    // This comes last, because the time service may be one of the packages that were just installed.
+    if let Some(wait) = request.time_wait.filter(|_| plan.clock.is_some()) {
+        warnings.extend(time::synchronise(node, deadline.within(node, Duration::from_secs(wait)))?);
     }
-    Ok(notes)
+    Ok(warnings)
 }
 
-/// Switches the enterprise repository off, unless the node has a subscription: apt would fail to read it.
-pub fn without_subscription(node: &Node) -> anyhow::Result<()> {
+/// Disables the enterprise repository unless the node has a subscription, because apt cannot read it without one.
+pub fn disable_enterprise_unless_subscribed(node: &Node) -> anyhow::Result<()> {
     match tools::apt::has_subscription(node)? {
         true => Ok(()),
-        false => write(node, &repositories::differing(node, Repository::NoSubscription)?),
+        false => write(node, &repositories::pending_changes(node, Repository::NoSubscription)?),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Packages that every node must have: seen in dpkg's status, installed by apt-get without a question.
+//! Installs required packages non-interactively with apt-get, and verifies the result in the dpkg status file.
 
 use anyhow::{Context, ensure};
 use formats::package::Wanted;
@@ -6,7 +6,7 @@ use host::{Deadline, Node, Output};
 use tools::apt_get;
 use tools::packages::missing;
 
-/// Installs them from the lists at hand, else from fresh ones.
+/// Installs the packages. If that fails with the current package lists, updates the lists and tries again.
 pub fn install(node: &Node, names: &[String], deadline: Deadline) -> anyhow::Result<()> {
     if names.is_empty() {
         return Ok(());
@@ -15,32 +15,34 @@ pub fn install(node: &Node, names: &[String], deadline: Deadline) -> anyhow::Res
         .into_iter()
         .chain(names.iter().map(|text| Wanted::for_apt(text)))
         .collect();
-    // What apt-get says by its exit status is not taken for an answer: dpkg's status is.
+    // Success is determined from the dpkg status file, not from the exit status of apt-get.
     apt(node, &install, deadline)?;
     if missing(node, names)?.is_empty() {
         return Ok(());
     }
     apt(node, &["update"], deadline)?;
     let output = apt(node, &install, deadline)?;
-    let left = missing(node, names)?;
+    let still_missing = missing(node, names)?;
     ensure!(
-        left.is_empty(),
-        "apt-get could not install {}: {output}: run \"apt-get update\" on the node and see which package source fails",
-        left.join(", ")
+        still_missing.is_empty(),
+        "apt-get could not install {}: {output}: run \"apt-get update\" on the node to find out which package source \
+         fails",
+        still_missing.join(", ")
     );
     Ok(())
 }
 
-/// Has apt read its new sources. Packages that are there can be installed without: what fails is reported.
+/// Updates the package lists after the sources have changed. A failure is only returned as a warning, because packages
+/// that are already available can still be installed.
 pub(super) fn refresh(node: &Node, deadline: Deadline) -> anyhow::Result<Option<String>> {
-    // Without this a source that can't be reached is no error.
+    // Without this option, apt-get does not treat an unreachable source as an error.
     let output = run(node, &["update", "--error-on=any"], deadline)?;
     Ok((!output.is_success()).then(|| {
-        format!("apt can't read the new package sources yet: {}", output.tail().replace('\n', " | "))
+        format!("apt cannot read the new package sources yet: {}", output.tail().replace('\n', " | "))
     }))
 }
 
-/// The end of what it said.
+/// Runs apt-get and returns the end of its output as a single line.
 fn apt(node: &Node, args: &[&str], deadline: Deadline) -> anyhow::Result<String> {
     Ok(run(node, args, deadline)?.tail().replace('\n', " | "))
 }

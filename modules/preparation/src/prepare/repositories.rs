@@ -1,5 +1,5 @@
-//! Where a node gets the packages of Proxmox VE from. One file is ours; in all others an entry is switched off at most, and only
-//! where it gives way to what was asked for.
+//! Configures the apt repositories for Proxmox VE. The collection manages one file. In other files it only disables
+//! entries, and only those that the requested repository replaces.
 
 use anyhow::{Context, bail, ensure};
 use formats::apt_sources::{self, Source, host_of, place_of};
@@ -8,64 +8,67 @@ use tools::{apt, packages};
 
 use super::{Change, files};
 
-/// The sources that are wanted.
+/// The Proxmox VE repository that a node should use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Repository {
-    /// Those that the node has.
+    /// Leave the node's sources unchanged.
     #[default]
     Keep,
-    /// Proxmox' public ones.
+    /// The public no-subscription repository.
     NoSubscription,
-    /// Those for nodes with a subscription.
+    /// The enterprise repository, which requires a subscription.
     Enterprise,
 }
 
-/// Our file, as paragraphs and as lines.
-const OURS: [&str; 2] = ["/etc/apt/sources.list.d/sddc-pve.sources", "/etc/apt/sources.list.d/sddc-pve.list"];
-/// Proxmox VE 9 has paragraphs and this key; before, its keys are among those that apt trusts for every source.
-const FIRST_WITH_PARAGRAPHS: u32 = 9;
-const KEY: &str = "/usr/share/keyrings/proxmox-archive-keyring.gpg";
-const PUBLIC: &str = "http://download.proxmox.com/debian";
-/// Proxmox VE itself, in the addresses of both hosts.
+/// The managed file, in deb822 format and in one-line format.
+const MANAGED_FILES: [&str; 2] = ["/etc/apt/sources.list.d/sddc-pve.sources", "/etc/apt/sources.list.d/sddc-pve.list"];
+/// Proxmox VE 9 uses the deb822 format and the keyring below. In earlier releases, the Proxmox keys are among those
+/// that apt trusts for every source.
+const FIRST_DEB822_RELEASE: u32 = 9;
+const KEYRING: &str = "/usr/share/keyrings/proxmox-archive-keyring.gpg";
+const PUBLIC_URI: &str = "http://download.proxmox.com/debian";
+/// The path component for Proxmox VE itself, on both the public and the enterprise server.
 const PVE: &str = "pve";
 
-/// A file with its entries.
+/// An apt source file and its parsed entries.
 struct File {
     path: String,
     text: String,
     sources: Vec<Source>,
 }
 
-/// Files that are to change.
-pub(super) fn differing(node: &Node, wanted: Repository) -> anyhow::Result<Vec<Change>> {
-    if wanted == Repository::Keep {
+/// Returns the changes to the source files that are needed to use the desired repository.
+pub(super) fn pending_changes(node: &Node, desired: Repository) -> anyhow::Result<Vec<Change>> {
+    if desired == Repository::Keep {
         return Ok(Vec::new());
     }
-    if wanted == Repository::Enterprise {
+    if desired == Repository::Enterprise {
         ensure!(
             apt::has_subscription(node)?,
-            "nothing was changed, since this node has no subscription, without which apt can't read the enterprise repository: enter \
-             its key in the web interface under Subscription, or choose pve_repository=no-subscription"
+            "nothing was changed because the enterprise repository requires a subscription and this node has none: \
+             enter the subscription key in the web interface under Subscription, or set \
+             pve_repository=no-subscription"
         );
     }
     let version = packages::pve_version(node)?.context("Proxmox VE is not installed on this node")?;
     let release = node.read("/etc/os-release")?.unwrap_or_default();
     let release = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let release =
-        release.map(|word| word.trim_matches('"')).context("/etc/os-release names no release of Debian")?;
-    let mut there = Vec::new();
+        release.map(|value| value.trim_matches('"')).context("/etc/os-release does not specify a Debian release codename")?;
+    let mut existing = Vec::new();
     for path in apt::files(node)? {
         let text = files::read(node, &path)?;
-        there.push(File { sources: apt_sources::parse(&path, &text), text, path });
+        existing.push(File { sources: apt_sources::parse(&path, &text), text, path });
     }
-    plan(wanted, release, version.major, &there)
+    plan(desired, release, version.major, &existing)
 }
 
-fn plan(wanted: Repository, release: &str, major: u32, there: &[File]) -> anyhow::Result<Vec<Change>> {
-    let is_ours = |file: &&File| OURS.contains(&file.path.as_str());
+fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> anyhow::Result<Vec<Change>> {
+    let is_managed = |file: &&File| MANAGED_FILES.contains(&file.path.as_str());
     let mut changes = Vec::new();
-    // What Proxmox VE is made of: itself, and Ceph where it comes from the enterprise host, or came before we were here.
+    // Sources are needed for Proxmox VE itself, and for other products such as Ceph if they come from the enterprise
+    // server or did so before an earlier run.
     let mut products = vec![PVE.to_owned()];
     let mut add = |source: &Source| {
         for uri in &source.uris {
@@ -75,20 +78,20 @@ fn plan(wanted: Repository, release: &str, major: u32, there: &[File]) -> anyhow
             }
         }
     };
-    there.iter().filter(is_ours).flat_map(|file| &file.sources).for_each(&mut add);
-    for file in there.iter().filter(|file| !is_ours(file) && wanted == Repository::NoSubscription) {
+    existing.iter().filter(is_managed).flat_map(|file| &file.sources).for_each(&mut add);
+    for file in existing.iter().filter(|file| !is_managed(file) && desired == Repository::NoSubscription) {
         let mut after = file.text.clone();
         for source in file.sources.iter().filter(|source| source.is_enabled && source.is_on(apt::ENTERPRISE))
         {
             if let Some(other) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE) {
                 bail!(
-                    "nothing was changed, since one entry of {} has the enterprise repository and {other} together: write an entry for \
-                     each",
+                    "nothing was changed because a single entry in {} lists both the enterprise repository and \
+                     {other}: split it into one entry per URI",
                     file.path
                 );
             }
             add(source);
-            // Lines and paragraphs keep their places only while nothing is inserted: each is found again.
+            // An insertion shifts the positions of the entries, so parse the text again for each one.
             let current = apt_sources::parse(&file.path, &after);
             let same = current
                 .iter()
@@ -102,23 +105,23 @@ fn plan(wanted: Repository, release: &str, major: u32, there: &[File]) -> anyhow
         }
     }
     let others: Vec<&Source> =
-        there.iter().filter(|file| !is_ours(file)).flat_map(|file| &file.sources).collect();
+        existing.iter().filter(|file| !is_managed(file)).flat_map(|file| &file.sources).collect();
     let entries: Vec<Source> =
-        products.iter().filter_map(|product| entry(wanted, release, major, product, &others)).collect();
-    let [paragraphs, lines] = OURS;
-    let (own, former) =
-        if major >= FIRST_WITH_PARAGRAPHS { (paragraphs, lines) } else { (lines, paragraphs) };
-    let render = if own == paragraphs { apt_sources::as_paragraph } else { apt_sources::as_line };
+        products.iter().filter_map(|product| entry(desired, release, major, product, &others)).collect();
+    let [deb822, one_line] = MANAGED_FILES;
+    let (own, obsolete) =
+        if major >= FIRST_DEB822_RELEASE { (deb822, one_line) } else { (one_line, deb822) };
+    let render = if own == deb822 { apt_sources::as_paragraph } else { apt_sources::as_line };
     let texts: Vec<String> = entries.iter().map(render).collect();
     let after = match texts.is_empty() {
         true => String::new(),
         false => {
             "# Written by the role sddc.pve.node_prepare (pve_repository).\n".to_owned()
-                + &texts.join(if own == paragraphs { "\n" } else { "" })
+                + &texts.join(if own == deb822 { "\n" } else { "" })
         }
     };
-    for (path, after) in [(own, after), (former, String::new())] {
-        let before = there.iter().find(|file| file.path == path).map_or("", |file| &file.text);
+    for (path, after) in [(own, after), (obsolete, String::new())] {
+        let before = existing.iter().find(|file| file.path == path).map_or("", |file| &file.text);
         if before != after {
             changes.push(Change { path: path.to_owned(), before: before.to_owned(), after });
         }
@@ -126,32 +129,32 @@ fn plan(wanted: Repository, release: &str, major: u32, there: &[File]) -> anyhow
     Ok(changes)
 }
 
-/// What is to stand in our file for a product; nothing where another file has it, from whatever mirror.
-fn entry(wanted: Repository, release: &str, major: u32, product: &str, others: &[&Source]) -> Option<Source> {
-    let (base, kind) = match wanted {
+/// Returns the entry for a product in the managed file, or `None` if another file already provides it from any mirror.
+fn entry(desired: Repository, release: &str, major: u32, product: &str, others: &[&Source]) -> Option<Source> {
+    let (base, kind) = match desired {
         Repository::Enterprise => (format!("https://{}/debian", apt::ENTERPRISE), "enterprise"),
-        _ => (PUBLIC.to_owned(), "no-subscription"),
+        _ => (PUBLIC_URI.to_owned(), "no-subscription"),
     };
-    // As in "pve-no-subscription" and "pbs-no-subscription", but for Ceph.
+    // Components are named like "pve-no-subscription" and "pbs-no-subscription", except for Ceph, which has no prefix.
     let component = if product.starts_with("ceph") { kind.to_owned() } else { format!("{product}-{kind}") };
     let uri = format!("{base}/{product}");
-    let is_it = |source: &&&Source| {
+    let provides_product = |source: &&&Source| {
         source.offers(release, &component)
             && (product == PVE || source.uris.iter().any(|uri| place_of(uri).ends_with(product)))
     };
-    if others.iter().any(|source| is_it(&source)) {
+    if others.iter().any(|source| provides_product(&source)) {
         return None;
     }
-    // apt reads nothing at all where two entries of one place name different keys.
-    let beside = others.iter().find(|source| {
+    // apt refuses to read any source if two entries for the same repository specify different keys.
+    let same_repository = others.iter().find(|source| {
         let is_same = |own: &String| place_of(own) == place_of(&uri);
         source.is_enabled
             && source.uris.iter().any(is_same)
             && source.suites.iter().any(|suite| suite == release)
     });
-    let signed_by = match beside {
-        Some(beside) => beside.signed_by.clone(),
-        None => (major >= FIRST_WITH_PARAGRAPHS).then(|| KEY.to_owned()),
+    let signed_by = match same_repository {
+        Some(same_repository) => same_repository.signed_by.clone(),
+        None => (major >= FIRST_DEB822_RELEASE).then(|| KEYRING.to_owned()),
     };
     Some(Source::new(uri, release, component, signed_by))
 }
@@ -164,7 +167,7 @@ mod tests {
 
     const DIR: &str = "/etc/apt/sources.list.d";
 
-    /// As the installer of Proxmox VE 9 leaves it.
+    /// Returns a node with the sources that the Proxmox VE 9 installer creates.
     fn installed() -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         std::fs::remove_file(fake.path("/etc/apt/sources.list.d/pve.sources")).unwrap();
@@ -173,15 +176,15 @@ mod tests {
         {
             let text = format!(
                 "Types: deb\nURIs: https://enterprise.proxmox.com/debian/{product}\nSuites: trixie\nComponents: {component}\nSigned-By: \
-                 {KEY}\n"
+                 {KEYRING}\n"
             );
             fake.write(&format!("{DIR}/{file}.sources"), text);
         }
         fake
     }
 
-    fn apply(fake: &Fake, wanted: Repository) -> Vec<String> {
-        let changes = differing(&fake.node(), wanted).unwrap();
+    fn apply(fake: &Fake, desired: Repository) -> Vec<String> {
+        let changes = pending_changes(&fake.node(), desired).unwrap();
         for change in &changes {
             match change.after.is_empty() {
                 true => std::fs::remove_file(fake.path(&change.path)).unwrap(),
@@ -195,16 +198,16 @@ mod tests {
     }
 
     #[test]
-    fn a_fresh_node_gets_the_public_repositories_once() {
+    fn fresh_node_gets_the_public_repositories_once() {
         let fake = installed();
         assert!(apply(&fake, Repository::Keep).is_empty());
         assert_eq!(
             apply(&fake, Repository::NoSubscription),
             ["ceph.sources", "pve-enterprise.sources", "sddc-pve.sources"]
         );
-        let ours = fake.machine().read(OURS[0]);
+        let managed = fake.machine().read(MANAGED_FILES[0]);
         assert_eq!(
-            ours,
+            managed,
             "# Written by the role sddc.pve.node_prepare (pve_repository).\n\
              Types: deb\nURIs: http://download.proxmox.com/debian/pve\nSuites: trixie\nComponents: pve-no-subscription\n\
              Signed-By: /usr/share/keyrings/proxmox-archive-keyring.gpg\n\n\
@@ -214,20 +217,20 @@ mod tests {
         assert!(fake.machine().read(&format!("{DIR}/ceph.sources")).starts_with("Enabled: no\nTypes: deb\n"));
         assert!(apply(&fake, Repository::NoSubscription).is_empty());
 
-        let error = differing(&fake.node(), Repository::Enterprise).unwrap_err().to_string();
-        assert!(error.contains("enter its key in the web interface"), "{error}");
+        let error = pending_changes(&fake.node(), Repository::Enterprise).unwrap_err().to_string();
+        assert!(error.contains("enter the subscription key in the web interface"), "{error}");
         fake.write("/etc/subscription", "pve1c-0000000000\n");
         assert_eq!(apply(&fake, Repository::Enterprise), ["sddc-pve.sources"]);
-        let ours = fake.machine().read(OURS[0]);
-        assert!(ours.contains("URIs: https://enterprise.proxmox.com/debian/ceph-squid\n"), "{ours}");
+        let managed = fake.machine().read(MANAGED_FILES[0]);
+        assert!(managed.contains("URIs: https://enterprise.proxmox.com/debian/ceph-squid\n"), "{managed}");
         assert!(apply(&fake, Repository::Enterprise).is_empty());
     }
 
     #[test]
-    fn what_is_disabled_or_mirrored_stays() {
+    fn disabled_entries_and_mirrors_are_preserved() {
         let fake = installed();
-        let off = "Types: deb\nURIs: http://download.proxmox.com/debian/pve\nSuites: trixie\nComponents: pve-no-subscription\nEnabled: no\n";
-        fake.write(&format!("{DIR}/off.sources"), off);
+        let disabled = "Types: deb\nURIs: http://download.proxmox.com/debian/pve\nSuites: trixie\nComponents: pve-no-subscription\nEnabled: no\n";
+        fake.write(&format!("{DIR}/off.sources"), disabled);
         fake.write(
             &format!("{DIR}/mirror.list"),
             "deb http://mirror.example/pve trixie pve-no-subscription\r\n",
@@ -236,38 +239,38 @@ mod tests {
             apply(&fake, Repository::NoSubscription),
             ["ceph.sources", "pve-enterprise.sources", "sddc-pve.sources"]
         );
-        let ours = fake.machine().read(OURS[0]);
-        assert!(!ours.contains("pve-no-subscription") && ours.contains("ceph-squid"), "{ours}");
-        assert_eq!(fake.machine().read(&format!("{DIR}/off.sources")), off);
-        // With the mirror gone it is ours to supply.
+        let managed = fake.machine().read(MANAGED_FILES[0]);
+        assert!(!managed.contains("pve-no-subscription") && managed.contains("ceph-squid"), "{managed}");
+        assert_eq!(fake.machine().read(&format!("{DIR}/off.sources")), disabled);
+        // Once the mirror is removed, the managed file must provide the repository.
         std::fs::remove_file(fake.path(&format!("{DIR}/mirror.list"))).unwrap();
         assert_eq!(apply(&fake, Repository::NoSubscription), ["sddc-pve.sources"]);
     }
 
     #[test]
-    fn a_backup_server_beside_it_keeps_its_updates() {
+    fn backup_server_on_the_same_host_keeps_receiving_updates() {
         let fake = installed();
         let text = "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pbs\nSuites: trixie\nComponents: pbs-enterprise\n";
         fake.write(&format!("{DIR}/pbs-enterprise.sources"), text);
         apply(&fake, Repository::NoSubscription);
-        let ours = fake.machine().read(OURS[0]);
-        assert!(ours.contains("debian/pbs\nSuites: trixie\nComponents: pbs-no-subscription\n"), "{ours}");
+        let managed = fake.machine().read(MANAGED_FILES[0]);
+        assert!(managed.contains("debian/pbs\nSuites: trixie\nComponents: pbs-no-subscription\n"), "{managed}");
     }
 
     #[test]
-    fn an_entry_beside_ours_decides_on_the_key() {
+    fn existing_entry_for_the_same_repository_determines_the_signing_key() {
         let fake = installed();
         fake.write(
             &format!("{DIR}/test.list"),
             "deb https://download.proxmox.com/debian/pve/ trixie pve-test\n",
         );
         apply(&fake, Repository::NoSubscription);
-        let ours = fake.machine().read(OURS[0]);
-        assert!(ours.contains("Components: pve-no-subscription\n\nTypes: deb\n"), "{ours}");
+        let managed = fake.machine().read(MANAGED_FILES[0]);
+        assert!(managed.contains("Components: pve-no-subscription\n\nTypes: deb\n"), "{managed}");
     }
 
     #[test]
-    fn proxmox_ve_8_has_lines() {
+    fn proxmox_ve_8_uses_the_one_line_format() {
         let fake = installed();
         for file in ["pve-enterprise", "ceph"] {
             std::fs::remove_file(fake.path(&format!("{DIR}/{file}.sources"))).unwrap();
@@ -281,12 +284,12 @@ mod tests {
         fake.write(apt::LIST, both);
         assert_eq!(apply(&fake, Repository::NoSubscription), ["sources.list", "sddc-pve.list"]);
         assert_eq!(fake.machine().read(apt::LIST), format!("# {both}"));
-        let ours = fake.machine().read(OURS[1]);
+        let managed = fake.machine().read(MANAGED_FILES[1]);
         assert!(
-            ours.ends_with(").\ndeb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n"),
-            "{ours}"
+            managed.ends_with(").\ndeb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n"),
+            "{managed}"
         );
-        // Upgraded to 9.
+        // Simulate an upgrade to Proxmox VE 9.
         fake.write("/etc/os-release", "VERSION_CODENAME=trixie\n");
         fake.write(
             "/var/lib/dpkg/status",
@@ -296,12 +299,12 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_is_a_mirror_as_well_is_left_to_a_person() {
+    fn entry_with_both_enterprise_and_mirror_uris_is_refused() {
         let fake = installed();
         let text = "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve http://mirror.example/pve\nSuites: trixie\nComponents: \
                     pve-enterprise\n";
         fake.write(&format!("{DIR}/pve-enterprise.sources"), text);
-        let error = differing(&fake.node(), Repository::NoSubscription).unwrap_err().to_string();
-        assert!(error.contains("pve-enterprise.sources has") && error.contains("mirror.example"), "{error}");
+        let error = pending_changes(&fake.node(), Repository::NoSubscription).unwrap_err().to_string();
+        assert!(error.contains("pve-enterprise.sources lists both") && error.contains("mirror.example"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! A clock that follows a reference: chrony, or systemd-timesyncd where there is no chrony.
+//! Ensures that the clock is synchronised, using chrony or, if chrony is not available, systemd-timesyncd.
 
 use std::time::Duration;
 
@@ -6,39 +6,39 @@ use host::{Cmd, Deadline, Node, Progress};
 use tools::time_sync;
 
 const SERVICES: [&str; 2] = ["chrony.service", "systemd-timesyncd.service"];
-const START: Duration = Duration::from_secs(30);
-const LOOK: Duration = Duration::from_millis(250);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How the clock is kept, where it follows no reference.
-pub(super) fn unsynchronised(node: &Node, timeout: Duration) -> anyhow::Result<Option<String>> {
+/// Describes the state of the clock if it is not synchronised. Returns `None` if it is.
+pub(super) fn unsynchronised_state(node: &Node, timeout: Duration) -> anyhow::Result<Option<String>> {
     Ok(match time_sync::query(node, timeout)? {
         Some(sync) if sync.is_synchronised => None,
-        Some(sync) => Some(format!("not synchronised, says {}", sync.source)),
-        None => Some("kept by no time service".to_owned()),
+        Some(sync) => Some(format!("not synchronised according to {}", sync.source)),
+        None => Some("not managed by any time service".to_owned()),
     })
 }
 
-/// Starts a time service, now and at every boot, and waits until it has a reference. A clock without one is a note: whether
-/// the cluster can do without is for its checks to say.
+/// Enables and starts a time service, then waits for the clock to synchronise. A failure is only returned as a warning,
+/// because the cluster checks decide whether an unsynchronised clock is acceptable.
 pub(super) fn synchronise(node: &Node, deadline: Deadline) -> anyhow::Result<Option<String>> {
-    let mut lines = Vec::new();
+    let mut errors = Vec::new();
     let mut started = None;
     for service in SERVICES {
-        let output = node.run(&Cmd::new("systemctl", ["enable", "--now", service], START))?;
+        let output = node.run(&Cmd::new("systemctl", ["enable", "--now", service], COMMAND_TIMEOUT))?;
         if output.is_success() {
             started = Some(service);
             break;
         }
-        lines.push(output.tail().replace('\n', " | "));
+        errors.push(output.tail().replace('\n', " | "));
     }
     let Some(service) = started else {
-        return Ok(Some(format!("no time service could be started: {}", lines.join("; "))));
+        return Ok(Some(format!("no time service could be started: {}", errors.join("; "))));
     };
-    let waited = deadline.wait(node, "the clock to synchronise", LOOK, || {
-        Ok(match unsynchronised(node, START)? {
+    let waited = deadline.wait(node, "the clock to synchronise", POLL_INTERVAL, || {
+        Ok(match unsynchronised_state(node, COMMAND_TIMEOUT)? {
             None => Progress::Done(()),
             Some(state) => Progress::Pending(state),
         })
     });
-    Ok(waited.err().map(|error| format!("{service} was started: {error:#}: can it reach its time servers?")))
+    Ok(waited.err().map(|error| format!("{service} was started: {error:#}: check that it can reach its time servers")))
 }

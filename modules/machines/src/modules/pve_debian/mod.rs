@@ -69,7 +69,7 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
         "it would get Proxmox VE, and reboot twice at most"
     } else {
         if stage == Some(Stage::Cleanup) {
-            session.look("switch off the enterprise source", prepare::without_subscription)?;
+            session.look("switch off the enterprise source", prepare::disable_enterprise_unless_subscribed)?;
         }
         if !is_reboot_due && stage != Some(Stage::Done) {
             session.perform(request)?;

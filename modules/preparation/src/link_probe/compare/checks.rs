@@ -1,52 +1,53 @@
-//! The ways in which links can be bad, each with who, where and the remedy.
+//! The link checks. Each finding specifies the affected nodes, the link and a remedy.
 
 use formats::finding::Finding;
 
-use super::super::{FIRST_PORT, LAST_PORT, Path, RoundTrip, Row, Silence, WELL, figures};
+use super::super::{FIRST_PORT, LAST_PORT, Path, RoundTrip, Row, SilenceReason, GOOD_LATENCY_MS, statistics};
 use super::Mesh;
 
-/// So many of a kind are reported one by one.
-const SHOWN: usize = 8;
-/// So many nodes are named.
-const NAMED: usize = 4;
+/// Maximum number of problems listed in one finding.
+const MAX_LISTED_PROBLEMS: usize = 8;
+/// Maximum number of node names listed for one problem.
+const MAX_LISTED_NODES: usize = 4;
 
-/// Nodes of which the same is to be said: what stands before their names, and behind.
+/// Groups nodes that have the same problem. Each entry holds the message prefix, the node names and the message suffix.
 #[derive(Default)]
 struct Groups(Vec<(String, Vec<String>, String)>);
 
 impl Groups {
-    fn add(&mut self, before: String, node: &str, behind: String) {
-        let known = self.0.iter_mut().find(|group| group.0 == before && group.2 == behind);
+    fn add(&mut self, prefix: String, node: &str, suffix: String) {
+        let known = self.0.iter_mut().find(|group| group.0 == prefix && group.2 == suffix);
         match known {
             Some((_, nodes, _)) => nodes.push(node.to_owned()),
-            None => self.0.push((before, vec![node.to_owned()], behind)),
+            None => self.0.push((prefix, vec![node.to_owned()], suffix)),
         }
     }
 
     fn lines(self) -> Vec<String> {
         let groups = self.0.into_iter();
         groups
-            .map(|(before, nodes, behind)| match nodes.len() {
-                0..=NAMED => format!("{before}{}{behind}", nodes.join(", ")),
-                count => format!("{before}{count} nodes ({}, …){behind}", nodes[..NAMED].join(", ")),
+            .map(|(prefix, nodes, suffix)| match nodes.len() {
+                0..=MAX_LISTED_NODES => format!("{prefix}{}{suffix}", nodes.join(", ")),
+                count => format!("{prefix}{count} nodes ({}, …){suffix}", nodes[..MAX_LISTED_NODES].join(", ")),
             })
             .collect()
     }
 }
 
-fn listed(mut lines: Vec<String>) -> String {
-    let more = lines.len().saturating_sub(SHOWN);
-    lines.truncate(SHOWN);
+fn summarise(mut lines: Vec<String>) -> String {
+    let more = lines.len().saturating_sub(MAX_LISTED_PROBLEMS);
+    lines.truncate(MAX_LISTED_PROBLEMS);
     if more > 0 {
         lines.push(format!("and {more} more"));
     }
     lines.join("; ")
 }
 
-/// Failed where anything fails, with what only warns behind it.
-fn judged(fails: Vec<String>, warns: Vec<String>, good: &str, hint: &str) -> anyhow::Result<Finding> {
-    let (is_failed, is_good) = (!fails.is_empty(), fails.is_empty() && warns.is_empty());
-    let finding = listed([fails, warns].concat());
+/// Builds a finding that fails if there are failures and otherwise warns if there are warnings. Failures are listed
+/// first.
+fn build_finding(failures: Vec<String>, warnings: Vec<String>, good: &str, hint: &str) -> anyhow::Result<Finding> {
+    let (is_failed, is_good) = (!failures.is_empty(), failures.is_empty() && warnings.is_empty());
+    let finding = summarise([failures, warnings].concat());
     match is_failed {
         _ if is_good => Finding::passed(good),
         true => Finding::failed(finding, hint),
@@ -55,52 +56,52 @@ fn judged(fails: Vec<String>, warns: Vec<String>, good: &str, hint: &str) -> any
 }
 
 pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
-    let (mut fails, mut warns) = (Groups::default(), Groups::default());
+    let (mut failures, mut warnings) = (Groups::default(), Groups::default());
     for (row, path) in mesh.paths().filter(|(row, path)| !mesh.reaches(&row.node, &path.to, path.link)) {
-        let (before, mut behind) = blocked(mesh, row, path);
-        // A firewall may let corosync's port through and not the one beside it, as pve-firewall's own rule does.
-        let groups = if path.is_beside { &mut warns } else { &mut fails };
+        let (prefix, mut suffix) = describe_blocked(mesh, row, path);
+        // A firewall may allow the corosync port but not the fallback port, as the built-in rule of pve-firewall does.
+        let groups = if path.is_beside { &mut warnings } else { &mut failures };
         if path.is_beside {
-            behind.push_str(": corosync has its own port there, which may pass");
+            suffix.push_str(": only the fallback port was tested, so the corosync port may still be open");
         }
-        groups.add(format!("link {}: {before}", path.link), &row.node, behind);
+        groups.add(format!("link {}: {prefix}", path.link), &row.node, suffix);
     }
     let hint = format!(
-        "let UDP {FIRST_PORT} to {LAST_PORT} in from the other nodes (see \"nft list ruleset\", pve-firewall and what filters \
-         between them), and check that cables, VLANs and addresses are right"
+        "allow UDP ports {FIRST_PORT} to {LAST_PORT} from the other nodes (check \"nft list ruleset\", pve-firewall \
+         and any firewall between the nodes), and verify cables, VLANs and addresses"
     );
-    judged(fails.lines(), warns.lines(), "what each node sends arrives at every other, on every link", &hint)
+    build_finding(failures.lines(), warnings.lines(), "every node reaches every other node on every link", &hint)
 }
 
-/// What stands before and behind the name of a node whose questions do not arrive.
-fn blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
+/// Describes why the probes of a node do not arrive. Returns the text before and after the node's name.
+fn describe_blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
     let Path { to, address, port, .. } = path;
-    let (is_there, is_back) = (mesh.took_part(to), mesh.reaches(to, &row.node, path.link));
+    let (took_part, reverse_works) = (mesh.took_part(to), mesh.reaches(to, &row.node, path.link));
     let target = format!("{to} ({address}, UDP {port})");
     match path.silence {
-        Some(Silence::NotLocal) => {
-            (String::new(), " does not have the address that the inventory gives it".to_owned())
+        Some(SilenceReason::NotLocal) => {
+            (String::new(), " does not have the address specified in the inventory".to_owned())
         }
-        Some(Silence::NoRoute) => (String::new(), format!(" has no route to {to} ({address})")),
-        Some(Silence::FilteredHere) => {
-            (String::new(), format!(" lets nothing out to {target}: its own firewall drops it"))
+        Some(SilenceReason::NoRoute) => (String::new(), format!(" has no route to {to} ({address})")),
+        Some(SilenceReason::FilteredHere) => {
+            (String::new(), format!(" cannot send to {target}: the local firewall drops the packets"))
         }
-        Some(Silence::Absent) => {
-            let why = match is_there {
-                true => "it is up, so its cable, VLAN or address is not right",
-                false => "it did not take part, so it is down or cut off",
+        Some(SilenceReason::Absent) => {
+            let why = match took_part {
+                true => "the node is up, so its cable, VLAN or address is wrong",
+                false => "the node did not take part in the probe, so it is down or disconnected",
             };
-            ("no host answers ".to_owned(), format!(" for {address}, the address of {to}: {why}"))
+            ("no host responds to ".to_owned(), format!(" at {address}, the address of {to}: {why}"))
         }
-        Some(Silence::Refused) => ("what ".to_owned(), format!(" sends to {target} is rejected")),
+        Some(SilenceReason::Refused) => ("packets from ".to_owned(), format!(" to {target} are rejected")),
         other => {
-            let why = match (is_there, is_back) {
-                (true, true) => ", though the other way passes",
-                (true, false) => ", nor does anything pass the other way",
-                (false, _) if other == Some(Silence::Dropped) => ", which took no part though it is up",
-                (false, _) => ", which took no part and answers nothing else: it is down or cut off",
+            let why = match (took_part, reverse_works) {
+                (true, true) => ", although the opposite direction works",
+                (true, false) => ", and the opposite direction is blocked too",
+                (false, _) if other == Some(SilenceReason::Dropped) => ", which did not take part in the probe although it is up",
+                (false, _) => ", which did not take part in the probe and does not respond at all: it is down or disconnected",
             };
-            ("nothing from ".to_owned(), format!(" reaches {target}{why}"))
+            ("no packets from ".to_owned(), format!(" reach {target}{why}"))
         }
     }
 }
@@ -109,19 +110,20 @@ pub(super) fn link_answers(mesh: &Mesh) -> anyhow::Result<Finding> {
     let mut groups = Groups::default();
     for (row, path) in mesh.paths().filter(|(_, path)| path.answered == 0) {
         let (from, to, link) = (&row.node, &path.to, path.link);
-        // What comes back to nobody because one direction is blocked is named there.
+        // Replies that are lost because one direction is blocked are already reported by `links_pass`.
         if mesh.reaches(from, to, link)
             && (mesh.reaches(to, from, link) || mesh.path(to, from, link).is_none())
         {
-            groups.add(format!("link {link}: {to} hears "), from, ", which gets no answer".to_owned());
+            groups.add(format!("link {link}: {to} receives probes from "), from, ", but its replies do not arrive".to_owned());
         }
     }
-    let hint = "a firewall lets in what goes to corosync's ports, and no answers to others: that is enough for \
-                corosync, but nothing could be measured";
-    judged(Vec::new(), groups.lines(), "every node that is heard gets its answers", hint)
+    let hint = "a firewall allows packets to the corosync ports but drops replies to other ports: corosync will work, but \
+         the link could not be measured";
+    build_finding(Vec::new(), groups.lines(), "every node whose probes arrive also receives the replies", hint)
 }
 
-/// Both directions of a pair have the same round trip: the slower of both rows, once.
+/// Returns one round trip per pair of nodes and link. Both nodes measure the same round trip, so the one with the
+/// higher `value` is used.
 fn pairs<'m>(
     mesh: &'m Mesh,
     value: impl Fn(&RoundTrip) -> f64 + 'm,
@@ -139,65 +141,66 @@ fn pairs<'m>(
 
 pub(super) fn link_latency(mesh: &Mesh) -> anyhow::Result<Finding> {
     let limit = mesh.limits.latency;
-    let (mut fails, mut warns) = (Vec::new(), Vec::new());
+    let (mut failures, mut warnings) = (Vec::new(), Vec::new());
     for (pair, trip) in pairs(mesh, |trip| trip.fastest) {
-        let message = format!("{pair} {:.1} ms at best, {:.1} ms median", trip.fastest, trip.median);
+        let message = format!("{pair} {:.1} ms minimum, {:.1} ms median", trip.fastest, trip.median);
         if trip.fastest >= limit {
-            fails.push(message);
-        } else if trip.median >= WELL.min(limit) {
-            warns.push(message);
+            failures.push(message);
+        } else if trip.median >= GOOD_LATENCY_MS.min(limit) {
+            warnings.push(message);
         }
     }
     let hint = format!(
-        "corosync needs round trips below {WELL} ms and hardly works above {limit} ms: use a network of its own, without \
-         routers or a VPN; where only the median is high, the nodes or the network were busy"
+        "corosync needs round-trip times below {GOOD_LATENCY_MS} ms and is unlikely to work above {limit} ms: use a dedicated \
+         network without routers or a VPN; if only the median is high, the nodes or the network were busy"
     );
-    judged(fails, warns, "every round trip is short", &hint)
+    build_finding(failures, warnings, "all round-trip times are low", &hint)
 }
 
 pub(super) fn link_jitter(mesh: &Mesh) -> anyhow::Result<Finding> {
-    let jittery = pairs(mesh, |trip| trip.jitter).filter(|(_, trip)| trip.jitter >= WELL);
-    let warns = jittery.map(|(pair, trip)| {
-        format!("{pair} differ by {:.1} ms from one to the next, up to {:.1} ms", trip.jitter, trip.p99)
+    let jittery = pairs(mesh, |trip| trip.jitter).filter(|(_, trip)| trip.jitter >= GOOD_LATENCY_MS);
+    let warnings = jittery.map(|(pair, trip)| {
+        format!("{pair} {:.1} ms jitter, with round-trip times of up to {:.1} ms", trip.jitter, trip.p99)
     });
-    let hint = "keep storage and migration traffic off corosync's network";
-    judged(Vec::new(), warns.collect(), "round trips are even", hint)
+    let hint = "keep storage and migration traffic off the corosync network";
+    build_finding(Vec::new(), warnings.collect(), "round-trip times are stable", hint)
 }
 
 pub(super) fn link_loss(mesh: &Mesh) -> anyhow::Result<Finding> {
-    let (mut fails, mut warns) = (Vec::new(), Vec::new());
+    let (mut failures, mut warnings) = (Vec::new(), Vec::new());
     for (row, path) in mesh.paths() {
         let (from, to, link) = (&row.node, &path.to, path.link);
         let back = mesh.path(to, from, link);
-        let lost = match (mesh.heard(to, from, link), mesh.heard(from, to, link), back) {
-            // This direction only: questions there, and the answers to the other one's questions.
-            (Some(heard), Some(asked), Some(back)) if back.answered > 0 => {
-                figures::loss(path.sent + asked, heard + back.answered)
+        let lost = match (mesh.probes_received(to, from, link), mesh.probes_received(from, to, link), back) {
+            // Count this direction only: the probes sent to the peer and the replies to the peer's probes.
+            (Some(heard), Some(peer_probes), Some(back)) if back.answered > 0 => {
+                statistics::loss(path.sent + peer_probes, heard + back.answered)
             }
-            (Some(heard), ..) => figures::loss(path.sent, heard),
+            (Some(heard), ..) => statistics::loss(path.sent, heard),
             (None, ..) => path.loss,
         };
-        let describe = || format!("link {link}: {lost:.1} % of what {from} sends to {to} is lost");
+        let describe = || format!("link {link}: {lost:.1} % of the packets from {from} to {to} are lost");
         if !mesh.reaches(from, to, link) || lost == 0.0 {
             continue;
         }
-        if lost >= mesh.limits.loss { fails.push(describe()) } else { warns.push(describe()) }
+        if lost >= mesh.limits.loss { failures.push(describe()) } else { warnings.push(describe()) }
     }
-    let hint = "look for errors on the way (\"ip -statistics link\"), full queues, duplex and bond modes";
-    judged(fails, warns, "nothing is lost", hint)
+    let hint = "check for interface errors (\"ip -statistics link\"), full queues, and mismatched duplex or bond modes";
+    build_finding(failures, warnings, "no packets are lost", hint)
 }
 
 pub(super) fn path_mtu(mesh: &Mesh) -> anyhow::Result<Finding> {
     let mut groups = Groups::default();
-    for (row, path) in mesh.paths().filter(|(_, path)| path.is_narrow()) {
-        let (passes, sends) = (path.path_mtu.unwrap_or(0), path.interface_mtu.unwrap_or(0));
-        let behind = format!(" are lost on the way to {}, though its interface sends {sends}", path.to);
+    for (row, path) in mesh.paths().filter(|(_, path)| path.has_mtu_mismatch()) {
+        let (passes, interface_mtu) = (path.path_mtu.unwrap_or(0), path.interface_mtu.unwrap_or(0));
+        let suffix = format!(" are lost on the way to {}, although the MTU of the sending interface is {interface_mtu}", path.to);
         groups.add(
             format!("link {}: packets of more than {passes} bytes from ", path.link),
             &row.node,
-            behind,
+            suffix,
         );
     }
-    let hint = "set the MTU of the interfaces to what the network carries, or the network's to theirs";
-    judged(groups.lines(), Vec::new(), "packets as long as the interfaces send pass", hint)
+    let hint = "lower the MTU of the interfaces to match the network, or raise the MTU of the network to match the \
+         interfaces";
+    build_finding(groups.lines(), Vec::new(), "packets as large as the interface MTU get through", hint)
 }

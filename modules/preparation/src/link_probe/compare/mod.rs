@@ -1,5 +1,6 @@
-//! What the rows of all nodes say together: which direction of a link is blocked, which loses, which is slow or
-//! narrow. One node alone can't tell a question that was dropped from an answer that was; two can.
+//! Evaluates the measurements of all nodes together, to find which direction of a link is blocked, lossy, slow or has
+//! too low an MTU. A single node cannot distinguish a dropped probe from a dropped reply, but the data of both nodes
+//! can.
 
 mod checks;
 mod table;
@@ -9,28 +10,28 @@ use formats::finding::Finding;
 
 use super::{Limits, Listener, Path, Row};
 
-/// What was measured and heard.
+/// The measurements and probe counts of all nodes.
 pub struct Mesh {
-    /// The rows of all nodes that measured.
+    /// One row for each node that took measurements.
     pub rows: Vec<Row>,
-    /// What their responders had heard in the end.
+    /// The final state of each responder.
     pub listeners: Vec<Listener>,
-    /// What a path may cost.
+    /// The latency and loss thresholds.
     pub limits: Limits,
 }
 
-/// The verdict on a mesh.
+/// The result of evaluating a mesh.
 pub struct Comparison {
-    /// One for each way in which links can be bad.
+    /// One finding per link check.
     pub checks: Vec<Finding>,
-    /// A table, then what else is to be known.
+    /// The lines of the summary table, followed by additional notes.
     pub report: Vec<String>,
 }
 
-type Look = fn(&Mesh) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Mesh) -> anyhow::Result<Finding>;
 
-/// The ways in which links can be bad.
-const CHECKS: &[Check<Look>] = &[
+/// The link checks.
+const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "links-pass",
         "On every link, packets from each node reach the corosync port of every other node. If corosync is \
@@ -72,21 +73,21 @@ const CHECKS: &[Check<Look>] = &[
     ),
 ];
 
-/// What is checked.
+/// Returns the descriptions of the link checks.
 pub fn checks() -> Vec<Check> {
     check::describe(CHECKS)
 }
 
-/// Compares; a name in `ignore` that no check has would hide nothing, so it is an error.
+/// Runs the link checks on a mesh. An unknown check ID in `ignore` is an error, because it would have no effect.
 pub fn compare(mesh: &Mesh, ignore: &[String]) -> anyhow::Result<Comparison> {
     let selection = Selection::ignoring(ignore);
     selection.ensure_known(CHECKS)?;
-    anyhow::ensure!(!mesh.rows.is_empty(), "there is no row to compare: run state=probed on the nodes first");
+    anyhow::ensure!(!mesh.rows.is_empty(), "there are no rows to compare: run state=probed on the nodes first");
     Ok(Comparison { checks: selection.run(CHECKS, mesh), report: table::lines(mesh) })
 }
 
 impl Mesh {
-    /// Every way from a node to another.
+    /// Iterates over all measured paths, each with the row that it belongs to.
     fn paths(&self) -> impl Iterator<Item = (&Row, &Path)> {
         self.rows.iter().flat_map(|row| row.paths.iter().map(move |path| (row, path)))
     }
@@ -96,20 +97,21 @@ impl Mesh {
         row.paths.iter().find(|path| path.to == to && path.link == link)
     }
 
-    /// How many questions a node heard of another; nothing where it did not report.
-    fn heard(&self, by: &str, from: &str, link: u8) -> Option<u32> {
+    /// Returns how many probes node `by` received from node `from`, or `None` if `by` did not report its counts.
+    fn probes_received(&self, by: &str, from: &str, link: u8) -> Option<u32> {
         let listener = self.listeners.iter().find(|listener| listener.node == by)?;
         let heard = listener.heard.iter().find(|heard| heard.node == from && heard.link == link);
         Some(heard.map_or(0, |heard| heard.count))
     }
 
-    /// Whether what a node sends arrives at the other one's port: it was heard there, or an answer came.
+    /// Whether packets from `from` arrive at the port of `to`: either the responder counted a probe or a reply came
+    /// back.
     fn reaches(&self, from: &str, to: &str, link: u8) -> bool {
-        self.heard(to, from, link).is_some_and(|count| count > 0)
+        self.probes_received(to, from, link).is_some_and(|count| count > 0)
             || self.path(from, to, link).is_some_and(|path| path.answered > 0)
     }
 
-    /// Whether a node measured or reported what it heard.
+    /// Whether a node reported measurements or probe counts.
     fn took_part(&self, node: &str) -> bool {
         self.rows.iter().any(|row| row.node == node) || self.listeners.iter().any(|other| other.node == node)
     }

@@ -1,5 +1,5 @@
-//! The table of a mesh: a line for each node on each link with the worst of its paths, so that it stays readable
-//! however many nodes there are.
+//! Renders a mesh as a table. Each line shows the worst values of one node on one link, so the table stays readable
+//! with any number of nodes.
 
 use super::super::{Path, RoundTrip, Row};
 use super::Mesh;
@@ -9,10 +9,10 @@ pub(super) fn lines(mesh: &Mesh) -> Vec<String> {
     for row in &mesh.rows {
         for link in links(row) {
             let paths: Vec<&Path> = row.paths.iter().filter(|path| path.link == link).collect();
-            lines.push(worst(mesh, row, link, &paths));
+            lines.push(worst_values_line(mesh, row, link, &paths));
         }
     }
-    lines.extend(mesh.rows.iter().flat_map(beside));
+    lines.extend(mesh.rows.iter().flat_map(corosync_notes));
     lines
 }
 
@@ -23,36 +23,37 @@ fn links(row: &Row) -> Vec<u8> {
     links
 }
 
-fn worst(mesh: &Mesh, row: &Row, link: u8, paths: &[&Path]) -> String {
+fn worst_values_line(mesh: &Mesh, row: &Row, link: u8, paths: &[&Path]) -> String {
     let answered = paths.iter().filter(|path| path.answered > 0).count();
-    let most = |value: fn(&RoundTrip) -> f64| {
+    let highest = |value: fn(&RoundTrip) -> f64| {
         let trips = paths.iter().filter_map(|path| Some(value(path.round_trip.as_ref()?)));
         trips.reduce(f64::max).map_or("-".to_owned(), |value| format!("{value:.2} ms"))
     };
     let loss = paths.iter().map(|path| path.loss).fold(0.0, f64::max);
     let mtu = paths.iter().filter_map(|path| path.path_mtu).min();
-    let grades = paths.iter().map(|path| path.graded(mesh.limits));
+    let grades = paths.iter().map(|path| path.evaluate(mesh.limits));
     line([
         &row.node,
         &link.to_string(),
         &format!("{answered}/{}", paths.len()),
-        &most(|trip| trip.median),
-        &most(|trip| trip.p99),
-        &most(|trip| trip.jitter),
+        &highest(|trip| trip.median),
+        &highest(|trip| trip.p99),
+        &highest(|trip| trip.jitter),
         &format!("{loss:.0} %"),
         &mtu.map_or("-".to_owned(), |mtu| mtu.to_string()),
-        grades.max().unwrap_or_default().word(),
+        grades.max().unwrap_or_default().as_str(),
     ])
 }
 
-/// Where corosync runs it has its ports, and knows best how its links are.
-fn beside(row: &Row) -> Vec<String> {
+/// Returns notes for a node that runs corosync. The corosync ports cannot be probed there, and corosync's own link
+/// status is authoritative.
+fn corosync_notes(row: &Row) -> Vec<String> {
     let links = row.corosync.iter().flatten();
     links
         .map(|link| {
             format!(
-                "{} runs corosync, which says that link {} connects {} of {} nodes: it was measured beside it, on \
-                 another port",
+                "{} is running corosync, which reports link {} as connected to {} of {} other nodes; the probe used \
+                 a fallback port",
                 row.node, link.link, link.connected, link.nodes
             )
         })

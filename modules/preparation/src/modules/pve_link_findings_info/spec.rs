@@ -1,6 +1,6 @@
-//! The table of `pve_link_findings_info`.
+//! Options, return values and documentation of `pve_link_findings_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, SeeAlso, Spec};
 use module_support::limits;
@@ -10,14 +10,14 @@ use serde_json::Value;
 
 use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT, OK, REPORT};
 
-/// Checked arguments; `rows` and `listeners` are read apart.
+/// The validated arguments. `rows` and `listeners` are parsed separately.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// The C(row) that M(sddc.pve.pve_link_probe_info) returned on each node. C(null) counts as nothing.
+    /// The C(row) that M(sddc.pve.pve_link_probe_info) returned on each node. C(null) entries are ignored.
     #[option(most = limits::NODES)]
     pub rows: Vec<Value>,
-    /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node when it stopped the responder. Without it
-    /// the two directions can't be distinguished.
+    /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node when it stopped the responder. Without
+    /// this option, the two directions of a path cannot be distinguished.
     #[option(most = limits::NODES)]
     pub listeners: Option<Vec<Value>>,
     #[option(like = LATENCY_LIMIT)]
@@ -28,32 +28,33 @@ pub struct Args {
     pub ignore: Vec<String>,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Passes where nothing was measured."],
+    check_mode_details: &["Succeeds if nothing was measured."],
     examples: EXAMPLES,
     returns: &[CHECKS, OK, REPORT, MSG, ELAPSED, STEPS],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_link_probe",
-        "Starts the responders, and has an example of all steps.",
+        "Starts the responders. Its documentation has an example of the whole procedure.",
     )],
     author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_link_findings_info",
-        "Judge the measured links between all nodes",
+        "Evaluate the link measurements of all nodes",
         &[
-            "Fails where a link is not fit for corosync, and names the direction that is blocked. It runs on one host.",
+            "Fails if a link is not fit for corosync, and reports which direction is blocked. Run this module on a \
+             single host.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Refuse links that are not fit for corosync
+const EXAMPLES: &str = r#"- name: Fail if a link is not fit for corosync
   sddc.pve.pve_link_findings_info:
     rows: "{{ hostvars.values() | map(attribute='probed.row', default=[]) | select | list }}"
   run_once: true

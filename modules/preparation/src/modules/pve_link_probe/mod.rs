@@ -1,4 +1,4 @@
-//! `pve_link_probe`: starts and stops the responder against which other nodes measure corosync's links.
+//! `pve_link_probe`: starts and stops the responder that other nodes use to measure the corosync links.
 
 pub mod spec;
 
@@ -16,24 +16,24 @@ use crate::modules::probing::own_name;
 use crate::modules::{pve_link_findings_info, pve_link_probe_info};
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let ended = match args.state {
-        State::Listening => listening(node, args, is_check, deadline, &mut steps),
+    let result = match args.state {
+        State::Listening => start_responder(node, args, is_check, deadline, &mut steps),
         State::Probed => return pve_link_probe_info::run(node, args.into(), is_check),
-        State::Absent => absent(node, is_check, deadline, &mut steps),
+        State::Absent => stop_responder(node, is_check, deadline, &mut steps),
         State::Compared => return pve_link_findings_info::run(node, args.into(), is_check),
     };
-    steps.close(node, ended)
+    steps.close(node, result)
 }
 
-fn listening(
+fn start_responder(
     node: &Node,
     args: Args,
     is_check: bool,
@@ -44,32 +44,32 @@ fn listening(
     let own = own_name(node, args.node)?;
     let key = Key::new(args.key.unwrap_or_default())?;
     let links = args.links.unwrap_or_default();
-    anyhow::ensure!(!links.is_empty(), "links is empty: give at least the address of link 0");
+    anyhow::ensure!(!links.is_empty(), "links is empty: specify at least the address of link 0");
     if is_check {
-        let message = format!("{own} would answer on {} links for {} s", links.len(), args.lifetime);
+        let message = format!("{own} would listen on {} link(s) for {} s", links.len(), args.lifetime);
         return Ok(Outcome::new(true, message).with("listener", Value::Null));
     }
     let listener = steps.attempt(node, "start the responder", || {
         unit::start(node, &own, links, &key, args.lifetime, deadline)
     })?;
     let ports: Vec<String> =
-        listener.links.iter().map(|ear| format!("{} UDP {}", ear.address, ear.port)).collect();
-    let beside: Vec<String> =
-        listener.links.iter().filter(|ear| ear.is_beside).map(|ear| ear.number.to_string()).collect();
-    let beside = match beside.as_slice() {
+        listener.links.iter().map(|endpoint| format!("{} UDP {}", endpoint.address, endpoint.port)).collect();
+    let fallback: Vec<String> =
+        listener.links.iter().filter(|endpoint| endpoint.is_beside).map(|endpoint| endpoint.number.to_string()).collect();
+    let fallback = match fallback.as_slice() {
         [] => String::new(),
-        numbers => format!("; corosync's port of link {} is taken, so it is another one", numbers.join(", ")),
+        numbers => format!("; a fallback port is used for link {} because the corosync port is in use", numbers.join(", ")),
     };
-    let msg = format!("{own} answers for {} s at {}{beside}", args.lifetime, ports.join(", "));
+    let msg = format!("{own} is listening for {} s on {}{fallback}", args.lifetime, ports.join(", "));
     Ok(Outcome::new(true, msg).with("listener", listener.to_json()))
 }
 
-fn absent(node: &Node, is_check: bool, deadline: Deadline, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn stop_responder(node: &Node, is_check: bool, deadline: Deadline, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
     let changed = unit::is_present(node);
     let msg = match (changed, is_check) {
-        (false, _) => "no responder runs",
-        (true, false) => "the responder is stopped",
+        (false, _) => "no responder is running",
+        (true, false) => "the responder was stopped",
         (true, true) => "the responder would be stopped",
     };
     let listener = match changed && !is_check {

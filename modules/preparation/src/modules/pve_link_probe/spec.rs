@@ -1,6 +1,6 @@
-//! The table of `pve_link_probe`.
+//! Options, return values and documentation of `pve_link_probe`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
@@ -14,7 +14,7 @@ use crate::modules::probing::{
     COUNT, IGNORE, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, OK, REPORT, ROW, TIMEOUT,
 };
 
-/// What is to be done.
+/// The action selected by the `state` option.
 #[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
@@ -24,37 +24,38 @@ pub enum State {
     Absent,
 }
 
-/// Checked arguments of the responder.
+/// The validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// V(listening) starts a responder in a systemd unit of its own, C(sddc-pve-link-probe.service), in place of one that
-    /// runs. It stops by itself after O(lifetime).
+    /// V(listening) starts a responder in the systemd unit C(sddc-pve-link-probe.service), replacing any responder that
+    /// is running. The responder stops automatically after O(lifetime).
     ///
-    /// V(absent) stops the responder, and returns whom it has heard.
+    /// V(absent) stops the responder and returns the number of probes that it received from each node.
     ///
-    /// V(probed) is the former way to call M(sddc.pve.pve_link_probe_info), and V(compared) to call
+    /// V(probed) is a legacy way to call M(sddc.pve.pve_link_probe_info), and V(compared) is a legacy way to call
     /// M(sddc.pve.pve_link_findings_info).
     pub state: State,
     #[option(like = NODE)]
     pub node: Option<String>,
-    /// Addresses of this node, one a link, for O(state=listening).
+    /// The addresses of this node, one per link. Used with O(state=listening).
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
     #[option(kind = Str, like = KEY)]
     pub key: Option<SecretString>,
-    /// Seconds after which the responder stops by itself. It must outlast the measuring on all nodes, which
-    /// with few C(forks) is one after the other.
+    /// Number of seconds after which the responder stops automatically. It must be long enough for all nodes to finish
+    /// measuring, which they do one after another if C(forks) is low.
     #[option(default = 300, range = 10..=3600)]
     pub lifetime: u64,
-    /// For O(state=probed) what O(state=listening) returned as RV(listener) on all nodes, this one too.
+    /// With O(state=probed), the RV(listener) that O(state=listening) returned on each node, including this one.
     ///
-    /// For O(state=compared) what O(state=absent) returned as RV(listener) on all nodes. Without it the two directions
-    /// can't be distinguished. C(null) counts as nothing.
+    /// With O(state=compared), the RV(listener) that O(state=absent) returned on each node. Without it, the two
+    /// directions of a path cannot be distinguished. C(null) entries are ignored.
     #[option(most = limits::NODES)]
     pub listeners: Option<Vec<Value>>,
     #[option(like = COUNT)]
     pub count: u32,
-    /// What O(state=probed) returned as RV(row) on all nodes, for O(state=compared). C(null) counts as nothing.
+    /// The RV(row) that O(state=probed) returned on each node. Used with O(state=compared). C(null) entries are
+    /// ignored.
     #[option(most = limits::NODES)]
     pub rows: Option<Vec<Value>>,
     #[option(like = LATENCY_LIMIT)]
@@ -67,7 +68,7 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -83,41 +84,43 @@ const TABLE: Spec = Spec {
     },
     supports_check_mode: true,
     check_mode_details: &[
-        "No responder is started or stopped. V(probed) probes the responders in O(listeners); without any it measures \
-         nothing, and RV(row) is C(null). V(compared) only compares.",
+        "No responder is started or stopped. V(probed) probes the responders in O(listeners). If there are none, it \
+         measures nothing and RV(row) is C(null). V(compared) only evaluates its input.",
     ],
     examples: EXAMPLES,
     returns: RETURNS,
     notes: NOTES,
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_preflight", "The checks that need no other node's help."),
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the links once corosync runs."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Runs the checks that do not require another node."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the links once corosync is running."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_link_probe",
-        "Measure corosync's links between nodes before there is a cluster",
+        "Measure the corosync links between nodes before the cluster is created",
         &[
-            "Finds out before anything is changed whether the nodes reach each other on every link, in both directions, on \
-             the UDP ports that corosync will use, how long that takes, how much is lost, and how long a packet may be.",
-            "This module starts and stops a responder on each node. Meanwhile M(sddc.pve.pve_link_probe_info) measures every \
-             link to every other node. M(sddc.pve.pve_link_findings_info) judges what all nodes measured and heard.",
+            "Before anything is changed, tests whether the nodes can reach each other on every link, in both \
+             directions, on the UDP ports that corosync will use. Also measures latency, packet loss and path MTU.",
+            "This module starts and stops a responder on each node. While the responders are running, \
+             M(sddc.pve.pve_link_probe_info) measures every link to every other node. \
+             M(sddc.pve.pve_link_findings_info) then evaluates the results of all nodes.",
         ],
     )
 };
 
 const NOTES: &[&str] = &[
-    "The responder binds to the addresses of the links only and shares no port: where corosync runs, or another program has its \
-     port, it listens on 5412 less the number of the link, and says so. A running corosync is left alone; RV(row.corosync) is \
-     what that one says of its links.",
-    "Every datagram carries an HMAC-SHA256, each probe is answered once, and no answer is longer than its probe.",
-    "Creating or joining a cluster stops a responder that still runs, since corosync needs its ports.",
-    "A packet that is too long for the network is found by packets that may not be fragmented, so a firewall that drops ICMP \
-     hides nothing.",
+    "The responder binds only to the link addresses and never shares a port. If corosync or another program is using \
+     the corosync port, the responder listens on port 5412 minus the link number and reports this. A running corosync \
+     is not affected, and RV(row.corosync) contains the link status that it reports.",
+    "Every datagram is authenticated with HMAC-SHA256. Each probe is answered only once, and a reply is never longer \
+     than its probe.",
+    "Creating or joining a cluster stops any responder that is still running, because corosync needs the ports.",
+    "The path MTU is measured with packets that must not be fragmented, so the result is correct even if a firewall \
+     drops ICMP.",
 ];
 
-const EXAMPLES: &str = r#"- name: Make a key for this run
+const EXAMPLES: &str = r#"- name: Generate a key for this run
   ansible.builtin.set_fact:
     probe_key: "{{ lookup('ansible.builtin.password', '/dev/null', length=43, chars=['ascii_letters', 'digits']) }}"
   run_once: true
@@ -145,7 +148,7 @@ const EXAMPLES: &str = r#"- name: Make a key for this run
     state: absent
   register: heard
 
-- name: Refuse what is not fit for corosync
+- name: Fail if a link is not fit for corosync
   sddc.pve.pve_link_findings_info:
     rows: "{{ ansible_play_hosts | map('extract', hostvars, ['probed', 'row']) | list }}"
     listeners: "{{ ansible_play_hosts | map('extract', hostvars, ['heard', 'listener']) | list }}"
@@ -159,14 +162,15 @@ const EXAMPLES: &str = r#"- name: Make a key for this run
 "#;
 
 const RETURNS: &[Ret] = &[
-    Ret::new("listener", Kind::Dict, &["Where this node listens; with V(absent), where it did and whom it has heard, or C(null)."])
+    Ret::new("listener", Kind::Dict, &["The addresses and ports on which this node listens. With V(absent), the final state of the responder \
+         including the probes that it received, or C(null)."])
         .returned("with O(state=listening) and O(state=absent)")
         .contains(&[
-            Ret::new("node", Kind::Str, &["The node."]),
-            Ret::new("links", Kind::List, &["C(number), C(address), C(port) of each link; C(is_beside) is V(true) where \
-                                             another program has corosync's port."])
+            Ret::new("node", Kind::Str, &["Name of the node."]),
+            Ret::new("links", Kind::List, &["The C(number), C(address) and C(port) of each link. C(is_beside) is V(true) if a fallback port is \
+                 used because another program is using the corosync port."])
                 .elements(Kind::Dict),
-            Ret::new("heard", Kind::List, &["C(count) of probes from a C(node) on a C(link)."]).elements(Kind::Dict),
+            Ret::new("heard", Kind::List, &["The C(count) of probes received from each C(node) on each C(link)."]).elements(Kind::Dict),
         ])
         .sample(
             r#"{"node": "node1", "links": [{"number": 0, "address": "10.10.1.21", "port": 5405, "is_beside": false}],

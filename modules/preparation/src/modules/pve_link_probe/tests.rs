@@ -1,4 +1,4 @@
-//! The module over a fake node whose systemd starts a responder that a test makes up.
+//! Tests the module on a fake node whose systemd starts a simulated responder.
 
 use fake::Fake;
 use fake::harness::{run_module, fields, invocation, read_tree};
@@ -16,7 +16,7 @@ fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), is_check)))
 }
 
-/// A node on which the responder says this, and what its systemd was asked.
+/// Returns a fake node that records systemd calls and whose responder reports `status`.
 fn node(status: Value) -> Fake {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/opt/pve", b"\x7fELF of this program");
@@ -43,7 +43,7 @@ fn node(status: Value) -> Fake {
     fake
 }
 
-fn ears() -> Value {
+fn endpoints() -> Value {
     json!([{"number": 0, "address": "10.88.0.11", "port": 5405, "is_beside": false},
            {"number": 1, "address": "10.89.0.11", "port": 5411, "is_beside": true}])
 }
@@ -53,16 +53,16 @@ fn listening() -> Value {
 }
 
 #[test]
-fn the_responder_starts_again_each_time_and_stopping_reports_what_it_heard() {
+fn responder_is_restarted_on_each_call_and_stopping_returns_its_probe_counts() {
     let heard = json!([{"node": "pve2", "link": 0, "count": 20}]);
-    let fake = node(json!({"node": "pve1", "links": ears(), "heard": heard}));
+    let fake = node(json!({"node": "pve1", "links": endpoints(), "heard": heard}));
     let first = call(&fake, listening(), false);
     assert_eq!(
         first["msg"],
-        "pve1 answers for 300 s at 10.88.0.11 UDP 5405, 10.89.0.11 UDP 5411; corosync's port of link 1 is taken, so it is \
-         another one"
+        "pve1 is listening for 300 s on 10.88.0.11 UDP 5405, 10.89.0.11 UDP 5411; a fallback port is used for link 1 \
+         because the corosync port is in use"
     );
-    assert_eq!((&first["changed"], &first["listener"]["links"]), (&json!(true), &ears()));
+    assert_eq!((&first["changed"], &first["listener"]["links"]), (&json!(true), &endpoints()));
     let line = fake.calls().into_iter().find(|line| line.starts_with("systemd-run")).unwrap();
     assert!(
         line.contains("--unit=sddc-pve-link-probe.service") && line.contains("RuntimeMaxSec=310"),
@@ -72,9 +72,9 @@ fn the_responder_starts_again_each_time_and_stopping_reports_what_it_heard() {
     call(&fake, listening(), false);
     assert_eq!(fake.calls().iter().filter(|line| line.starts_with("systemctl stop")).count(), 1);
 
-    let foretold = call(&fake, json!({"state": "absent"}), true);
+    let predicted = call(&fake, json!({"state": "absent"}), true);
     assert_eq!(
-        (&foretold["changed"], &foretold["msg"]),
+        (&predicted["changed"], &predicted["msg"]),
         (&json!(true), &json!("the responder would be stopped"))
     );
     assert!(fake.path(TRANSIENT).exists() && fake.path(STATE).exists());
@@ -86,7 +86,7 @@ fn the_responder_starts_again_each_time_and_stopping_reports_what_it_heard() {
 }
 
 #[test]
-fn a_responder_that_cannot_listen_says_why_and_leaves_nothing() {
+fn responder_that_cannot_listen_reports_the_reason_and_leaves_no_files() {
     let fake = node(json!({"error": "link 0: 10.88.0.11 is not an address of this node"}));
     let before = read_tree(&fake.path("/run"));
     let failed = call(&fake, listening(), false);
@@ -101,18 +101,18 @@ fn a_responder_that_cannot_listen_says_why_and_leaves_nothing() {
 fn check_mode_starts_nothing() {
     let fake = node(json!({}));
     let before = read_tree(&fake.path("/"));
-    let foretold = call(&fake, listening(), true);
-    assert_eq!((&foretold["changed"], &foretold["listener"]), (&json!(true), &Value::Null));
-    assert_eq!(foretold["msg"], "pve1 would answer on 1 links for 300 s");
+    let predicted = call(&fake, listening(), true);
+    assert_eq!((&predicted["changed"], &predicted["listener"]), (&json!(true), &Value::Null));
+    assert_eq!(predicted["msg"], "pve1 would listen on 1 link(s) for 300 s");
     let measured = call(&fake, json!({"state": "probed", "key": KEY, "listeners": [null]}), true);
     assert_eq!((measured.get("failed"), &measured["row"]), (None, &Value::Null));
-    let judged = call(&fake, json!({"state": "compared", "rows": [null]}), true);
-    assert_eq!((&judged["ok"], &judged["report"]), (&json!(true), &json!([])));
+    let evaluated = call(&fake, json!({"state": "compared", "rows": [null]}), true);
+    assert_eq!((&evaluated["ok"], &evaluated["report"]), (&json!(true), &json!([])));
     assert_eq!(read_tree(&fake.path("/")), before);
 }
 
 #[test]
-fn arguments_that_would_not_do_are_refused() {
+fn invalid_arguments_are_rejected() {
     let fake = node(json!({}));
     let message_of = |args: Value| call(&fake, args, false)["msg"].as_str().unwrap().to_owned();
     let links = json!([{"number": 0, "address": "10.88.0.11"}]);
@@ -121,22 +121,22 @@ fn arguments_that_would_not_do_are_refused() {
             .starts_with("the key has 5 characters")
     );
     assert!(message_of(json!({"state": "listening", "key": KEY, "links": []})).starts_with("links is empty"));
-    let life = json!({"state": "listening", "key": KEY, "links": links, "lifetime": 9});
-    assert_eq!(message_of(life), "option \"lifetime\" is 9: it must be from 10 to 3600");
-    let strange = message_of(json!({"state": "probed", "key": KEY, "listeners": [null]}));
-    assert_eq!(strange, "there is no listener of \"pve1\": run state=listening on every node first");
+    let short_lifetime = json!({"state": "listening", "key": KEY, "links": links, "lifetime": 9});
+    assert_eq!(message_of(short_lifetime), "option \"lifetime\" is 9: it must be from 10 to 3600");
+    let no_listener = message_of(json!({"state": "probed", "key": KEY, "listeners": [null]}));
+    assert_eq!(no_listener, "there is no listener for node \"pve1\": run state=listening on every node first");
     assert!(
-        message_of(json!({"state": "compared", "rows": [null]})).starts_with("there is no row to compare")
+        message_of(json!({"state": "compared", "rows": [null]})).starts_with("there are no rows to compare")
     );
 }
 
 #[test]
-fn the_modules_that_only_look_answer_as_the_former_states() {
+fn info_modules_return_the_same_results_as_the_legacy_states() {
     let fake = node(json!({}));
     let rows = json!({"rows": [row("pve1", "pve2", 12.0), row("pve2", "pve1", 0.2)]});
-    let judged = invocation(&pve_link_findings_info::MODULE, rows.clone());
+    let evaluated = invocation(&pve_link_findings_info::MODULE, rows.clone());
     assert_eq!(
-        fields(run_module(pve_link_findings_info::run, &fake.node(), &judged)),
+        fields(run_module(pve_link_findings_info::run, &fake.node(), &evaluated)),
         call(&fake, json!({"state": "compared", "rows": rows["rows"]}), false)
     );
     let measured = invocation(&pve_link_probe_info::MODULE, json!({"key": KEY, "listeners": [null]}));
@@ -151,29 +151,29 @@ fn row(own: &str, other: &str, fastest: f64) -> Value {
 }
 
 #[test]
-fn rows_are_judged_together_by_any_node() {
+fn any_node_can_evaluate_the_rows_of_all_nodes() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let heard = |own: &str, other: &str| json!({"node": own, "links": [], "heard": [{"node": other, "link": 0, "count": 20}]});
-    let judge = |fastest: f64, more: Value| {
+    let evaluate = |fastest: f64, more: Value| {
         let mut args = json!({"state": "compared", "rows": [row("pve1", "pve2", fastest), row("pve2", "pve1", 0.2)],
             "listeners": [heard("pve1", "pve2"), heard("pve2", "pve1"), null]});
         args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         call(&fake, args, false)
     };
-    let good = judge(0.2, json!({}));
+    let good = evaluate(0.2, json!({}));
     assert_eq!((&good["ok"], &good["changed"]), (&json!(true), &json!(false)));
     assert_eq!(good["msg"], "2 paths between 2 nodes are fit for corosync");
     assert_eq!(good["report"].as_array().unwrap().len(), 3);
-    let slow = judge(12.0, json!({}));
+    let slow = evaluate(12.0, json!({}));
     let msg = slow["msg"].as_str().unwrap();
     assert!(
         msg.starts_with(
-            "the links are not fit for corosync, whose configuration was not changed: 1 of 6 checks failed\n[ERROR link-latency] link 0: \
-             pve1 - pve2 12.0 ms at best"
+            "the links are not fit for corosync, so its configuration was not changed: 1 of 6 checks failed\n[ERROR \
+             link-latency] link 0: pve1 - pve2 12.0 ms minimum"
         ) && msg.contains("\nNODE "),
         "{msg}"
     );
     assert_eq!((&slow["failed"], &slow["ok"]), (&json!(true), &json!(false)));
-    assert_eq!(judge(12.0, json!({"ignore": ["link-latency"]}))["ok"], true);
-    assert_eq!(judge(12.0, json!({"latency_limit": 20}))["ok"], true);
+    assert_eq!(evaluate(12.0, json!({"ignore": ["link-latency"]}))["ok"], true);
+    assert_eq!(evaluate(12.0, json!({"latency_limit": 20}))["ok"], true);
 }

@@ -1,4 +1,4 @@
-//! `pve_link_probe_info`: measures this node's links to the responders of all others.
+//! `pve_link_probe_info`: measures the links from this node to the responders on all other nodes.
 
 pub mod spec;
 
@@ -12,22 +12,22 @@ use serde_json::Value;
 use crate::link_probe::datagram::Key;
 use crate::link_probe::measure::{self, Request};
 use crate::link_probe::{Limits, Listener, Path};
-use crate::modules::probing::{own_name, returned};
+use crate::modules::probing::{own_name, parse_results};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let ended = probed(node, args, is_check, deadline, &mut steps);
-    steps.close(node, ended)
+    let result = probe(node, args, is_check, deadline, &mut steps);
+    steps.close(node, result)
 }
 
-fn probed(
+fn probe(
     node: &Node,
     args: Args,
     is_check: bool,
@@ -37,21 +37,21 @@ fn probed(
     let request = Request {
         limits: Limits { latency: f64::from(args.latency_limit), loss: f64::from(args.loss_limit) },
         own: own_name(node, args.node)?,
-        listeners: returned(&args.listeners, Listener::of_json),
+        listeners: parse_results(&args.listeners, Listener::from_json),
         key: Key::new(args.key)?,
         count: args.count,
     };
     if is_check && request.listeners.is_empty() {
         return Ok(
-            Outcome::unchanged("nobody listens in check mode: nothing is measured").with("row", Value::Null)
+            Outcome::unchanged("nothing was measured because no responder is started in check mode").with("row", Value::Null)
         );
     }
     let row = steps.attempt(node, "measure", || measure::measure(node, &request, deadline))?;
     let answered: Vec<&Path> = row.paths.iter().filter(|path| path.answered > 0).collect();
     let medians = answered.iter().filter_map(|path| Some(path.round_trip.as_ref()?.median));
-    let worst = medians.reduce(f64::max).map(|median| format!(", the slowest in {median:.2} ms"));
+    let worst = medians.reduce(f64::max).map(|median| format!(", highest median round-trip time {median:.2} ms"));
     let msg = format!(
-        "{}: {} of {} paths answer{}",
+        "{}: replies received on {} of {} paths{}",
         row.node,
         answered.len(),
         row.paths.len(),

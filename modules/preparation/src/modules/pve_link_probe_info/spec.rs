@@ -1,6 +1,6 @@
-//! The table of `pve_link_probe_info`.
+//! Options, return values and documentation of `pve_link_probe_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, SeeAlso, Spec};
 use host::SecretString;
@@ -11,10 +11,11 @@ use serde_json::Value;
 
 use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, ROW, TIMEOUT};
 
-/// Checked arguments; `listeners` is read apart.
+/// The validated arguments. `listeners` is parsed separately.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node, this one too. C(null) counts as nothing.
+    /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node, including this one. C(null) entries are
+    /// ignored.
     #[option(most = limits::NODES)]
     pub listeners: Vec<Value>,
     #[option(kind = Str, like = KEY)]
@@ -31,19 +32,19 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Without a responder it measures nothing, and RV(row) is C(null)."],
+    check_mode_details: &["If there are no responders, nothing is measured and RV(row) is C(null)."],
     examples: EXAMPLES,
     returns: &[ROW, MSG, ELAPSED, STEPS],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_link_probe",
-        "Starts the responders, and has an example of all steps.",
+        "Starts the responders. Its documentation has an example of the whole procedure.",
     )],
     requirements: &[ROOT],
     author: AUTHOR,
@@ -52,13 +53,13 @@ const TABLE: Spec = Spec {
         "pve_link_probe_info",
         "Measure this node's links to all other nodes",
         &[
-            "Asks the responders of all other nodes at once. What it finds never fails the task: one node alone can't locate a \
-           fault. M(sddc.pve.pve_link_findings_info) does.",
+            "Probes the responders on all other nodes concurrently. The results never fail the task, because a \
+             single node cannot locate a problem. Use M(sddc.pve.pve_link_findings_info) to evaluate them.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Measure the links to all nodes that listen
+const EXAMPLES: &str = r#"- name: Measure the links to all listening nodes
   sddc.pve.pve_link_probe_info:
     listeners: "{{ hostvars.values() | map(attribute='listening.listener', default=[]) | select | list }}"
     key: "{{ vault_probe_key }}"

@@ -1,4 +1,5 @@
-//! `pve_node_prepare`: supplies what a node lacks to be part of a cluster. One look, then one write.
+//! `pve_node_prepare`: prepares a node for cluster membership. It inspects the node once and then applies all required
+//! changes.
 
 pub mod spec;
 
@@ -9,25 +10,25 @@ use host::{Deadline, Node};
 use module_support::steps::Steps;
 use tools::names;
 
-use crate::prepare::firewall::{self, Opening};
-use crate::prepare::{self, Lack, Request};
+use crate::prepare::firewall::{self, FirewallPlan};
+use crate::prepare::{self, Plan, Request};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// How long each small program may take while the node is looked at.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for each external command during the inspection.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = look_and_supply(node, is_check, args, &mut steps);
-    steps.close(node, ended)
+    let result = inspect_and_apply(node, is_check, args, &mut steps);
+    steps.close(node, result)
 }
 
-fn look_and_supply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let ports = args.ports();
@@ -35,69 +36,69 @@ fn look_and_supply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -
     let is_trial = args.trial;
     let is_script_due = args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark));
     let request = Request::from(args);
-    let lack = steps.attempt(node, "look", || prepare::look(node, &request, TOOL_LIMIT))?;
-    let look_at_ports = || match &ports {
-        Some(ports) => firewall::look(node, ports, &sources, TOOL_LIMIT).map(Some),
+    let plan = steps.attempt(node, "look", || prepare::inspect(node, &request, COMMAND_TIMEOUT))?;
+    let inspect_firewall = || match &ports {
+        Some(ports) => firewall::inspect(node, ports, &sources, COMMAND_TIMEOUT).map(Some),
         None => Ok(None),
     };
-    let opening = steps.attempt(node, "look at the open ports", look_at_ports)?;
-    if opening.as_ref().is_some_and(|opening| opening.is_postponed) {
+    let firewall_plan = steps.attempt(node, "look at the open ports", inspect_firewall)?;
+    if firewall_plan.as_ref().is_some_and(|firewall_plan| firewall_plan.is_postponed) {
         steps
             .warnings
-            .push("the datacenter firewall's rules are updated only once this node has quorum".to_owned());
+            .push("the datacenter firewall rules cannot be updated until this node has quorum".to_owned());
     }
-    let is_closed = opening.as_ref().is_some_and(Opening::is_needed);
-    let supplied = describe(&lack, is_closed);
-    let mut outcome = Outcome::new(!supplied.is_empty(), sentence(&supplied, is_check));
+    let needs_open_ports = firewall_plan.as_ref().is_some_and(FirewallPlan::is_needed);
+    let supplied = describe(&plan, needs_open_ports);
+    let mut outcome = Outcome::new(!supplied.is_empty(), summary(&supplied, is_check));
     if !supplied.is_empty() && !is_check {
-        let notes = steps.attempt(node, "supply", || prepare::supply(node, &request, &lack, deadline))?;
-        outcome = notes.iter().fold(outcome, Outcome::warn);
-        if let Some(opening) = opening.as_ref().filter(|opening| opening.is_needed()) {
+        let warnings = steps.attempt(node, "supply", || prepare::apply(node, &request, &plan, deadline))?;
+        outcome = warnings.iter().fold(outcome, Outcome::warn);
+        if let Some(firewall_plan) = firewall_plan.as_ref().filter(|firewall_plan| firewall_plan.is_needed()) {
             if is_trial {
-                steps.attempt(node, "put the open ports on trial", || opening.begin_trial(node))?;
+                steps.attempt(node, "put the open ports on trial", || firewall_plan.begin_trial(node))?;
             }
-            steps.attempt(node, "open the ports", || opening.apply(node, deadline.left(node)))?;
+            steps.attempt(node, "open the ports", || firewall_plan.apply(node, deadline.left(node)))?;
         }
     }
-    let on_trial = if is_check { None } else { firewall::trial::settle(node)? }.unwrap_or_default();
-    outcome = diffs(&lack, opening.as_ref()).into_iter().fold(outcome, Outcome::diff);
+    let on_trial = if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
+    outcome = diffs(&plan, firewall_plan.as_ref()).into_iter().fold(outcome, Outcome::diff);
     Ok(outcome.with("supplied", supplied).with("is_script_due", is_script_due).with("on_trial", on_trial))
 }
 
-/// What is lacking, a line each.
-fn describe(lack: &Lack, is_closed: bool) -> Vec<String> {
-    let mut lines: Vec<String> = lack.repositories.iter().map(|file| file.path.clone()).collect();
-    if !lack.packages.is_empty() {
-        lines.push(format!("packages {}", lack.packages.join(", ")));
+/// Lists the items that have to be installed or configured.
+fn describe(plan: &Plan, needs_open_ports: bool) -> Vec<String> {
+    let mut lines: Vec<String> = plan.repositories.iter().map(|file| file.path.clone()).collect();
+    if !plan.packages.is_empty() {
+        lines.push(format!("packages {}", plan.packages.join(", ")));
     }
-    lines.extend(lack.files.iter().map(|file| file.path.clone()));
-    if lack.clock.is_some() {
+    lines.extend(plan.files.iter().map(|file| file.path.clone()));
+    if plan.clock.is_some() {
         lines.push("a time service".to_owned());
     }
-    if is_closed {
+    if needs_open_ports {
         lines.push("open ports".to_owned());
     }
     lines
 }
 
-fn sentence(supplied: &[String], is_check: bool) -> String {
+fn summary(supplied: &[String], is_check: bool) -> String {
     match (supplied.is_empty(), is_check) {
-        (true, _) => "the node has what it needs".to_owned(),
-        (false, true) => format!("to be supplied: {}", supplied.join(", ")),
-        (false, false) => format!("supplied: {}", supplied.join(", ")),
+        (true, _) => "the node is already prepared".to_owned(),
+        (false, true) => format!("would set up: {}", supplied.join(", ")),
+        (false, false) => format!("set up: {}", supplied.join(", ")),
     }
 }
 
-fn diffs(lack: &Lack, opening: Option<&Opening>) -> Vec<Diff> {
-    let ports = opening.map(|opening| opening.changes.as_slice()).unwrap_or_default();
-    let files = lack.repositories.iter().chain(&lack.files).chain(ports);
+fn diffs(plan: &Plan, firewall_plan: Option<&FirewallPlan>) -> Vec<Diff> {
+    let ports = firewall_plan.map(|firewall_plan| firewall_plan.changes.as_slice()).unwrap_or_default();
+    let files = plan.repositories.iter().chain(&plan.files).chain(ports);
     let mut diffs: Vec<Diff> =
         files.map(|file| Diff::text(&file.path, file.before.as_str(), file.after.as_str())).collect();
-    if !lack.packages.is_empty() {
-        diffs.push(Diff::text("packages", "", lack.packages.join("\n") + "\n"));
+    if !plan.packages.is_empty() {
+        diffs.push(Diff::text("packages", "", plan.packages.join("\n") + "\n"));
     }
-    if let Some(state) = &lack.clock {
-        diffs.push(Diff::text("clock", format!("{state}\n"), "kept by a time service\n"));
+    if let Some(state) = &plan.clock {
+        diffs.push(Diff::text("clock", format!("{state}\n"), "managed by a time service\n"));
     }
     diffs
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_node_prepare`.
+//! Options, return values and documentation of `pve_node_prepare`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
@@ -11,92 +11,94 @@ use serde::{Deserialize, Serialize};
 use crate::prepare::firewall::Ports;
 use crate::prepare::{Repository, Request};
 
-/// Checked arguments.
+/// The validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All nodes of the cluster, with the facts of those that could be reached.
+    /// All nodes of the cluster, including the facts of those that were reachable.
     #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<WantedNode>,
-    /// Where the packages of Proxmox VE come from. V(keep) leaves the sources of apt as they are.
+    /// The repository to install Proxmox VE packages from. V(keep) leaves the apt sources unchanged.
     ///
-    /// V(no-subscription) adds Proxmox's public repository and switches off the enterprise one, for Ceph too: without a
-    /// subscription apt can't read it, and fails. V(enterprise) adds the repository for nodes with a subscription, and
-    /// refuses on a node without one.
+    /// V(no-subscription) adds the public Proxmox repository and disables the enterprise repository, which makes apt
+    /// fail on a node without a subscription. The same is done for Ceph. V(enterprise) adds the enterprise repository,
+    /// and fails if the node has no subscription.
     ///
-    /// One file is written, C(/etc/apt/sources.list.d/sddc-pve.sources) (C(.list) before Proxmox VE 9), and only what no
-    /// other file has, a mirror included. Whatever else the sources have stays, what is disabled among it.
+    /// New entries are written to C(/etc/apt/sources.list.d/sddc-pve.sources) (C(.list) before Proxmox VE 9), unless
+    /// another file already provides the repository or a mirror of it. All other entries, including disabled ones, are
+    /// preserved.
     #[option(choices = ["keep", "no-subscription", "enterprise"], default = "keep")]
     pub repository: Repository,
-    /// Debian packages that the node should have.
+    /// Debian packages to install on the node.
     #[option(default = [])]
     pub packages: Vec<String>,
-    /// Whether C(/etc/hosts) should name every node, each by the address at which the others reach it. A node's name goes
-    /// from other addresses, 127.0.1.1 among them; whatever else the file has stays.
+    /// Whether to list every node in C(/etc/hosts), with the address at which the other nodes reach it. A node's name
+    /// is removed from other addresses, including 127.0.1.1. The rest of the file is preserved.
     #[option(default = true)]
     pub hosts: bool,
-    /// V(auto) starts chrony, or systemd-timesyncd where there is no chrony, on a node whose clock is not synchronised.
-    /// V(none) leaves time alone.
+    /// If the clock is not synchronised, V(auto) starts chrony, or systemd-timesyncd if chrony is not available.
+    /// V(none) leaves time synchronisation unmanaged.
     #[option(default = "auto")]
     pub time_service: TimeService,
-    /// Seconds that a time service may take to synchronise.
+    /// Number of seconds to wait for the time service to synchronise the clock.
     #[option(default = 30, range = 0..=3600)]
     pub time_wait: u64,
-    /// Whether the ports below should be open to the nodes of the cluster.
+    /// Whether to open the TCP, UDP and corosync ports to the nodes of the cluster.
     ///
-    /// The TCP ports are open to the controller too, at the address by which it comes over ssh, where the node's other
-    /// rules would drop it. Where an earlier release opened them to everybody and the other rules would drop somebody,
-    /// they stay open to everybody, unless pve-firewall filters the node.
+    /// If the node's other rules would block the controller, the TCP ports are also opened to the source address of its
+    /// SSH connection. If an earlier release opened these ports to all sources and the other rules would block some
+    /// clients, they stay open to all sources, unless pve-firewall filters the node.
     #[option(default = true)]
     pub firewall: bool,
-    /// TCP ports, each single or as FIRST:LAST.
+    /// TCP ports to open, each as a single port or as FIRST:LAST.
     #[option(default = [])]
     pub tcp_ports: Vec<String>,
-    /// UDP ports, each single or as FIRST:LAST.
+    /// UDP ports to open, each as a single port or as FIRST:LAST.
     #[option(default = [])]
     pub udp_ports: Vec<String>,
-    /// UDP ports of corosync, each single or as FIRST:LAST. Link N is on 5405 + N.
+    /// UDP ports to open for corosync, each as a single port or as FIRST:LAST. Link N uses port 5405 + N.
     #[option(default = ["5404:5412"])]
     pub corosync_ports: Vec<String>,
-    /// Networks of links whose addresses O(nodes) does not have, as in V(10.10.2.0/24): the ports are open to them too.
+    /// The networks of links whose addresses are not in O(nodes), for example V(10.10.2.0/24). The corosync ports are
+    /// also opened to these networks.
     #[option(default = [])]
     pub networks: Vec<String>,
-    /// Whether the node should know the ssh host keys of all nodes, in C(/etc/ssh/ssh_known_hosts2). Written only where
-    /// O(nodes) has the facts of every node.
+    /// Whether to write the SSH host keys of all nodes to C(/etc/ssh/ssh_known_hosts2). The file is written only if
+    /// O(nodes) contains the facts of every node.
     #[option(default = true)]
     pub host_keys: bool,
-    /// Whether logrotate should rotate the audit trail each month.
+    /// Whether to rotate the audit log monthly with logrotate.
     #[option(default = true)]
     pub audit_rotate: bool,
-    /// How many months of the audit trail are kept.
+    /// Number of months of the audit log to keep.
     #[option(default = 24, range = 1..=1200)]
     pub audit_keep: u32,
-    /// A file that is there once a script of yours has run: RV(is_script_due) says whether it is missing. This module
-    /// neither runs the script nor makes the file.
+    /// Path of a marker file that exists once your own script has run. RV(is_script_due) reports whether the file is
+    /// missing. This module neither runs the script nor creates the file.
     pub script_mark: Option<String>,
-    /// Whether new rules that take the place of others of this collection are undone after two minutes, unless this
-    /// module is called again by a new ssh connection from the same address. The role P(sddc.pve.node_prepare#role) calls
-    /// it again.
+    /// Whether to roll back firewall rules that replace earlier rules of this collection after two minutes, unless this
+    /// module is called again over a new SSH connection from the same address. The role P(sddc.pve.node_prepare#role)
+    /// makes that second call.
     #[option(default = false)]
     pub trial: bool,
-    /// Seconds for everything. Packages may have to be downloaded.
+    /// Overall timeout in seconds. Allow time for downloading packages.
     #[option(default = 600, range = SECONDS)]
     pub timeout: u64,
 }
 
-/// Who keeps the clock.
+/// How time synchronisation is managed.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum TimeService {
-    /// A service is installed and started where none runs.
+    /// A time service is installed and started if none is running.
     Auto,
-    /// Somebody else.
+    /// Time synchronisation is managed outside this collection.
     None,
 }
 
 impl Args {
-    /// What is to be open; nothing where the firewall is somebody else's.
+    /// Returns the ports to open, or `None` if the firewall is managed outside this collection.
     pub(super) fn ports(&self) -> Option<Ports> {
         self.firewall.then(|| Ports {
             tcp: self.tcp_ports.clone(),
@@ -105,7 +107,7 @@ impl Args {
         })
     }
 
-    /// Every address that a node of the cluster may speak from, and the networks of its links.
+    /// Returns every source address that a cluster node may use, and the link networks.
     pub(super) fn sources(&self) -> Vec<String> {
         let mut sources = self.networks.clone();
         for node in &self.nodes {
@@ -133,47 +135,48 @@ impl From<Args> for Request {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
-    check_mode_details: &["Says what would be supplied and shows the diff."],
+    check_mode_details: &["Reports what would be changed and shows the diff."],
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("supplied", Kind::List, &["What was lacking and is supplied now, or would be in check mode."])
+        Ret::new("supplied", Kind::List, &["The items that were installed or configured, or that would be in check mode."])
             .elements(Kind::Str)
             .sample(r#"["/etc/hosts", "open ports"]"#),
-        Ret::new("is_script_due", Kind::Bool, &["Whether O(script_mark) is given and there is no such file."]).sample("false"),
+        Ret::new("is_script_due", Kind::Bool, &["Whether O(script_mark) is set and the file does not exist."]).sample("false"),
         Ret::new(
             "on_trial",
             Kind::Str,
-            &["What has to get in by a new connection, or the former rules of the firewall come back; empty if nothing is on trial."],
+            &["The new connection that must succeed to prevent a rollback of the firewall rules. Empty if no rules \
+                 are awaiting confirmation."],
         )
         .sample(r#""TCP port 22 from 10.10.1.5""#),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "Changes nothing where O(nodes) does not match the nodes: a name, an address or a link that a node does not have, two \
-         hosts that are one machine, a host that is not among them.",
+        "Nothing is changed if O(nodes) does not match the actual nodes: if it specifies a name, address or link \
+         that a node does not have, lists the same node twice, or does not include the current host.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_inventory_info", "Makes O(nodes) of an inventory."),
-        SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node and changes nothing."),
+        SeeAlso::Module("sddc.pve.pve_inventory_info", "Builds O(nodes) from an inventory."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node without changing it."),
     ],
     requirements: &[ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_node_prepare",
-        "Supply what a Proxmox VE node lacks to be part of a cluster",
+        "Prepare a Proxmox VE node for cluster membership",
         &[
-            "Packages, the nodes' names in C(/etc/hosts), a clock that is synchronised, open ports, the ssh host keys of all \
-             nodes, the rotation of the audit trail.",
-            "Looks at all of it at once and writes only what is lacking.",
+            "Installs packages, adds the node names to C(/etc/hosts), synchronises the clock, opens firewall ports, \
+             stores the SSH host keys of all nodes and configures rotation of the audit log.",
+            "Inspects everything first and then changes only what is necessary.",
         ],
     )
 };

@@ -1,4 +1,4 @@
-//! The module over a fake node: what it reports, writes and leaves alone.
+//! Tests what the module reports, writes and leaves unchanged on a fake node.
 
 use std::time::Duration;
 
@@ -25,15 +25,15 @@ fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
 }
 
 #[test]
-fn check_mode_reports_all_and_touches_nothing_then_the_first_run_changes_and_the_second_does_not() {
+fn check_mode_predicts_the_changes_and_a_second_run_changes_nothing() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/hosts", "127.0.1.1 pve1\n");
     let before = read_tree(&fake.path("/"));
-    let foretold = call(&fake, args(&fake), true);
+    let predicted = call(&fake, args(&fake), true);
     assert_eq!(read_tree(&fake.path("/")), before);
     let files = json!(["/etc/hosts", "/etc/ssh/ssh_known_hosts2", "/etc/logrotate.d/sddc-pve"]);
-    assert_eq!((&foretold["changed"], &foretold["supplied"]), (&json!(true), &files));
-    assert!(foretold["msg"].as_str().unwrap().starts_with("to be supplied: /etc/hosts, "));
+    assert_eq!((&predicted["changed"], &predicted["supplied"]), (&json!(true), &files));
+    assert!(predicted["msg"].as_str().unwrap().starts_with("would set up: /etc/hosts, "));
 
     let first = call(&fake, args(&fake), false);
     assert_eq!((&first["changed"], &first["supplied"]), (&json!(true), &files));
@@ -42,7 +42,7 @@ fn check_mode_reports_all_and_touches_nothing_then_the_first_run_changes_and_the
 }
 
 #[test]
-fn an_inventory_that_is_not_true_changes_nothing() {
+fn incorrect_inventory_changes_nothing() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let mut args = args(&fake);
     args["nodes"][0]["address"] = "10.88.0.99".into();
@@ -51,26 +51,26 @@ fn an_inventory_that_is_not_true_changes_nothing() {
     assert_eq!(read_tree(&fake.path("/")), before);
     assert_eq!(
         result["msg"],
-        "nothing was changed, since the inventory does not match the nodes: pve1: link 0 is 10.88.0.99, which the node does not \
-         have: it has 10.88.0.11: correct the address in the inventory, or configure it"
+        "nothing was changed because the inventory does not match the nodes: pve1: link 0 is 10.88.0.99, which the \
+         node does not have: it has 10.88.0.11: correct the address in the inventory, or configure it"
     );
 }
 
 #[test]
-fn the_public_repository_comes_before_the_packages() {
+fn public_repository_is_configured_before_packages_are_installed() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let line = "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n";
     std::fs::remove_file(fake.path("/etc/apt/sources.list.d/pve.sources")).unwrap();
     fake.write("/etc/apt/sources.list", line);
     fake.on(|machine, cmd| {
-        let is_asked = cmd.program == "env" && cmd.line().contains(" apt-get ");
+        let is_apt_get = cmd.program == "env" && cmd.line().contains(" apt-get ");
         let is_usable = machine.read("/etc/apt/sources.list").starts_with("# deb");
-        if is_asked && cmd.args.iter().any(|arg| arg == "install") && is_usable {
+        if is_apt_get && cmd.args.iter().any(|arg| arg == "install") && is_usable {
             let new = "Package: chrony\nStatus: install ok installed\nVersion: 4.6\n\n";
             let status = machine.read("/var/lib/dpkg/status");
             machine.write("/var/lib/dpkg/status", status + new);
         }
-        is_asked.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
+        is_apt_get.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
     });
     let mut args = args(&fake);
     args["repository"] = "no-subscription".into();

@@ -1,18 +1,19 @@
-//! The chain SDDC-PVE and the unit that loads it, for nodes that pve-firewall does not filter.
+//! The iptables chain SDDC-PVE and the systemd unit that loads it, for nodes that pve-firewall does not filter.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use super::Live;
+use super::ActiveRules;
 use super::rule::Rule;
 
 const JUMP: &str = "-A INPUT -j SDDC-PVE";
 
-/// Names the controllers among the sources, for the next run.
-const CONTROLLERS: &str = "# Controllers that the other rules would shut out: ";
+/// Prefix of the comment line that records which sources are controllers, for the next run to read.
+const CONTROLLERS_PREFIX: &str = "# Controllers that the other rules would shut out: ";
 
-/// A shell reads what comes before the rules; `%` and `\` would have a meaning for systemd.
-const HEAD: &str = "\
+/// The fixed part of the unit. The script is passed to a shell on standard input and must not contain `%` or `\`, which
+/// systemd would interpret.
+const UNIT_HEADER: &str = "\
 # Written by sddc.pve.node_prepare.
 [Unit]
 Description=Ports of a Proxmox VE cluster
@@ -31,12 +32,13 @@ TimeoutSec=40
 StandardInput=data
 ";
 
-/// Where the chain is entered: behind rules that drop a single address, before the first that may drop more. What accepts,
-/// logs, or drops packets of no connection does not matter; nor do fail2ban's chains, which drop single addresses.
+/// The script that loads the chain. It inserts the jump after any rules that drop a single address and before the first
+/// rule that may drop more. It disregards rules that accept, log or drop invalid packets, as well as the fail2ban
+/// chains, which drop single addresses.
 ///
-/// The legacy programs, which pve-firewall.service selects, share a lock, and `iptables-restore` holds it while it reads its
-/// input: whatever asks iptables has to end before that begins.
-const PLACE: &str = r#"place() { awk '
+/// The legacy iptables programs, which pve-firewall.service selects, share a lock that `iptables-restore` holds while
+/// it reads its input. Every iptables query must therefore finish before the restore starts.
+const LOAD_SCRIPT: &str = r#"place() { awk '
 /^-A INPUT -j SDDC-PVE/ { print "-D INPUT -j SDDC-PVE"; next }
 /^-A/ && !found { n++ }
 /^-A INPUT -s [^ ]*[/](32|128) .*-j (DROP|REJECT)/ && !found { place = n; next }
@@ -54,12 +56,12 @@ END
 load iptables
 [ ! -e /proc/net/if_inet6 ] || load ip6tables"#;
 
-/// The unit's text.
+/// Renders the unit file.
 pub(super) fn unit(rules: &[Rule], controllers: &BTreeSet<SocketAddr>) -> String {
-    let mut text = HEAD.to_owned();
+    let mut text = UNIT_HEADER.to_owned();
     if !controllers.is_empty() {
         let all: Vec<String> = controllers.iter().map(SocketAddr::to_string).collect();
-        text.insert_str(0, &format!("{CONTROLLERS}{}\n", all.join(" ")));
+        text.insert_str(0, &format!("{CONTROLLERS_PREFIX}{}\n", all.join(" ")));
     }
     let mut feed = |line: &str| text.push_str(&format!("StandardInputText={line}\n"));
     ["rules() { cat <<END", "*filter", ":SDDC-PVE - [0:0]"].into_iter().for_each(&mut feed);
@@ -69,46 +71,46 @@ pub(super) fn unit(rules: &[Rule], controllers: &BTreeSet<SocketAddr>) -> String
             true => String::new(),
             false => format!("-s {} ", rule.sources.join(",")),
         };
-        feed(&format!("-{family} -A SDDC-PVE {sources}{} -j ACCEPT", rule.matches()));
+        feed(&format!("-{family} -A SDDC-PVE {sources}{} -j ACCEPT", rule.match_args()));
     }
-    ["END", "}"].into_iter().chain(PLACE.lines()).for_each(&mut feed);
+    ["END", "}"].into_iter().chain(LOAD_SCRIPT.lines()).for_each(&mut feed);
     text.push_str("\n[Install]\nWantedBy=multi-user.target\n");
     text
 }
 
-/// The controllers that a unit lets in.
+/// Returns the controllers recorded in a unit file.
 pub(super) fn controllers(unit: &str) -> BTreeSet<SocketAddr> {
-    let named = unit.lines().find_map(|line| line.strip_prefix(CONTROLLERS)).unwrap_or_default();
-    named.split(' ').filter_map(|text| text.parse().ok()).collect()
+    let recorded = unit.lines().find_map(|line| line.strip_prefix(CONTROLLERS_PREFIX)).unwrap_or_default();
+    recorded.split(' ').filter_map(|text| text.parse().ok()).collect()
 }
 
-/// Whether a unit opens a port to everybody, as that of an earlier release does.
+/// Whether a unit opens a port to all sources, as units written by an earlier release do.
 pub(super) fn is_open_to_all(unit: &str) -> bool {
     unit.lines().any(|line| line.contains("-A SDDC-PVE ") && !line.contains(" -s "))
 }
 
-/// Whether a unit of this text, written by an earlier release, waits for the lock that its own `iptables-restore` holds: with the
-/// legacy programs it never starts, and nobody else gets the lock.
+/// Whether this is a unit from an earlier release that waits for the lock held by its own `iptables-restore`. With the
+/// legacy programs, such a unit never finishes starting and blocks every other user of the lock.
 pub(super) fn may_hang(unit: &str) -> bool {
     unit.contains("{ rules; $1 -w -S INPUT | place; } | $1-restore")
 }
 
-/// Whether the chain is entered, or there at all.
-pub(super) fn is_there(live: &Live) -> bool {
-    live.has(JUMP) || live.has("-N SDDC-PVE")
+/// Whether the chain or the jump to it exists.
+pub(super) fn exists(active: &ActiveRules) -> bool {
+    active.has(JUMP) || active.has("-N SDDC-PVE")
 }
 
-/// Whether the chain is entered and has these rules and no others.
-pub(super) fn is_loaded(live: &Live, rules: &[Rule]) -> bool {
-    let wanted = rules.iter().filter(|rule| rule.is_ipv6 == live.is_ipv6);
-    let wanted = wanted.flat_map(|rule| rule.listed("SDDC-PVE", "ACCEPT"));
-    let there = live.text.lines().filter(|line| line.starts_with("-A SDDC-PVE "));
-    live.has(JUMP) && wanted.eq(there.map(str::to_owned))
+/// Whether the jump exists and the chain contains exactly these rules.
+pub(super) fn is_loaded(active: &ActiveRules, rules: &[Rule]) -> bool {
+    let desired = rules.iter().filter(|rule| rule.is_ipv6 == active.is_ipv6);
+    let desired = desired.flat_map(|rule| rule.listing("SDDC-PVE", "ACCEPT"));
+    let actual = active.text.lines().filter(|line| line.starts_with("-A SDDC-PVE "));
+    active.has(JUMP) && desired.eq(actual.map(str::to_owned))
 }
 
-/// What `iptables-restore --noflush` reads to take the chain away, where it is.
-pub(super) fn removal(live: &Live) -> Option<String> {
-    let jumps = live.text.lines().filter(|line| *line == JUMP).count();
+/// Returns the input for `iptables-restore --noflush` that removes the chain, or `None` if the chain does not exist.
+pub(super) fn removal(active: &ActiveRules) -> Option<String> {
+    let jumps = active.text.lines().filter(|line| *line == JUMP).count();
     let jumps = "-D INPUT -j SDDC-PVE\n".repeat(jumps);
-    is_there(live).then(|| format!("*filter\n{jumps}-F SDDC-PVE\n-X SDDC-PVE\nCOMMIT\n"))
+    exists(active).then(|| format!("*filter\n{jumps}-F SDDC-PVE\n-X SDDC-PVE\nCOMMIT\n"))
 }

@@ -1,44 +1,46 @@
-//! Our rules in pve-firewall's configuration.
+//! Manages our rules in the pve-firewall configuration.
 //!
-//! pve-firewall asks the rules of host.fw first, then those of cluster.fw in their order, then its own for `management` and
-//! corosync, then the policy (`PVE/Firewall.pm`, `enable_host_firewall`). Its own let UDP 5404 and 5405 in from members
-//! only, so neither from a node that is about to join nor for a second link, and the others from the network of the node's
-//! own address only. What that leaves out differs from node to node, and the file is one for all: our rules name every
-//! port that is asked for.
+//! pve-firewall evaluates the rules in host.fw first, then those in cluster.fw in order, then its built-in rules for
+//! `management` and corosync, and finally the default policy (`PVE/Firewall.pm`, `enable_host_firewall`). The built-in
+//! rules allow UDP 5404 and 5405 from members only, which covers neither a joining node nor a second link. They allow
+//! the other ports only from the network of the node's own address. The gaps differ from node to node, but all nodes
+//! share the file, so our rules list every requested port.
 
 use tools::pve_firewall;
 
-use super::Live;
+use super::ActiveRules;
 use super::rule::Rule;
 
-/// The comment of our rules. One at the end of a rule survives an edit in the web UI, a line of its own does not.
+/// The comment that marks our rules. A trailing comment survives an edit in the web interface, whereas a comment on its
+/// own line does not.
 const MARK: &str = "# sddc.pve.node_prepare";
-/// That of a controller's rule. Nodes see different ones, and the file is one for all: such a rule stays as it is.
-const CONTROLLER: &str = "# sddc.pve.node_prepare: controller";
+/// The comment that marks a controller's rule. Nodes may see different controllers but share the file, so these rules
+/// are never modified.
+const CONTROLLER_MARK: &str = "# sddc.pve.node_prepare: controller";
 
-/// The file with these rules of ours: where they are, or else behind all others.
-pub(super) fn with(text: &str, rules: &[Rule]) -> String {
+/// Returns the file content with our rules replaced in place or, if there are none yet, appended after all other rules.
+pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
     let (controllers, group): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
     let text = pve_firewall::with(text, MARK, &group.into_iter().map(line).collect::<Vec<_>>());
     pve_firewall::with_further(&text, MARK, controllers.into_iter().map(line).collect())
 }
 
-/// Whether the file has rules of ours.
-pub(super) fn has_own(text: &str) -> bool {
+/// Whether the file contains any of our rules.
+pub(super) fn has_managed_rules(text: &str) -> bool {
     !pve_firewall::marked(text, MARK).is_empty()
 }
 
-/// In the order in which PVE writes the parts of a rule.
+/// Formats a rule, with its parts in the order in which Proxmox VE writes them.
 fn line(rule: &Rule) -> String {
     let Rule { sources, protocol, ports, .. } = rule;
-    let mark = if rule.is_controller { CONTROLLER } else { MARK };
+    let mark = if rule.is_controller { CONTROLLER_MARK } else { MARK };
     format!("IN ACCEPT -source {} -p {protocol} -dport {ports} {mark}", sources.join(","))
 }
 
-/// Whether the rules that the file has are in force. Where pve-firewall has no chain, it does not run, or it filters by
-/// nftables, of which iptables reports nothing.
-pub(super) fn is_loaded(live: &Live, text: &str, rules: &[Rule]) -> bool {
-    let is_on = |rule: &&Rule| rule.is_ipv6 == live.is_ipv6 && text.lines().any(|known| known == line(rule));
-    let mut wanted = rules.iter().filter(is_on).flat_map(|rule| rule.listed("PVEFW-HOST-IN", "RETURN"));
-    !live.has("-N PVEFW-HOST-IN") || wanted.all(|wanted| live.has(&wanted))
+/// Whether those of our rules that are in the file are active. Also true if pve-firewall has no chain: it is then
+/// either not running or using nftables, whose rules iptables does not list.
+pub(super) fn is_loaded(active: &ActiveRules, text: &str, rules: &[Rule]) -> bool {
+    let is_configured = |rule: &&Rule| rule.is_ipv6 == active.is_ipv6 && text.lines().any(|known| known == line(rule));
+    let mut desired = rules.iter().filter(is_configured).flat_map(|rule| rule.listing("PVEFW-HOST-IN", "RETURN"));
+    !active.has("-N PVEFW-HOST-IN") || desired.all(|desired| active.has(&desired))
 }

@@ -1,15 +1,18 @@
-//! The ports that the nodes of a cluster need of each other: open for the group's addresses, and for who got in before and
-//! would not any more (`others.rs`). A chain that takes the place of another one is on trial (`trial.rs`).
+//! Opens the ports that cluster nodes need in order to reach each other. They are opened for the addresses of the nodes
+//! in the inventory group, and for clients that would otherwise lose access (`others.rs`). A chain that replaces an
+//! existing one is rolled back unless it is confirmed (`trial.rs`).
 //!
-//! Where pve-firewall filters this node, the ports are rules of its own configuration (`cluster_fw.rs`) and no chain of
-//! ours is there. Elsewhere a unit loads them into the chain SDDC-PVE at every boot (`chain.rs`).
+//! If pve-firewall filters this node, the rules are added to its configuration (`cluster_fw.rs`) and no separate chain
+//! exists. Otherwise, a systemd unit loads them into the chain SDDC-PVE at every boot (`chain.rs`).
 //!
-//! Whose rules decide. A rule of the administrator that drops one address is about that node, so it stands: our rules
-//! come behind it. A rule that drops a port, a network or everything is about the rest of the world, of which the
-//! group's nodes are the exception that a cluster can't do without: our chain comes before it, since a chain behind it
-//! would cut existing clusters off. In pve-firewall's configuration all rules of the administrator come before ours,
-//! which only precede its policy; pve-firewall's own rules for corosync and `management` stand there too. On a node that
-//! drops nothing the chain opens nothing, and keeps the cluster whole on the day that somebody closes the rest.
+//! Rule precedence: an administrator's rule that drops a single address targets that specific node, so it takes
+//! precedence over our rules. A rule that drops a port, a network or all traffic targets the outside world, and a
+//! cluster cannot work unless its nodes are exempt. Our chain is therefore inserted before such a rule; placing it
+//! after would disconnect existing clusters.
+//!
+//! In the pve-firewall configuration, all of the administrator's rules come first. Our rules precede only the default
+//! policy, as do the built-in rules for corosync and `management`. On a node that drops nothing, the chain has no
+//! effect, but it keeps the cluster connected if other traffic is blocked later.
 
 mod chain;
 mod cluster_fw;
@@ -27,177 +30,181 @@ use tools::services::{self, systemctl};
 use self::rule::Rule;
 use super::Change;
 
-/// Loads the chain; its name is that of every release.
+/// The systemd unit that loads the chain. Its name is the same in every release.
 pub const UNIT: &str = "sddc-pve-firewall.service";
-/// Where the unit is.
+/// Path of the unit file.
 const UNIT_FILE: &str = "/etc/systemd/system/sddc-pve-firewall.service";
-const ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/sddc-pve-firewall.service";
+const ENABLED_LINK: &str = "/etc/systemd/system/multi-user.target.wants/sddc-pve-firewall.service";
 const IPV4: &str = "iptables";
 const IPV6: &str = "ip6tables";
-/// How long systemctl and iptables may take: the unit itself gives up after 40 s, and then systemctl names it.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(50);
+/// Timeout for systemctl and iptables. It exceeds the unit's own timeout of 40 s, so that systemctl can report the
+/// failed unit.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// Whether pve-firewall filters this node and has our rules.
-pub fn is_handed_over(node: &Node) -> anyhow::Result<bool> {
-    Ok(pve_firewall::is_on(node)? && cluster_fw::has_own(&node.read(pve_firewall::PATH)?.unwrap_or_default()))
+/// Whether pve-firewall filters this node and its configuration contains our rules.
+pub fn is_managed_by_pve_firewall(node: &Node) -> anyhow::Result<bool> {
+    Ok(pve_firewall::is_on(node)? && cluster_fw::has_managed_rules(&node.read(pve_firewall::PATH)?.unwrap_or_default()))
 }
 
-/// Whether the unit opens a port to everybody, as that of an earlier release does.
+/// Whether the unit opens a port to all sources, as units written by an earlier release do.
 pub fn is_open_to_all(node: &Node) -> anyhow::Result<bool> {
     Ok(chain::is_open_to_all(&node.read(UNIT_FILE)?.unwrap_or_default()))
 }
 
-/// What is to be open, as the role's variables have it: single ports or FIRST:LAST.
+/// The ports to open, in the format of the role variables: single ports or FIRST:LAST.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ports {
-    /// TCP, for the nodes' addresses.
+    /// TCP ports, opened for the nodes' addresses.
     pub tcp: Vec<String>,
-    /// UDP, for the nodes' addresses.
+    /// UDP ports, opened for the nodes' addresses.
     pub udp: Vec<String>,
-    /// UDP, for the nodes' addresses and the networks of the links.
+    /// UDP ports, opened for the nodes' addresses and the link networks.
     pub corosync: Vec<String>,
 }
 
-/// What has to be done so that the ports are open.
+/// The changes needed to open the ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Opening {
-    /// The files that it writes; one whose new text is empty is removed.
+pub struct FirewallPlan {
+    /// The files to write. A file whose new content is empty is removed.
     pub changes: Vec<Change>,
     rules: Vec<Rule>,
-    way: Way,
+    backend: Backend,
     is_loaded: bool,
     is_stuck: bool,
-    /// `cluster.fw` needs a change, and is read-only until the node has quorum.
+    /// Whether a change to `cluster.fw` has to wait, because the file is read-only until the node has quorum.
     pub is_postponed: bool,
 }
 
-/// Who filters.
+/// The mechanism that opens the ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Backend {
     PveFirewall,
     Chain,
 }
 
-/// Looks; writes nothing. `sources`: addresses, names and networks of the group's nodes. Who is in a network may speak
-/// corosync only, since others than nodes may be there too.
-pub fn look(node: &Node, ports: &Ports, sources: &[String], timeout: Duration) -> anyhow::Result<Opening> {
+/// Determines the changes needed to open the ports, without writing anything. `sources` holds the addresses, names and
+/// networks of the group's nodes. Networks get access to the corosync ports only, because they may also contain other
+/// hosts.
+pub fn inspect(node: &Node, ports: &Ports, sources: &[String], timeout: Duration) -> anyhow::Result<FirewallPlan> {
     let group = rule::sources(node, sources, timeout)?;
-    let way = if pve_firewall::is_on(node)? { Way::PveFirewall } else { Way::Chain };
+    let backend = if pve_firewall::is_on(node)? { Backend::PveFirewall } else { Backend::Chain };
     let unit = node.read(UNIT_FILE)?.unwrap_or_default();
-    let others = others::look(node, ports, &group, &unit, way == Way::PveFirewall, timeout)?;
-    let rules = [rule::all(ports, &group)?, rule::beside(ports, &others)?].concat();
+    let others = others::inspect(node, ports, &group, &unit, backend == Backend::PveFirewall, timeout)?;
+    let rules = [rule::for_group(ports, &group)?, rule::for_others(ports, &others)?].concat();
     let program = programs(&rules).next().unwrap_or(IPV4);
     let is_stuck = chain::may_hang(&unit) && is_starting(node, timeout)?;
-    let live = if is_stuck { Live::unknown(program) } else { Live::read(node, program, timeout)? };
+    let active = if is_stuck { ActiveRules::unknown(program) } else { ActiveRules::read(node, program, timeout)? };
     let mut changes = Vec::new();
     let mut change = |path: &str, before: String, after: String| {
         if before != after {
             changes.push(Change { path: path.to_owned(), before, after });
         }
     };
-    let is_loaded = match way {
-        Way::PveFirewall => {
+    let is_loaded = match backend {
+        Backend::PveFirewall => {
             let before = node.read(pve_firewall::PATH)?.unwrap_or_default();
-            let after = cluster_fw::with(&before, &rules);
-            let is_loaded = cluster_fw::is_loaded(&live, &after, &rules);
+            let after = cluster_fw::with_rules(&before, &rules);
+            let is_loaded = cluster_fw::is_loaded(&active, &after, &rules);
             change(pve_firewall::PATH, before, after);
             change(UNIT_FILE, unit, String::new());
-            is_loaded && !chain::is_there(&live)
+            is_loaded && !chain::exists(&active)
         }
-        Way::Chain => {
+        Backend::Chain => {
             change(UNIT_FILE, unit, chain::unit(&rules, &others.controllers));
-            chain::is_loaded(&live, &rules) && node.exists(ENABLED)
+            chain::is_loaded(&active, &rules) && node.exists(ENABLED_LINK)
         }
     };
-    // Nodes that join to bring quorum back get through meanwhile: pve-firewall allows corosync between the listed nodes by itself.
+    // Nodes that join to restore quorum are not blocked in the meantime, because pve-firewall automatically allows
+    // corosync traffic between the configured nodes.
     let is_postponed = changes.iter().any(|change| change.path == pve_firewall::PATH)
         && node.exists(formats::corosync_conf::SHARED_CONF)
         && tools::pmxcfs::members_if_mounted(node)?
             .is_some_and(|members| members.is_quorate() == Some(false));
     if is_postponed {
-        return Ok(Opening { changes: Vec::new(), rules, way, is_loaded: true, is_stuck, is_postponed });
+        return Ok(FirewallPlan { changes: Vec::new(), rules, backend, is_loaded: true, is_stuck, is_postponed });
     }
-    Ok(Opening { changes, rules, way, is_loaded, is_stuck, is_postponed })
+    Ok(FirewallPlan { changes, rules, backend, is_loaded, is_stuck, is_postponed })
 }
 
-impl Opening {
-    /// Whether there is anything to do.
+impl FirewallPlan {
+    /// Whether any file or active rule has to change.
     pub fn is_needed(&self) -> bool {
         !self.changes.is_empty() || !self.is_loaded
     }
 
-    /// Does it, and returns when the ports are open.
+    /// Applies the changes and returns once the ports are open.
     pub fn apply(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
         if !self.is_needed() {
             return Ok(());
         }
-        let timeout = timeout.min(ANSWERS_WITHIN);
+        let timeout = timeout.min(COMMAND_TIMEOUT);
         if self.is_stuck {
-            // Its processes hold the lock of iptables.
+            // The processes of the stuck unit hold the iptables lock.
             systemctl(node, &["stop", UNIT], timeout)?;
         }
-        match self.way {
-            Way::PveFirewall => self.hand_to_pve_firewall(node, timeout),
-            Way::Chain => self.load_chain(node, timeout),
+        match self.backend {
+            Backend::PveFirewall => self.move_to_pve_firewall(node, timeout),
+            Backend::Chain => self.load_chain(node, timeout),
         }
     }
 
-    /// Puts a chain on trial that takes the place of another, before it is applied. What comes new lets in only, and shuts
-    /// nobody out.
+    /// Arms the automatic rollback if the new chain replaces an existing one. Call this before `apply`. A first-time
+    /// chain needs no rollback, because it only allows traffic and cannot lock anyone out.
     pub fn begin_trial(&self, node: &Node) -> anyhow::Result<()> {
-        match self.unit().filter(|change| !change.before.is_empty()) {
+        match self.unit_change().filter(|change| !change.before.is_empty()) {
             Some(change) => trial::begin(node, &change.before),
             None => Ok(()),
         }
     }
 
-    fn unit(&self) -> Option<&Change> {
+    fn unit_change(&self) -> Option<&Change> {
         self.changes.iter().find(|change| change.path == UNIT_FILE)
     }
 
     fn load_chain(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
-        if let Some(change) = self.unit() {
+        if let Some(change) = self.unit_change() {
             node.write(UNIT_FILE, change.after.as_bytes(), FileMode::Public)?;
         }
-        // This also makes systemd read the unit again (systemctl(1)).
+        // Enabling the unit also makes systemd reload the unit file (systemctl(1)).
         systemctl(node, &["enable", UNIT], timeout)?;
-        // A reload replaces the rules at once; a restart would leave corosync without them for a moment.
+        // A reload replaces the rules atomically, whereas a restart would briefly leave corosync without them.
         systemctl(node, &["reload-or-restart", UNIT], timeout)
     }
 
-    /// Our chain goes last: without it and before pve-firewall has the rules, corosync's packets would be dropped.
-    fn hand_to_pve_firewall(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
+    /// Moves the rules to pve-firewall. Our chain is removed last, because corosync packets would be dropped until
+    /// pve-firewall has loaded the rules.
+    fn move_to_pve_firewall(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
         let deadline = Deadline::after(node, LOADED_WITHIN);
         if self.changes.iter().any(|change| change.path == pve_firewall::PATH) {
             let _lock = ClusterLock::take(node, pve_firewall::LOCK, deadline)?;
-            // Another member may have written.
-            pve_firewall::edit(node, |text| cluster_fw::with(text, &self.rules))?;
+            // Edit the current content, because another member may have changed the file since the inspection.
+            pve_firewall::edit(node, |text| cluster_fw::with_rules(text, &self.rules))?;
         }
         let written = node.read(pve_firewall::PATH)?.unwrap_or_default();
-        let what = "pve-firewall to load the rules of /etc/pve/firewall/cluster.fw (\"pve-firewall compile\" says \
-                    what keeps it from that)";
+        let what = "pve-firewall to load the rules from /etc/pve/firewall/cluster.fw (run \"pve-firewall compile\" to see \
+             any errors)";
         for program in programs(&self.rules) {
             deadline.wait(node, what, Duration::from_millis(500), || {
-                Ok(match cluster_fw::is_loaded(&Live::read(node, program, timeout)?, &written, &self.rules) {
+                Ok(match cluster_fw::is_loaded(&ActiveRules::read(node, program, timeout)?, &written, &self.rules) {
                     true => Progress::Done(()),
-                    false => Progress::Pending(format!("{program} -S PVEFW-HOST-IN lacks them")),
+                    false => Progress::Pending(format!("the rules are missing from the output of {program} -S PVEFW-HOST-IN")),
                 })
             })?;
         }
-        take_away(node, timeout)
+        remove_chain(node, timeout)
     }
 }
 
 /// Removes the chain and its unit.
-fn take_away(node: &Node, timeout: Duration) -> anyhow::Result<()> {
+fn remove_chain(node: &Node, timeout: Duration) -> anyhow::Result<()> {
     if node.exists(UNIT_FILE) {
         systemctl(node, &["disable", "--now", UNIT], timeout)?;
         node.remove(UNIT_FILE)?;
         systemctl(node, &["daemon-reload"], timeout)?;
     }
-    // What netfilter-persistent has saved of the chain comes back without the unit.
+    // If netfilter-persistent has saved the chain, it is restored even without the unit.
     for program in [IPV4, IPV6] {
-        if let Some(removal) = chain::removal(&Live::read(node, program, timeout)?) {
+        if let Some(removal) = chain::removal(&ActiveRules::read(node, program, timeout)?) {
             let restore = format!("{program}-restore");
             node.run_ok(&Cmd::new(&restore, ["--wait", "--noflush"], timeout).stdin(removal.into()))?;
         }
@@ -205,31 +212,31 @@ fn take_away(node: &Node, timeout: Duration) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether systemd waits for the unit to have started or reloaded.
+/// Whether the unit is still starting or reloading.
 fn is_starting(node: &Node, timeout: Duration) -> anyhow::Result<bool> {
     let states = services::query(node, &["sddc-pve-firewall"], timeout)?;
     Ok(states.values().any(|state| matches!(state.active.as_str(), "activating" | "reloading")))
 }
 
-/// The rules in force, as `-S` lists them.
-struct Live {
+/// The active rules of one address family, as listed by `-S`.
+struct ActiveRules {
     is_ipv6: bool,
     text: String,
 }
 
-impl Live {
-    /// Nothing is in force where iptables is still to be installed.
+impl ActiveRules {
+    /// Reads the active rules. The list is empty if iptables is not installed yet.
     fn read(node: &Node, program: &str, timeout: Duration) -> anyhow::Result<Self> {
         let text = match node.run(&Cmd::new(program, ["-w", "-S"], timeout)) {
             Ok(output) if output.is_success() => output.stdout,
-            Ok(output) => anyhow::bail!("\"{program} -w -S\" fails: {}", output.tail()),
+            Ok(output) => anyhow::bail!("\"{program} -w -S\" failed: {}", output.tail()),
             Err(RunError::NotFound { .. }) => String::new(),
             Err(error) => return Err(error.into()),
         };
         Ok(Self { is_ipv6: program == IPV6, text })
     }
 
-    /// While nobody can ask.
+    /// Returns an empty rule list, for use while iptables cannot be queried.
     fn unknown(program: &str) -> Self {
         Self { is_ipv6: program == IPV6, text: String::new() }
     }
@@ -239,7 +246,7 @@ impl Live {
     }
 }
 
-/// Of the address families that the rules are about.
+/// Returns the iptables programs for the address families that occur in the rules.
 fn programs(rules: &[Rule]) -> impl Iterator<Item = &'static str> {
     let has = |is_ipv6: bool| rules.iter().any(|rule| rule.is_ipv6 == is_ipv6);
     [IPV4, IPV6].into_iter().filter(move |program| has(*program == IPV6))

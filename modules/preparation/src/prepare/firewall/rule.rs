@@ -1,4 +1,5 @@
-//! Which packets are let in, apart from who does it: sources and ports, in portions that iptables and pve-firewall take.
+//! Firewall rules independent of the backend. Sources and ports are split into lists that both iptables and
+//! pve-firewall accept.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -11,33 +12,34 @@ use tools::names;
 
 use super::Ports;
 
-/// Who is let in beside the nodes of the group.
+/// The clients that are allowed in addition to the nodes of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Others {
-    pub is_everybody: bool,
-    /// Each with the port at which sshd listens for it.
+    pub is_open_to_all: bool,
+    /// Each controller's address, with the local SSH port that it connects to.
     pub controllers: BTreeSet<SocketAddr>,
 }
 
-/// What `-m multiport` takes in one rule, a range counted twice (iptables-extensions(8)).
-const PORTS: usize = 15;
-/// The longest list of addresses that pve-firewall's API takes back from its own web UI.
-const SOURCES: usize = 512;
+/// Maximum number of ports in one `-m multiport` rule. A range counts as two (iptables-extensions(8)).
+const MAX_PORTS_PER_RULE: usize = 15;
+/// Maximum length, in characters, of an address list that the pve-firewall API accepts when a rule is saved from the
+/// web interface.
+const MAX_SOURCE_LIST_LENGTH: usize = 512;
 
-/// One rule: these sources, this protocol, these ports.
+/// A rule that allows one protocol and a list of ports from a list of sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Rule {
     pub is_ipv6: bool,
-    /// With the prefix length where it is a network. None: everybody.
+    /// Addresses, or networks with their prefix length. An empty list allows all sources.
     pub sources: Vec<String>,
     pub protocol: &'static str,
-    /// Single ports and ranges with commas between.
+    /// Comma-separated ports and port ranges.
     pub ports: String,
-    /// Whether the source is a controller, and not of the group.
+    /// Whether the source is a controller rather than a node of the group.
     pub is_controller: bool,
 }
 
-/// An address, or a network without bits beyond its prefix.
+/// A single address, or a network with its host bits cleared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
     address: IpAddr,
@@ -49,10 +51,10 @@ impl Source {
         let (address, prefix) =
             text.split_once('/').map_or((text, None), |(base, prefix)| (base, Some(prefix)));
         let address: IpAddr = address.parse().ok()?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let prefix = prefix.map_or(Some(most), |prefix| prefix.parse().ok())?;
-        // Everybody is no network of a group.
-        if prefix == 0 || prefix > most {
+        let max_prefix = if address.is_ipv4() { 32 } else { 128 };
+        let prefix = prefix.map_or(Some(max_prefix), |prefix| prefix.parse().ok())?;
+        // A prefix length of 0 would match every host, so it cannot be a network of the group.
+        if prefix == 0 || prefix > max_prefix {
             return None;
         }
         let address = match address {
@@ -62,8 +64,8 @@ impl Source {
         Some(Self { address, prefix })
     }
 
-    /// Whether it is this address alone.
-    pub fn is(self, address: IpAddr) -> bool {
+    /// Whether this source is exactly the given address.
+    pub fn is_address(self, address: IpAddr) -> bool {
         self.address == address && !self.is_network()
     }
 
@@ -76,7 +78,7 @@ impl Source {
     }
 }
 
-/// Reads addresses and networks, and resolves what is a name.
+/// Parses addresses and networks, and resolves host names.
 pub(super) fn sources(node: &Node, texts: &[String], timeout: Duration) -> anyhow::Result<BTreeSet<Source>> {
     let mut sources: BTreeSet<Source> = texts.iter().filter_map(|text| Source::parse(text)).collect();
     let others = texts.iter().filter(|text| Source::parse(text).is_none());
@@ -85,7 +87,7 @@ pub(super) fn sources(node: &Node, texts: &[String], timeout: Duration) -> anyho
             && text.contains(|c: char| c.is_ascii_alphabetic())
             && !text.contains(['/', ':', ' '])
     };
-    let (names, mut bad): (Vec<&String>, Vec<&String>) = others.partition(is_name);
+    let (names, mut invalid): (Vec<&String>, Vec<&String>) = others.partition(is_name);
     if !names.is_empty() {
         let args = ["ahosts"].into_iter().chain(names.iter().map(|name| name.as_str()));
         let output = node.run(&Cmd::new("getent", args, timeout))?;
@@ -93,53 +95,54 @@ pub(super) fn sources(node: &Node, texts: &[String], timeout: Duration) -> anyho
         if !output.is_success() {
             for name in names {
                 if names::resolve(node, name, timeout)?.is_empty() {
-                    bad.push(name);
+                    invalid.push(name);
                 }
             }
         }
     }
     anyhow::ensure!(
-        bad.is_empty(),
-        "cannot open the firewall to {}: neither an address nor a network, and no name that resolves on this node",
-        bad.iter().map(|text| format!("{text:?}")).collect::<Vec<_>>().join(", ")
+        invalid.is_empty(),
+        "cannot open the firewall to {}: each source must be an IP address, a network or a name that resolves on \
+         this node",
+        invalid.iter().map(|text| format!("{text:?}")).collect::<Vec<_>>().join(", ")
     );
-    // A node's name may lead to itself by 127.0.1.1.
+    // A node's own name may resolve to 127.0.1.1.
     sources.retain(|source| !source.address.is_loopback());
     Ok(sources)
 }
 
-/// Every rule, always in the same order.
-pub(super) fn all(ports: &Ports, sources: &BTreeSet<Source>) -> anyhow::Result<Vec<Rule>> {
-    let wanted = [
-        ("tcp", portions(&ports.tcp)?, false),
-        ("udp", portions(&ports.udp)?, false),
-        ("udp", portions(&ports.corosync)?, true),
+/// Builds the rules for the nodes of the group, in a deterministic order.
+pub(super) fn for_group(ports: &Ports, sources: &BTreeSet<Source>) -> anyhow::Result<Vec<Rule>> {
+    let requested = [
+        ("tcp", port_lists(&ports.tcp)?, false),
+        ("udp", port_lists(&ports.udp)?, false),
+        ("udp", port_lists(&ports.corosync)?, true),
     ];
     let mut rules = Vec::new();
     for is_ipv6 in [false, true] {
-        for (protocol, portions, with_networks) in &wanted {
-            let concerned = sources.iter().filter(|source| {
+        for (protocol, chunks, with_networks) in &requested {
+            let applicable = sources.iter().filter(|source| {
                 source.address.is_ipv6() == is_ipv6 && (*with_networks || !source.is_network())
             });
-            let lists = lists(concerned.map(|source| source.text()));
-            for ports in portions {
-                let of = |sources: &Vec<String>| Rule {
+            let lists = source_lists(applicable.map(|source| source.text()));
+            for ports in chunks {
+                let build = |sources: &Vec<String>| Rule {
                     is_ipv6,
                     sources: sources.clone(),
                     protocol,
                     ports: ports.clone(),
                     is_controller: false,
                 };
-                rules.extend(lists.iter().map(of));
+                rules.extend(lists.iter().map(build));
             }
         }
     }
     Ok(rules)
 }
 
-/// The rules for who is let in beside the group: over TCP only.
-pub(super) fn beside(ports: &Ports, others: &Others) -> anyhow::Result<Vec<Rule>> {
-    let of = |is_ipv6, source: Option<IpAddr>, tcp: &[String]| {
+/// Builds the rules for clients outside the group, which get TCP access only.
+pub(super) fn for_others(ports: &Ports, others: &Others) -> anyhow::Result<Vec<Rule>> {
+    let build = |is_ipv6, source: Option<IpAddr>, tcp: &[String]| {
         let rule = |ports| Rule {
             is_ipv6,
             sources: source.iter().map(IpAddr::to_string).collect(),
@@ -147,28 +150,28 @@ pub(super) fn beside(ports: &Ports, others: &Others) -> anyhow::Result<Vec<Rule>
             ports,
             is_controller: source.is_some(),
         };
-        Ok::<_, anyhow::Error>(portions(tcp)?.into_iter().map(rule).collect::<Vec<_>>())
+        Ok::<_, anyhow::Error>(port_lists(tcp)?.into_iter().map(rule).collect::<Vec<_>>())
     };
-    if others.is_everybody {
-        return Ok([of(false, None, &ports.tcp)?, of(true, None, &ports.tcp)?].concat());
+    if others.is_open_to_all {
+        return Ok([build(false, None, &ports.tcp)?, build(true, None, &ports.tcp)?].concat());
     }
     let mut rules = Vec::new();
     for from in &others.controllers {
         let mut tcp = ports.tcp.clone();
-        if !numbers(&tcp)?.contains(&from.port()) {
+        if !port_numbers(&tcp)?.contains(&from.port()) {
             tcp.push(from.port().to_string());
         }
-        rules.extend(of(from.is_ipv6(), Some(from.ip()), &tcp)?);
+        rules.extend(build(from.is_ipv6(), Some(from.ip()), &tcp)?);
     }
     Ok(rules)
 }
 
-fn lists(texts: impl Iterator<Item = String>) -> Vec<Vec<String>> {
+fn source_lists(texts: impl Iterator<Item = String>) -> Vec<Vec<String>> {
     let (mut lists, mut length) = (Vec::<Vec<String>>::new(), 0);
     for text in texts {
         length += text.len() + 1;
         match lists.last_mut() {
-            Some(last) if length <= SOURCES => last.push(text),
+            Some(last) if length <= MAX_SOURCE_LIST_LENGTH => last.push(text),
             _ => {
                 length = text.len() + 1;
                 lists.push(vec![text]);
@@ -178,43 +181,43 @@ fn lists(texts: impl Iterator<Item = String>) -> Vec<Vec<String>> {
     lists
 }
 
-fn portions(ports: &[String]) -> anyhow::Result<Vec<String>> {
-    let (mut portions, mut count) = (Vec::<String>::new(), 0);
+fn port_lists(ports: &[String]) -> anyhow::Result<Vec<String>> {
+    let (mut chunks, mut count) = (Vec::<String>::new(), 0);
     for port in ports {
-        let range = range(port)?;
+        let range = parse_range(port)?;
         let (port, numbers) = match range.start() == range.end() {
             true => (range.start().to_string(), 1),
             false => (format!("{}:{}", range.start(), range.end()), 2),
         };
         count += numbers;
-        match portions.last_mut() {
-            Some(last) if count <= PORTS => *last = format!("{last},{port}"),
+        match chunks.last_mut() {
+            Some(last) if count <= MAX_PORTS_PER_RULE => *last = format!("{last},{port}"),
             _ => {
                 count = numbers;
-                portions.push(port);
+                chunks.push(port);
             }
         }
     }
-    Ok(portions)
+    Ok(chunks)
 }
 
-/// Every single port.
-pub(super) fn numbers(ports: &[String]) -> anyhow::Result<BTreeSet<u16>> {
-    let ranges: Vec<_> = ports.iter().map(|port| range(port)).collect::<anyhow::Result<_>>()?;
+/// Expands ports and port ranges into a set of port numbers.
+pub(super) fn port_numbers(ports: &[String]) -> anyhow::Result<BTreeSet<u16>> {
+    let ranges: Vec<_> = ports.iter().map(|port| parse_range(port)).collect::<anyhow::Result<_>>()?;
     Ok(ranges.into_iter().flatten().collect())
 }
 
-fn range(port: &str) -> anyhow::Result<RangeInclusive<u16>> {
+fn parse_range(port: &str) -> anyhow::Result<RangeInclusive<u16>> {
     let (first, last) = port.split_once(':').unwrap_or((port, port));
     let range = first.trim().parse::<u16>().ok().zip(last.trim().parse::<u16>().ok());
     range.filter(|(first, last)| *first > 0 && first <= last).map(|(first, last)| first..=last).with_context(
-        || format!("{port:?} is neither a port nor a range of ports: write it as 8006 or 5900:5999"),
+        || format!("{port:?} is neither a port nor a port range: use the form 8006 or 5900:5999"),
     )
 }
 
 impl Rule {
-    /// The part of iptables' rule that names protocol and ports, as `iptables -S` lists it.
-    pub fn matches(&self) -> String {
+    /// Returns the protocol and port match of the rule, as listed by `iptables -S`.
+    pub fn match_args(&self) -> String {
         let Self { protocol, ports, .. } = self;
         match ports.contains(',') {
             true => format!("-p {protocol} -m multiport --dports {ports}"),
@@ -222,14 +225,14 @@ impl Rule {
         }
     }
 
-    /// What `iptables -S` lists when the rule is in a chain: a line for each source.
-    pub fn listed(&self, chain: &str, verdict: &str) -> Vec<String> {
+    /// Returns the lines that `iptables -S` lists for this rule in `chain`, one per source.
+    pub fn listing(&self, chain: &str, verdict: &str) -> Vec<String> {
         let length = if self.is_ipv6 { 128 } else { 32 };
-        let line = |source: &str| format!("-A {chain} {source}{} -j {verdict}", self.matches());
-        let of = |source: &String| match source.contains('/') {
+        let line = |source: &str| format!("-A {chain} {source}{} -j {verdict}", self.match_args());
+        let build = |source: &String| match source.contains('/') {
             true => line(&format!("-s {source} ")),
             false => line(&format!("-s {source}/{length} ")),
         };
-        if self.sources.is_empty() { vec![line("")] } else { self.sources.iter().map(of).collect() }
+        if self.sources.is_empty() { vec![line("")] } else { self.sources.iter().map(build).collect() }
     }
 }

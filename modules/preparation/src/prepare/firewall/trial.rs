@@ -1,5 +1,6 @@
-//! A chain that takes the place of another is on trial until who changed it has come in by a new connection. If nobody has when
-//! the time is up, or the node boots before, the node loads the former one again by itself.
+//! Automatic rollback of firewall changes. A chain that replaces an existing one is on trial until the client that
+//! changed it has opened a new connection. If that does not happen before the timeout or the next boot, the node
+//! restores the previous chain.
 
 use std::time::Duration;
 
@@ -11,14 +12,15 @@ use operation::{Deferred, audit};
 use serde::{Deserialize, Serialize};
 use tools::services::systemctl;
 
-use super::{UNIT, UNIT_FILE, chain, take_away};
+use super::{UNIT, UNIT_FILE, chain, remove_chain};
 
-/// The program's word for loading the former rules again.
+/// The subcommand of the `pve` binary that restores the previous rules.
 pub const COMMAND: &str = "__undo-firewall";
-const STATE: &str = "/var/lib/sddc-pve/firewall-trial.json";
-/// Seconds: the change itself may take 45, and a connection that nobody answers 40.
-const LASTS: u64 = 120;
-const UNDO: Deferred = Deferred {
+const STATE_FILE: &str = "/var/lib/sddc-pve/firewall-trial.json";
+/// Duration of the trial in seconds. The change itself may take 45 s, and an unanswered connection attempt another 40
+/// s.
+const TRIAL_SECONDS: u64 = 120;
+const ROLLBACK: Deferred = Deferred {
     unit: "sddc-pve-undo-firewall",
     command: COMMAND,
     does: "Load the former rules of the firewall again",
@@ -28,63 +30,65 @@ const UNDO: Deferred = Deferred {
 };
 const TIMEOUT: Duration = Duration::from_secs(50);
 
-/// What is kept while the trial lasts.
+/// The state that is stored for the duration of a trial.
 #[derive(Deserialize, Serialize)]
 struct Trial {
-    /// SSH_CONNECTION of who changed the rules: address and port of the other side, then of this one.
+    /// SSH_CONNECTION of the client that changed the rules: its address and port, followed by those of this node.
     connection: String,
-    /// Text of the former unit; none where there was no unit.
+    /// Content of the previous unit file, or an empty string if there was none.
     former: String,
 }
 
-/// Begins it, before anything is changed. Who did not come by ssh can't be shut out of it.
+/// Starts a trial. Call this before changing anything. A caller that is not connected over SSH cannot be locked out, so
+/// it needs no trial.
 pub(super) fn begin(node: &Node, former: &str) -> anyhow::Result<()> {
-    settle(node)?;
+    confirm(node)?;
     let Some(connection) = audit::connection(node) else { return Ok(()) };
-    // A second change on trial does not make the first one the former state.
+    // If a trial is already in progress, keep its rollback state, because the current rules are still unconfirmed.
     let former = read(node)?.map_or_else(|| former.to_owned(), |trial| trial.former);
-    let text = serde_json::to_vec(&Trial { connection, former }).context("the trial can't be saved")?;
+    let text = serde_json::to_vec(&Trial { connection, former }).context("cannot serialise the state of the firewall trial")?;
     node.create_private_dir(STATE_DIR)?;
-    node.write(STATE, &text, FileMode::Private)?;
-    UNDO.set(node, unix_seconds(node) + LASTS, LASTS)
+    node.write(STATE_FILE, &text, FileMode::Private)?;
+    ROLLBACK.set(node, unix_seconds(node) + TRIAL_SECONDS, TRIAL_SECONDS)
 }
 
-/// Ends it if this program was asked for by a new connection from the same address; otherwise returns what has to get in.
-pub fn settle(node: &Node) -> anyhow::Result<Option<String>> {
-    let (Some(trial), Some(now)) = (read(node)?, audit::connection(node)) else { return Ok(None) };
+/// Confirms the new rules if this process was started over a new connection from the same address. On the original
+/// connection, returns a description of the connection that still has to succeed.
+pub fn confirm(node: &Node) -> anyhow::Result<Option<String>> {
+    let (Some(trial), Some(current)) = (read(node)?, audit::connection(node)) else { return Ok(None) };
     let parts = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-    let (then, now) = (parts(&trial.connection), parts(&now));
-    if then.first() != now.first() {
+    let (original, current) = (parts(&trial.connection), parts(&current));
+    if original.first() != current.first() {
         return Ok(None);
     }
-    if then.get(1) == now.get(1) {
-        let port = then.get(3).map_or("22", String::as_str);
-        return Ok(Some(format!("TCP port {port} from {}", then[0])));
+    if original.get(1) == current.get(1) {
+        let port = original.get(3).map_or("22", String::as_str);
+        return Ok(Some(format!("TCP port {port} from {}", original[0])));
     }
-    // The other way round, the timer could find nothing to load and leave its unit.
-    UNDO.clear(node)?;
-    node.remove(STATE)?;
+    // In the opposite order, the timer could fire, find nothing to restore and leave its unit behind.
+    ROLLBACK.clear(node)?;
+    node.remove(STATE_FILE)?;
     Ok(None)
 }
 
-/// Loads the former rules; returns what there is to say.
-pub fn undo_as_unit(node: &Node) -> anyhow::Result<&'static str> {
+/// Restores the previous rules and returns a status message. This is the entry point of the rollback unit.
+pub fn roll_back(node: &Node) -> anyhow::Result<&'static str> {
     let Some(trial) = read(node)? else {
-        return UNDO.clear(node).map(|()| "no rules are on trial");
+        return ROLLBACK.clear(node).map(|()| "there are no unconfirmed firewall rules");
     };
     if trial.former.is_empty() || chain::may_hang(&trial.former) {
-        take_away(node, TIMEOUT)?;
+        remove_chain(node, TIMEOUT)?;
     } else {
         node.write(UNIT_FILE, trial.former.as_bytes(), FileMode::Public)?;
         systemctl(node, &["enable", UNIT], TIMEOUT)?;
         systemctl(node, &["reload-or-restart", UNIT], TIMEOUT)?;
     }
-    node.remove(STATE)?;
-    UNDO.clear(node)?;
-    Ok("no new connection was made since the firewall was changed: the former rules are loaded again")
+    node.remove(STATE_FILE)?;
+    ROLLBACK.clear(node)?;
+    Ok("no new connection was made after the firewall was changed: the previous rules have been restored")
 }
 
 fn read(node: &Node) -> anyhow::Result<Option<Trial>> {
-    let Some(text) = node.read(STATE)? else { return Ok(None) };
-    serde_json::from_str(&text).map(Some).with_context(|| format!("{STATE:?} can't be read: remove it"))
+    let Some(text) = node.read(STATE_FILE)? else { return Ok(None) };
+    serde_json::from_str(&text).map(Some).with_context(|| format!("cannot parse {STATE_FILE:?}: remove it"))
 }

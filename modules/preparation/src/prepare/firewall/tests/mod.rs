@@ -1,4 +1,4 @@
-//! What is written where, on a fake node; `packets.rs` has the real iptables.
+//! Tests which files and rules are written, on a fake node. `packets.rs` tests against the real iptables.
 
 use fake::Fake;
 
@@ -6,7 +6,7 @@ use super::*;
 
 mod on_trial;
 mod packets;
-mod world;
+mod testbed;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -27,10 +27,10 @@ fn group() -> Vec<String> {
 }
 
 fn rules(node: &Node) -> Vec<Rule> {
-    rule::all(&ports(), &rule::sources(node, &group(), TIMEOUT).unwrap()).unwrap()
+    rule::for_group(&ports(), &rule::sources(node, &group(), TIMEOUT).unwrap()).unwrap()
 }
 
-const OWN: &str = "\
+const MANAGED_RULES: &str = "\
 IN ACCEPT -source 10.88.0.11,10.88.0.12 -p tcp -dport 22,111,8006,5900:5999 # sddc.pve.node_prepare
 IN ACCEPT -source 10.88.0.11,10.88.0.12 -p udp -dport 111 # sddc.pve.node_prepare
 IN ACCEPT -source 10.88.0.11,10.88.0.12 -p udp -dport 5404:5412 # sddc.pve.node_prepare
@@ -40,42 +40,42 @@ IN ACCEPT -source fd00::11,fd00::12 -p udp -dport 5404:5412 # sddc.pve.node_prep
 ";
 
 #[test]
-fn the_rest_of_cluster_fw_stays_as_it_is() {
+fn rest_of_cluster_fw_is_preserved() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let rules = rules(&fake.node());
     let before = "[OPTIONS]\nenable: 1\n\n[rules]\n\n|IN DROP -p tcp  # office\nIN DROP -p udp\n\n# web\n[group web]\n\nIN HTTP(ACCEPT)";
     let after = format!(
-        "[OPTIONS]\nenable: 1\n\n[rules]\n\n|IN DROP -p tcp  # office\nIN DROP -p udp\n{OWN}\n# web\n[group web]\n\nIN HTTP(ACCEPT)"
+        "[OPTIONS]\nenable: 1\n\n[rules]\n\n|IN DROP -p tcp  # office\nIN DROP -p udp\n{MANAGED_RULES}\n# web\n[group web]\n\nIN HTTP(ACCEPT)"
     );
-    assert_eq!(cluster_fw::with(before, &rules), after);
-    assert_eq!(cluster_fw::with(&after, &rules), after);
-    assert_eq!(cluster_fw::with(&after, &[]), before);
-    // Where the administrator has moved it, and whether he has switched it off, is his business.
-    let moved = after.replace("[rules]\n\n", "[rules]\n\n|").replace(OWN, "");
+    assert_eq!(cluster_fw::with_rules(before, &rules), after);
+    assert_eq!(cluster_fw::with_rules(&after, &rules), after);
+    assert_eq!(cluster_fw::with_rules(&after, &[]), before);
+    // Rules that the administrator has moved or disabled are left that way.
+    let moved = after.replace("[rules]\n\n", "[rules]\n\n|").replace(MANAGED_RULES, "");
     let moved = moved
-        .replace("|IN DROP -p tcp  #", &format!("{}IN DROP -p tcp  #", OWN.replace("IN ACC", "|IN ACC")));
-    assert_eq!(cluster_fw::with(&moved, &rules), moved);
-    assert!(cluster_fw::with(&moved, &rules[..1]).contains("[rules]\n\nIN ACCEPT -source 10.88"));
+        .replace("|IN DROP -p tcp  #", &format!("{}IN DROP -p tcp  #", MANAGED_RULES.replace("IN ACC", "|IN ACC")));
+    assert_eq!(cluster_fw::with_rules(&moved, &rules), moved);
+    assert!(cluster_fw::with_rules(&moved, &rules[..1]).contains("[rules]\n\nIN ACCEPT -source 10.88"));
 
     let bare = "[OPTIONS]\n\nenable: 1";
-    assert_eq!(cluster_fw::with(bare, &rules), format!("{bare}\n\n[RULES]\n\n{OWN}"));
+    assert_eq!(cluster_fw::with_rules(bare, &rules), format!("{bare}\n\n[RULES]\n\n{MANAGED_RULES}"));
     let empty = "[OPTIONS]\nenable: 1\n[RULES]\n[group web]\n";
     assert_eq!(
-        cluster_fw::with(empty, &rules),
-        format!("[OPTIONS]\nenable: 1\n[RULES]\n\n{OWN}[group web]\n")
+        cluster_fw::with_rules(empty, &rules),
+        format!("[OPTIONS]\nenable: 1\n[RULES]\n\n{MANAGED_RULES}[group web]\n")
     );
 }
 
 #[test]
-fn a_node_that_pve_firewall_does_not_filter_gets_the_chain() {
+fn node_without_pve_firewall_gets_the_chain() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     fake.write(UNIT_FILE, "[Unit]\n");
-    let opening = look(&node, &ports(), &group(), TIMEOUT).unwrap();
+    let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
     assert_eq!(fake.calls(), ["iptables -w -S"]);
     assert_eq!(fake.machine().read(UNIT_FILE), "[Unit]\n");
-    let [Change { path, before, after }] = opening.changes.as_slice() else {
-        panic!("{:?}", opening.changes)
+    let [Change { path, before, after }] = plan.changes.as_slice() else {
+        panic!("{:?}", plan.changes)
     };
     assert_eq!((path.as_str(), before.as_str()), (UNIT_FILE, "[Unit]\n"));
     assert!(
@@ -85,44 +85,44 @@ fn a_node_that_pve_firewall_does_not_filter_gets_the_chain() {
         ),
         "{after}"
     );
-    opening.apply(&node, TIMEOUT).unwrap();
+    plan.apply(&node, TIMEOUT).unwrap();
     assert_eq!(fake.machine().read(UNIT_FILE), *after);
-    assert!(!look(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
-    // Somebody has loaded another ruleset, or has disabled the unit.
+    assert!(!inspect(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    // The administrator loads another ruleset or disables the unit.
     fake.machine().stop(UNIT);
-    let opening = look(&node, &ports(), &group(), TIMEOUT).unwrap();
-    assert!(opening.is_needed() && opening.changes.is_empty());
-    opening.apply(&node, TIMEOUT).unwrap();
+    let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
+    assert!(plan.is_needed() && plan.changes.is_empty());
+    plan.apply(&node, TIMEOUT).unwrap();
     systemctl(&node, &["disable", UNIT], TIMEOUT).unwrap();
-    assert!(look(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    assert!(inspect(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
 }
 
 #[test]
-fn a_node_that_pve_firewall_filters_has_no_chain_of_ours() {
+fn node_with_pve_firewall_has_no_separate_chain() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
-    look(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
+    inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
     fake.write(pve_firewall::PATH, "[OPTIONS]\n\nenable: 1\n");
-    let opening = look(&node, &ports(), &group(), TIMEOUT).unwrap();
-    let paths: Vec<&str> = opening.changes.iter().map(|change| change.path.as_str()).collect();
+    let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
+    let paths: Vec<&str> = plan.changes.iter().map(|change| change.path.as_str()).collect();
     assert_eq!(
-        (paths.as_slice(), opening.changes[1].after.as_str()),
+        (paths.as_slice(), plan.changes[1].after.as_str()),
         ([pve_firewall::PATH, UNIT_FILE].as_slice(), "")
     );
-    // Another member is first.
-    let written = format!("[OPTIONS]\n\nenable: 1\n\n[RULES]\n\n{OWN}");
+    // Another member writes the rules first.
+    let written = format!("[OPTIONS]\n\nenable: 1\n\n[RULES]\n\n{MANAGED_RULES}");
     fake.write(pve_firewall::PATH, &written);
-    opening.apply(&node, TIMEOUT).unwrap();
+    plan.apply(&node, TIMEOUT).unwrap();
     assert_eq!(fake.machine().read(pve_firewall::PATH), written);
     assert!(!node.exists(UNIT_FILE) && !fake.machine().units.contains_key(UNIT));
-    assert!(!look(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
-    // Filtered by others only.
+    assert!(!inspect(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    // With pve-firewall disabled on this host, the chain is needed again.
     fake.write("/etc/pve/local/host.fw", "[OPTIONS]\nenable: 0\n");
-    assert_eq!(look(&node, &ports(), &group(), TIMEOUT).unwrap().changes[0].path, UNIT_FILE);
+    assert_eq!(inspect(&node, &ports(), &group(), TIMEOUT).unwrap().changes[0].path, UNIT_FILE);
 }
 
 #[test]
-fn pve_firewall_is_on_as_it_reads_its_options_itself() {
+fn enable_option_is_interpreted_as_pve_firewall_does() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     let now = node.now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
@@ -140,10 +140,10 @@ fn pve_firewall_is_on_as_it_reads_its_options_itself() {
 }
 
 #[test]
-fn what_pve_firewall_has_not_loaded_is_waited_for_before_the_chain_goes() {
+fn chain_is_kept_until_pve_firewall_has_loaded_the_rules() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
-    look(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
+    inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
     fake.write(pve_firewall::PATH, "[OPTIONS]\nenable: 1\n");
     fake.on(|_, cmd| {
         let stdout = "-P INPUT ACCEPT\n-N PVEFW-HOST-IN\n-A INPUT -j SDDC-PVE\n".to_owned();
@@ -154,20 +154,21 @@ fn what_pve_firewall_has_not_loaded_is_waited_for_before_the_chain_goes() {
         }))
     });
     let error =
-        look(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap_err().to_string();
+        inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap_err().to_string();
     assert_eq!(
         error,
-        "gave up waiting for pve-firewall to load the rules of /etc/pve/firewall/cluster.fw (\"pve-firewall \
-         compile\" says what keeps it from that) after 45 s; last state seen: iptables -S PVEFW-HOST-IN lacks them"
+        "gave up waiting for pve-firewall to load the rules from /etc/pve/firewall/cluster.fw (run \"pve-firewall \
+         compile\" to see any errors) after 45 s; last state seen: the rules are missing from the output of iptables \
+         -S PVEFW-HOST-IN"
     );
     assert!(node.exists(UNIT_FILE) && fake.machine().is_active(UNIT));
 }
 
 #[test]
-fn a_unit_of_an_earlier_release_that_waits_for_its_own_lock_is_stopped_first() {
+fn deadlocked_unit_from_an_earlier_release_is_stopped_first() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
-    look(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
+    inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
     let old =
         "StandardInputText=load() { { rules; $1 -w -S INPUT | place; } | $1-restore --wait --noflush; }\n";
     fake.write(UNIT_FILE, old);
@@ -177,14 +178,14 @@ fn a_unit_of_an_earlier_release_that_waits_for_its_own_lock_is_stopped_first() {
         (cmd.program == "iptables" && is_locked)
             .then(|| Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
-    let opening = look(&node, &ports(), &group(), TIMEOUT).unwrap();
-    opening.apply(&node, Duration::from_secs(600)).unwrap();
+    let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
+    plan.apply(&node, Duration::from_secs(600)).unwrap();
     assert!(fake.calls().contains(&format!("systemctl stop {UNIT}")));
-    assert!(!look(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    assert!(!inspect(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
 }
 
 #[test]
-fn a_program_that_does_not_answer_is_named_within_a_minute() {
+fn hanging_command_is_reported_within_a_minute() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     fake.on(|_, cmd| {
@@ -192,8 +193,8 @@ fn a_program_that_does_not_answer_is_named_within_a_minute() {
             .contains("reload-or-restart")
             .then(|| Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
-    let opening = look(&node, &ports(), &group(), TIMEOUT).unwrap();
-    let error = opening.apply(&node, Duration::from_secs(600)).unwrap_err().to_string();
+    let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
+    let error = plan.apply(&node, Duration::from_secs(600)).unwrap_err().to_string();
     assert!(
         error.starts_with(&format!("\"systemctl reload-or-restart {UNIT}\" did not finish within 50 s")),
         "{error}"
@@ -201,13 +202,13 @@ fn a_program_that_does_not_answer_is_named_within_a_minute() {
 }
 
 #[test]
-fn who_is_in_a_network_of_the_links_may_speak_corosync_only() {
+fn link_networks_get_access_to_the_corosync_ports_only() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.machine().names.insert("pve2.example.com".into(), vec!["10.88.0.12".into()]);
     let node = fake.node();
     let sources = |texts: &[&str]| rule::sources(&node, &strings(texts), TIMEOUT);
     let rules =
-        rule::all(&ports(), &sources(&["10.99.3.4/16", "pve2.example.com", "10.88.0.12"]).unwrap()).unwrap();
+        rule::for_group(&ports(), &sources(&["10.99.3.4/16", "pve2.example.com", "10.88.0.12"]).unwrap()).unwrap();
     let lines: Vec<String> =
         rules.iter().map(|rule| format!("{} {}", rule.sources.join(","), rule.ports)).collect();
     assert_eq!(
@@ -216,40 +217,40 @@ fn who_is_in_a_network_of_the_links_may_speak_corosync_only() {
     );
     assert_eq!(
         sources(&["10.88.0.11", "10.88.0.300", "0.0.0.0/0", "pve1", "pve9", "-h"]).unwrap_err().to_string(),
-        "cannot open the firewall to \"10.88.0.300\", \"0.0.0.0/0\", \"-h\", \"pve9\": neither an address nor a network, and no \
-         name that resolves on this node"
+        "cannot open the firewall to \"10.88.0.300\", \"0.0.0.0/0\", \"-h\", \"pve9\": each source must be an IP \
+         address, a network or a name that resolves on this node"
     );
 }
 
 #[test]
-fn long_lists_are_cut_to_what_iptables_and_pve_firewall_take() {
+fn long_lists_are_split_to_fit_the_limits_of_iptables_and_pve_firewall() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let many: Vec<String> = (1..=50).map(|number| format!("10.88.100.{number}")).collect();
     let sources = rule::sources(&fake.node(), &many, TIMEOUT).unwrap();
     let tcp = (1..=8).map(|number| format!("{number}00:{number}50")).collect();
-    let rules = rule::all(&Ports { tcp, ..Ports::default() }, &sources).unwrap();
+    let rules = rule::for_group(&Ports { tcp, ..Ports::default() }, &sources).unwrap();
     let sizes: Vec<(usize, &str)> =
         rules.iter().map(|rule| (rule.sources.len(), rule.ports.as_str())).collect();
     let seven = "100:150,200:250,300:350,400:450,500:550,600:650,700:750";
     assert_eq!(sizes, [(40, seven), (10, seven), (40, "800:850"), (10, "800:850")]);
     for bad in ["ssh", "0", "70000", "22:", "90:80", "22,23"] {
         let error =
-            rule::all(&Ports { tcp: strings(&[bad]), ..Ports::default() }, &sources).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("{bad:?} is neither a port nor a range")), "{error}");
+            rule::for_group(&Ports { tcp: strings(&[bad]), ..Ports::default() }, &sources).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("{bad:?} is neither a port nor a port range")), "{error}");
     }
 }
 
 #[test]
-fn without_quorum_the_configuration_of_pve_firewall_stays_and_the_reason_is_reported() {
+fn read_only_cluster_fw_is_left_unchanged_and_the_reason_is_reported() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     fake.write(pve_firewall::PATH, "[OPTIONS]\nenable: 1\n");
-    // Nothing can be made below /proc, nor below /etc/pve then.
+    // Nothing can be created in /proc, so the symlink simulates a read-only /etc/pve.
     let locks = fake.path("/etc/pve/priv/lock");
     std::fs::remove_dir_all(&locks).unwrap();
     std::os::unix::fs::symlink("/proc", locks).unwrap();
     let error =
-        look(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap_err().to_string();
+        inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap_err().to_string();
     assert_eq!(
         error,
         "cannot take the cluster's lock \"/etc/pve/priv/lock/firewall-cluster\": /etc/pve is not writable here, as without quorum"
@@ -258,15 +259,15 @@ fn without_quorum_the_configuration_of_pve_firewall_stays_and_the_reason_is_repo
 }
 
 #[test]
-fn a_member_that_waits_for_others_to_bring_quorum_leaves_the_datacenter_firewall_for_later() {
+fn member_without_quorum_postpones_changes_to_the_datacenter_firewall() {
     let fake = Fake::member(
         "pve1",
         "10.88.0.11",
         &fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"),
     );
     fake.write(pve_firewall::PATH, "[OPTIONS]\nenable: 1\n");
-    assert!(look(&fake.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    assert!(inspect(&fake.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
     fake.machine().online = Some(["pve1".to_owned()].into());
     fake.machine().start("pve-cluster.service");
-    assert!(!look(&fake.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
+    assert!(!inspect(&fake.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
 }

@@ -1,15 +1,15 @@
-//! What a list of round trips amounts to.
+//! Computes round-trip time and packet loss statistics.
 
 use std::time::Duration;
 
 use super::RoundTrip;
 
-/// From the times in the order of the questions; nothing without any.
+/// Computes the statistics from round-trip times given in sending order. Returns `None` if there are none.
 pub(super) fn round_trip(times: &[Duration]) -> Option<RoundTrip> {
     let differences = times.windows(2).map(|pair| pair[0].abs_diff(pair[1])).sum::<Duration>();
     let mut sorted = times.to_vec();
     sorted.sort();
-    // The nearest rank: of twenty the last, so that one slow answer shows.
+    // Nearest-rank method: with 20 samples, p99 is the slowest one, so a single slow reply is visible.
     let rank = |percent: usize| sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1).copied();
     Some(RoundTrip {
         fastest: millis(rank(0)?),
@@ -19,16 +19,16 @@ pub(super) fn round_trip(times: &[Duration]) -> Option<RoundTrip> {
     })
 }
 
-/// Whole microseconds.
+/// Converts to milliseconds, truncated to whole microseconds.
 fn millis(time: Duration) -> f64 {
     f64::from(u32::try_from(time.as_micros()).unwrap_or(u32::MAX)) / 1000.0
 }
 
-/// Of so many, how many percent are missing, to a tenth.
-pub(super) fn loss(sent: u32, came: u32) -> f64 {
+/// Returns the packet loss in percent, rounded to one decimal place.
+pub(super) fn loss(sent: u32, received: u32) -> f64 {
     match sent {
         0 => 0.0,
-        _ => (f64::from(sent.saturating_sub(came)) * 1000.0 / f64::from(sent)).round() / 10.0,
+        _ => (f64::from(sent.saturating_sub(received)) * 1000.0 / f64::from(sent)).round() / 10.0,
     }
 }
 
@@ -36,21 +36,21 @@ pub(super) fn loss(sent: u32, came: u32) -> f64 {
 mod tests {
     use super::*;
 
-    fn of(millis: &[u64]) -> Option<RoundTrip> {
+    fn from_millis(millis: &[u64]) -> Option<RoundTrip> {
         round_trip(&millis.iter().map(|millis| Duration::from_millis(*millis)).collect::<Vec<_>>())
     }
 
     #[test]
-    fn figures_of_a_few_times() {
-        assert_eq!(of(&[]), None);
-        assert_eq!(of(&[3]), Some(RoundTrip { fastest: 3.0, median: 3.0, p99: 3.0, jitter: 0.0 }));
-        assert_eq!(of(&[4, 1, 9, 2]), Some(RoundTrip { fastest: 1.0, median: 2.0, p99: 9.0, jitter: 6.0 }));
+    fn round_trip_statistics_are_computed_from_samples() {
+        assert_eq!(from_millis(&[]), None);
+        assert_eq!(from_millis(&[3]), Some(RoundTrip { fastest: 3.0, median: 3.0, p99: 3.0, jitter: 0.0 }));
+        assert_eq!(from_millis(&[4, 1, 9, 2]), Some(RoundTrip { fastest: 1.0, median: 2.0, p99: 9.0, jitter: 6.0 }));
         let many: Vec<u64> = (1..=200).collect();
-        assert_eq!(of(&many), Some(RoundTrip { fastest: 1.0, median: 100.0, p99: 198.0, jitter: 1.0 }));
+        assert_eq!(from_millis(&many), Some(RoundTrip { fastest: 1.0, median: 100.0, p99: 198.0, jitter: 1.0 }));
     }
 
     #[test]
-    fn loss_is_a_share_of_what_was_sent() {
+    fn loss_is_a_percentage_of_the_packets_sent() {
         assert_eq!(
             (loss(0, 0), loss(20, 20), loss(20, 19), loss(3, 2), loss(4, 5)),
             (0.0, 0.0, 5.0, 33.3, 0.0)

@@ -1,7 +1,7 @@
-//! A node, another node and a stranger as network namespaces of this machine, with the real iptables: what is let in is
-//! seen by packets. systemd and pve-firewall are simulated: the one runs the unit's commands, the other turns cluster.fw into
-//! the rules that its release 6.0 makes of it.
-#![expect(clippy::disallowed_methods, reason = "this is what stands behind the seam")]
+//! A testbed of three network namespaces with the real iptables: the node under test, another node and an outside host
+//! ("stranger"). Access is verified by sending packets. Two components are simulated: systemd, by running the unit's
+//! commands, and pve-firewall, by translating cluster.fw into the rules that its release 6.0 generates.
+#![expect(clippy::disallowed_methods, reason = "this file implements the host abstraction for tests")]
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -13,9 +13,9 @@ use tools::pve_firewall;
 
 use super::super::UNIT_FILE;
 
-/// /run has the lock that the legacy programs share. pve-firewall.service selects these, which are one program under many
-/// names, as the others are.
-const WORLD: &str = "\
+/// The script that creates the namespaces. /run holds the lock shared by the legacy iptables programs, which
+/// pve-firewall.service selects. Like the nft variants, they are a single binary with several names.
+const SETUP_SCRIPT: &str = "\
 mount --make-rprivate / && mount -t tmpfs tmpfs /run && iptables -w -S >/dev/null || exit
 if [ $IPTABLES = legacy ]; then
   mount --bind $(readlink -f $(which iptables-legacy)) $(readlink -f $(which iptables)) && iptables -w -S >/dev/null || exit
@@ -46,14 +46,15 @@ echo ready
 exec cat
 ";
 
-/// What pve-firewall does with cluster.fw.
+/// A script that simulates how pve-firewall compiles cluster.fw.
 const PVE_FIREWALL: &str = include_str!("pve-firewall.sh");
 
-/// Names each port from which something comes back, be it a refusal. Arguments: the address, then protocol/port.
+/// A Perl script that prints each port that responds, even if only with a rejection. Its arguments are the address,
+/// followed by protocol/port pairs.
 ///
-/// The kernel answers by itself, and the wait begins only after the packets are sent. So it does not matter how long this
-/// program waits for a processor.
-const KNOCK: &str = r#"
+/// The kernel generates the responses, and the wait starts only after all packets are sent. The result therefore does
+/// not depend on how long the script waits for a CPU.
+const PORT_CHECK_SCRIPT: &str = r#"
 use Socket qw(:all);
 use Fcntl;
 my $address = shift;
@@ -77,28 +78,29 @@ for (@knocks) {
 }
 "#;
 
-/// The namespaces, gone with it.
-pub struct World {
+/// The namespaces, which are removed when this value is dropped.
+pub struct Testbed {
     child: Child,
     root: tempfile::TempDir,
 }
 
-struct Machine {
+struct NamespaceHost {
     real: RealHost,
-    world: u32,
+    pid: u32,
     root: std::path::PathBuf,
 }
 
-impl World {
-    /// With the programs that genuine nodes have; `None` where this machine lets nobody make one.
+impl Testbed {
+    /// Creates a testbed with the legacy iptables that real nodes use. Returns `None` if this host does not allow
+    /// creating one.
     pub fn new() -> Option<Self> {
         Self::with("legacy")
     }
 
-    /// `iptables`: `legacy` or `nft`.
+    /// Creates a testbed with the given iptables variant, `legacy` or `nft`.
     pub fn with(iptables: &str) -> Option<Self> {
         let mut child = Command::new("unshare")
-            .args(["--mount", "--net", "sh", "-c", WORLD])
+            .args(["--mount", "--net", "sh", "-c", SETUP_SCRIPT])
             .env("IPTABLES", iptables)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -107,29 +109,29 @@ impl World {
         let mut text = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut text).unwrap();
         if text != "ready\n" {
-            eprintln!("skipped: no network namespace with iptables can be made here");
+            eprintln!("skipped: cannot create a network namespace with iptables on this host");
             child.wait().unwrap();
             return None;
         }
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(root.path().join("etc/systemd/system")).unwrap();
         std::fs::create_dir_all(root.path().join("etc/pve")).unwrap();
-        // As where pmxcfs is mounted.
+        // This file makes pmxcfs appear to be mounted.
         std::fs::write(root.path().join("etc/pve/.members"), "{}").unwrap();
         Some(Self { child, root })
     }
 
-    fn machine(&self) -> Machine {
-        Machine { real: RealHost::default(), world: self.child.id(), root: self.root.path().to_owned() }
+    fn host(&self) -> NamespaceHost {
+        NamespaceHost { real: RealHost::default(), pid: self.child.id(), root: self.root.path().to_owned() }
     }
 
     pub fn node(&self) -> Node {
-        Node::new(Box::new(self.machine()), self.root.path().to_owned())
+        Node::new(Box::new(self.host()), self.root.path().to_owned())
     }
 
     /// Runs a script on the node.
     pub fn run(&self, script: &str) -> String {
-        self.machine().shell("node", script, "")
+        self.host().shell("node", script, "")
     }
 
     pub fn write(&self, path: &str, text: &str) {
@@ -138,8 +140,8 @@ impl World {
         node.write(path, text.as_bytes(), FileMode::Public).unwrap();
     }
 
-    /// Has who prepares the node come by ssh, from the stranger's address.
-    pub fn come_as_stranger(&self) {
+    /// Simulates a controller that is connected over SSH from the outside host's address.
+    pub fn connect_from_outside(&self) {
         self.write("/proc/self/status", "PPid:\t7\n");
         self.write("/proc/7/status", "PPid:\t0\n");
         self.write("/proc/7/environ", "SSH_CONNECTION=203.0.113.9 50000 203.0.113.1 22\0");
@@ -148,46 +150,46 @@ impl World {
     /// Installs a unit and starts it, as systemd does.
     pub fn start(&self, unit: &str) {
         self.write(UNIT_FILE, unit);
-        self.machine().unit("ExecStart");
+        self.host().run_unit_commands("ExecStart");
     }
 
-    /// What pve-firewall does every ten seconds.
-    pub fn filter(&self) {
-        self.machine().filter();
+    /// Loads the rules from cluster.fw, as pve-firewall does every ten seconds.
+    pub fn run_pve_firewall(&self) {
+        self.host().run_pve_firewall();
     }
 
-    /// Which of these ports `who` gets through to.
-    pub fn reached_by(&self, who: &str, address: &str, ports: &[&str]) -> Vec<String> {
+    /// Returns the ports that can be reached from the given namespace.
+    pub fn reachable_from(&self, namespace: &str, address: &str, ports: &[&str]) -> Vec<String> {
         let line = format!("perl - {address} {}", ports.join(" "));
-        self.machine().shell(who, &line, KNOCK).lines().map(str::to_owned).collect()
+        self.host().shell(namespace, &line, PORT_CHECK_SCRIPT).lines().map(str::to_owned).collect()
     }
 }
 
-impl Drop for World {
+impl Drop for Testbed {
     fn drop(&mut self) {
         drop(self.child.stdin.take());
         let _ = self.child.wait();
     }
 }
 
-impl Machine {
-    fn enter(&self, who: &str, program: &str, args: &[String]) -> Cmd {
+impl NamespaceHost {
+    fn enter(&self, namespace: &str, program: &str, args: &[String]) -> Cmd {
         let start =
-            ["--target", &self.world.to_string(), "--mount", "--net", "ip", "netns", "exec", who, program];
+            ["--target", &self.pid.to_string(), "--mount", "--net", "ip", "netns", "exec", namespace, program];
         let args = start.into_iter().chain(args.iter().map(String::as_str));
         Cmd::new("nsenter", args, Duration::from_secs(120))
     }
 
-    fn shell(&self, who: &str, script: &str, stdin: &str) -> String {
+    fn shell(&self, namespace: &str, script: &str, stdin: &str) -> String {
         let cmd =
-            self.enter(who, "bash", &["-c".to_owned(), script.to_owned()]).stdin(stdin.to_owned().into());
+            self.enter(namespace, "bash", &["-c".to_owned(), script.to_owned()]).stdin(stdin.to_owned().into());
         let output = self.real.run(&cmd).unwrap();
         assert!(output.is_success(), "{script}: {}", output.tail());
         output.stdout
     }
 
-    /// Runs what a unit has under a key, with its standard input.
-    fn unit(&self, key: &str) {
+    /// Runs the unit's commands for a key such as `ExecStart`, with the unit's standard input.
+    fn run_unit_commands(&self, key: &str) {
         let unit = std::fs::read_to_string(self.root.join(&UNIT_FILE[1..])).unwrap();
         let values = |key: &str| {
             let key = format!("{key}=");
@@ -212,15 +214,15 @@ impl Machine {
                 }
             }
             "disable" => {
-                self.unit("ExecStop");
+                self.run_unit_commands("ExecStop");
                 let _ = std::fs::remove_file(link);
             }
-            "reload-or-restart" => self.unit("ExecReload"),
-            verb => panic!("systemctl {verb}"),
+            "reload-or-restart" => self.run_unit_commands("ExecReload"),
+            verb => panic!("unexpected systemctl subcommand: {verb}"),
         }
     }
 
-    fn filter(&self) {
+    fn run_pve_firewall(&self) {
         let file = self.root.join(&pve_firewall::PATH[1..]);
         for (program, management, member) in
             [("iptables", "10.88.0.0/24", "10.88.0.12"), ("ip6tables", "fd00::/64", "fd00::12")]
@@ -231,7 +233,7 @@ impl Machine {
     }
 }
 
-impl Host for Machine {
+impl Host for NamespaceHost {
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         if cmd.program == "systemctl" {
             self.systemctl(&cmd.args.iter().map(String::as_str).collect::<Vec<_>>());
@@ -252,8 +254,8 @@ impl Host for Machine {
         self.real.monotonic()
     }
 
-    /// Whoever waits here waits for pve-firewall.
+    /// The code under test only sleeps while waiting for pve-firewall, so run pve-firewall instead.
     fn sleep(&self, _: Duration) {
-        self.filter();
+        self.run_pve_firewall();
     }
 }
