@@ -67,7 +67,7 @@ pub fn apply(
     deadline: Deadline,
 ) -> anyhow::Result<Option<String>> {
     // Proxmox VE's own (PVE/Cluster.pm, `cfs_lock_file`). All other files are replaced as a whole.
-    let _lock = ClusterLock::take(node, "file-storage_cfg", deadline)?;
+    let _lock = ClusterLock::acquire(node, "file-storage_cfg", deadline)?;
     let (writes, copies) = (plan(node, archive, named)?.0, format!("{REPLACED}/{}", unix_seconds(node)));
     let put = |path: String, content: &[u8]| {
         node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;

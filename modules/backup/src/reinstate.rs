@@ -7,7 +7,7 @@ use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::WantedNode;
 use membership::join::check::node_faults;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use serde::Serialize;
 
 /// What is asked for.
@@ -42,7 +42,7 @@ pub fn plan(
             "no member is left: sddc.pve.restore rebuilds the cluster from an archive".to_owned(),
         ]);
     };
-    let standing = Standing::shown(&conf, cluster, member.state == ClusterState::Member);
+    let standing = MembershipState::from_facts(&conf, cluster, member.state == ClusterState::Member);
     let (mut joins, mut faults) = (Vec::new(), Vec::new());
     for name in request.names {
         let Some(facts) = request.nodes.iter().find(|node| node.name == *name).and_then(WantedNode::facts)
@@ -122,8 +122,8 @@ pub fn outdated(facts: &NodeFacts, wanted: &str) -> Option<String> {
 }
 
 /// Why these nodes would wait for quorum in vain. Each waits within its task, so enough of them must be at it at once.
-pub fn no_quorum(standing: &Standing, joiners: &[String], forks: usize) -> Option<String> {
-    match (0..=joiners.len()).find(|count| standing.once_joined(&joiners[..*count]).is_quorate) {
+pub fn no_quorum(standing: &MembershipState, joiners: &[String], forks: usize) -> Option<String> {
+    match (0..=joiners.len()).find(|count| standing.after_joining(&joiners[..*count]).is_quorate) {
         Some(count) if count <= forks => None,
         Some(count) => {
             Some(format!("{count} nodes must join at once for quorum: run this with --forks {count}"))

@@ -183,7 +183,7 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     // Before pve-manager 9.1.13 it calls Tentacle experimental, and asks. Who names a release has chosen it.
     args.extend(request.version.iter().flat_map(|_| ["--allow-experimental", "1"]));
     // dpkg is not stopped for a deadline that has just passed.
-    let limit = run.deadline.left(run.node) + Duration::from_secs(120);
+    let limit = run.deadline.remaining(run.node) + Duration::from_secs(120);
     apt_get::configure(run.node, limit)?;
     // apt-get is called without --yes.
     let output = apt_get::alone(run.node, limit, |left| {

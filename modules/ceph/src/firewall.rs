@@ -71,7 +71,7 @@ pub(super) fn is_due(node: &Node, networks: &[Network]) -> anyhow::Result<bool> 
 pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
     let deadline = run.deadline.within(run.node, LOADED_WITHIN);
     {
-        let _lock = ClusterLock::take(run.node, pve_firewall::LOCK, deadline)?;
+        let _lock = ClusterLock::acquire(run.node, pve_firewall::LOCK, deadline)?;
         pve_firewall::edit(run.node, |text| {
             let new = lacking(networks, &let_in(text));
             pve_firewall::with_further(text, MARK, new.iter().map(rule).collect())
@@ -121,7 +121,7 @@ pub(super) fn close(run: &Run<'_>) -> anyhow::Result<()> {
         return Ok(());
     }
     let _lock =
-        ClusterLock::take(run.node, pve_firewall::LOCK, run.deadline.within(run.node, LOADED_WITHIN))?;
+        ClusterLock::acquire(run.node, pve_firewall::LOCK, run.deadline.within(run.node, LOADED_WITHIN))?;
     pve_firewall::edit(run.node, |text| pve_firewall::with(text, MARK, &[]))
 }
 

@@ -93,7 +93,7 @@ operation::register!(Change);
 
 impl Operation for Change {
     const KIND: &'static str = "ceph";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         let (_, own) = self.place();
@@ -118,7 +118,7 @@ impl Operation for Change {
 
     /// Goes on with what was cut off.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let Some(text) = run.marked(MARK).map(str::to_owned) else { return Ok(None) };
+        let Some(text) = run.mark_value(MARK).map(str::to_owned) else { return Ok(None) };
         let change: Change = serde_json::from_str(&text).context("the journal's mark \"ceph\"")?;
         place::restore(run)?;
         phases(run, &change).map(Some)
@@ -218,7 +218,7 @@ fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
 }
 
 fn pveceph(run: &Run<'_>, args: &[&str]) -> anyhow::Result<Output> {
-    let limit = run.deadline.left(run.node).max(Duration::from_secs(30));
+    let limit = run.deadline.remaining(run.node).max(Duration::from_secs(30));
     Ok(run.node.run(&Cmd::new("pveceph", args.iter().copied(), limit))?)
 }
 

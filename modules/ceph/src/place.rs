@@ -49,7 +49,7 @@ pub fn note(run: &mut Run<'_>, osd: &Osd) -> anyhow::Result<()> {
 
 /// Gives the place that was noted back to Ceph's map, unless an OSD has it. Whatever was held is free again.
 pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(place) = run.marked(MARK).filter(|text| !text.is_empty()) else { return Ok(()) };
+    let Some(place) = run.mark_value(MARK).filter(|text| !text.is_empty()) else { return Ok(()) };
     let place: Place = serde_json::from_str(place).context("the journal's mark \"ceph-place\"")?;
     let node = run.node;
     let there = numbers(node)?;

@@ -37,7 +37,7 @@ pub fn apply(node: &Node, wanted: &Wanted, deadline: Deadline) -> anyhow::Result
 }
 
 fn carry_out(node: &Node, step: &Step, deadline: Deadline) -> anyhow::Result<Output> {
-    ensure!(!deadline.is_over(node), "there was no time left to {}: run this again to continue", step.line);
+    ensure!(!deadline.is_expired(node), "there was no time left to {}: run this again to continue", step.line);
     // Without a locale it would not read the letters of a comment (PVE/JSONSchema.pm, `get_options`).
     let words = std::iter::once("LC_ALL=C.UTF-8").chain(step.command.iter().map(String::as_str));
     Ok(node.run(&Cmd::new("env", words, TOOL))?)

@@ -22,10 +22,10 @@ pub const COMMAND: &str = "__arm-ha";
 pub const ARM: Deferred = Deferred {
     unit: "sddc-pve-arm-ha",
     command: COMMAND,
-    does: "Arm high availability again",
-    ends: "End of disarmed high availability",
-    order: "After=pve-cluster.service corosync.service\n",
-    service: "Type=exec\nRestartSec=10\n",
+    service_description: "Arm high availability again",
+    timer_description: "End of disarmed high availability",
+    unit_lines: "After=pve-cluster.service corosync.service\n",
+    service_lines: "Type=exec\nRestartSec=10\n",
 };
 const COMMANDS: &str = "/etc/pve/ha/crm_commands";
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -96,10 +96,10 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
         if !is_ours {
             return Ok(Disarmed::NotNeeded);
         }
-        return ARM.set(node, expires, lifetime).map(|()| Disarmed::Ours);
+        return ARM.schedule(node, expires, lifetime).map(|()| Disarmed::Ours);
     }
     ensure_able(node)?;
-    let rested = ARM.set(node, expires, lifetime).and_then(|()| rest(node, expires, deadline));
+    let rested = ARM.schedule(node, expires, lifetime).and_then(|()| rest(node, expires, deadline));
     let Err(error) = rested else { return Ok(Disarmed::Ours) };
     Err(match arm(node, Deadline::after(node, ARMING)) {
         Ok(_) => error.context("high availability was not disarmed, and is armed as before"),
@@ -187,7 +187,7 @@ fn has_quorum(node: &Node) -> anyhow::Result<bool> {
 
 /// Whether this node has to arm it again, or may.
 pub fn is_due(node: &Node) -> bool {
-    ARM.is_due(node) || node.exists(HA_DISARMED)
+    ARM.is_scheduled(node) || node.exists(HA_DISARMED)
 }
 
 /// Arms it, where this product has disarmed it. Returns whether there was anything to do. Where it fails, this node goes on trying.
@@ -195,7 +195,7 @@ pub fn arm(node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
     if !is_due(node) {
         return Ok(false);
     }
-    let is_set = ARM.is_due(node);
+    let is_set = ARM.is_scheduled(node);
     if is_set {
         ARM.stop(node)?;
     }

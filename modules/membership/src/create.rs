@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::{self, AUTHKEY, CorosyncConf, LOCAL_CONF, LinkAddress, SHARED_CONF};
 use formats::root_keys;
 use host::{Cmd, Node};
-use observe::View;
+use observe::ClusterView;
 use operation::audit::Entry;
 use operation::snapshot::{self, Snapshot};
 use operation::{Operation, Run};
@@ -110,7 +110,7 @@ impl Operation for Request {
         Entry::about(&self.cluster_name, vec![self.node.clone()])
     }
 
-    fn make_way(node: &Node) -> anyhow::Result<()> {
+    fn stop_conflicting(node: &Node) -> anyhow::Result<()> {
         preparation::link_probe::unit::release_ports(node)
     }
 
@@ -128,7 +128,7 @@ impl Operation for Request {
         let is_armed = lrm::is_armed(run.node, &self.node, &lrm::Manager::read(run.node)?)?;
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
-            let cmd = Cmd::new("pvecm", self.command(), run.deadline.left(run.node));
+            let cmd = Cmd::new("pvecm", self.command(), run.deadline.remaining(run.node));
             let (output, helped) = head_start::beside(run.node, || run.node.run(&cmd));
             let output = output?;
             // Exit 0 proves nothing; another one, or no configuration, is at least a reason.
@@ -142,12 +142,12 @@ impl Operation for Request {
         })?;
         let deadline = if is_armed { run.deadline.within(run.node, UNARMED) } else { run.deadline };
         run.step("wait for corosync", |run| {
-            observe::wait_until_votes_suffice(run.node, deadline)?;
+            observe::wait_for_corosync_quorum(run.node, deadline)?;
             // Where corosync had no head start, a pmxcfs that is started again finds it at once.
             if observe::is_pmxcfs_quorate(run.node)? {
                 return Ok(((), "quorate, and so is pmxcfs".to_owned()));
             }
-            services::systemctl(run.node, &["restart", "pve-cluster"], deadline.left(run.node))?;
+            services::systemctl(run.node, &["restart", "pve-cluster"], deadline.remaining(run.node))?;
             Ok(((), "quorate; pve-cluster was restarted".to_owned()))
         })?;
         let view = run.step("wait for quorum", |run| {
@@ -161,7 +161,7 @@ impl Operation for Request {
 
     /// Finishes a creation whose process was killed, when the cluster is there and quorate.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let Some(cluster_name) = run.marked("began").map(str::to_owned) else { return Ok(None) };
+        let Some(cluster_name) = run.mark_value("began").map(str::to_owned) else { return Ok(None) };
         let soon = run.deadline.within(run.node, SETTLING);
         if !run.node.exists(LOCAL_CONF) {
             return Ok(None);
@@ -175,8 +175,8 @@ impl Operation for Request {
     }
 
     /// Separates the node again from the cluster that this operation made.
-    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        let id = run.marked("snapshot").unwrap_or_default().to_owned();
+    fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
+        let id = run.mark_value("snapshot").unwrap_or_default().to_owned();
         let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(true) };
         // Killed long ago, it may have become a cluster that others have joined since.
         let is_shared = [SHARED_CONF, LOCAL_CONF].iter().any(|path| {
@@ -188,10 +188,10 @@ impl Operation for Request {
             run.warn("the cluster has other nodes by now, so it was left as it is".to_owned());
             return Ok(false);
         }
-        let is_begun = run.marked("began").is_some();
+        let is_begun = run.mark_value("began").is_some();
         let is_made = run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
         if is_begun && is_made {
-            let forget_hosts = run.marked("had_known_hosts") == Some("no");
+            let forget_hosts = run.mark_value("had_known_hosts") == Some("no");
             run.step("separate this node again", |run| {
                 separate(run, |node| match forget_hosts {
                     true => node.remove(KNOWN_HOSTS).map(drop),
@@ -215,7 +215,7 @@ impl Operation for Request {
     }
 }
 
-fn conclude(run: &mut Run<'_>, view: &View, name: &str) -> anyhow::Result<Value> {
+fn conclude(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result<Value> {
     let fingerprint = run.step("wait for the API", |run| {
         let address = names::own_address(run.node)?;
         let api = observe::wait_for_api(run.node, address, run.deadline)?;

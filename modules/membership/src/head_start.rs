@@ -17,7 +17,7 @@ const RELEASE: [&str; 4] = ["start", "--no-block", "--job-mode=ignore-dependenci
 
 /// Watches for that moment while `create` runs. Where it is missed or fails, the units keep their order, which only takes longer.
 pub(super) fn beside<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
-    node.watched(LOOK, |goes_on| watch(node, goes_on), create)
+    node.run_with_watcher(LOOK, |goes_on| watch(node, goes_on), create)
 }
 
 fn watch(node: &Node, mut goes_on: impl FnMut() -> bool) -> anyhow::Result<()> {

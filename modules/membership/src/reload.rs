@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::{ConfNode, CorosyncConf, SHARED_CONF};
 use formats::pmxcfs::certificate;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::{cmapctl, quorumtool};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,7 +58,7 @@ pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline
                 && (conf.nodes().len() == 2
                     || conf.nodes().iter().filter(|listed| is_member(listed)).count() == 1);
             let is_awaited = || {
-                anyhow::Ok(!joiners.is_empty() && Standing::of(node, &conf)?.once_joined(joiners).is_quorate)
+                anyhow::Ok(!joiners.is_empty() && MembershipState::query(node, &conf)?.after_joining(joiners).is_quorate)
             };
             if !quorum.quorate && !is_first_wave && (quorum.members.is_empty() || !is_awaited()?) {
                 return Ok(Progress::Pending("there is no quorum".to_owned()));

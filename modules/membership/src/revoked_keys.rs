@@ -35,7 +35,7 @@ pub fn record(node: &Node, name: &str, keys: &[String]) -> anyhow::Result<()> {
 /// `members` are the cluster's current nodes.
 pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result<Vec<FormerKey>> {
     let record = read(node)?;
-    let mut deleted = observe::nodes_ever(node)?;
+    let mut deleted = observe::known_node_names(node)?;
     deleted.retain(|name| !members.contains(name.as_str()));
     if record.is_empty() && deleted.is_empty() {
         return Ok(Vec::new());

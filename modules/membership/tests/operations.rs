@@ -14,7 +14,7 @@ use formats::corosync_conf::LinkAddress;
 use host::{Output, RunError};
 use membership::create;
 use membership::join::{How, Request};
-use operation::{Journal, Standing, State, Step, UNIT, journal, perform, run_unit, settle_earlier, unended};
+use operation::{Journal, PreviousOperation, State, Step, UNIT, journal, perform, run_unit, recover_previous, unfinished};
 
 const PASSWORD: &str = "Very-Secret-9!";
 
@@ -128,7 +128,7 @@ fn unit_consumes_its_assignment_once_and_closes_its_journal() {
     let sent = Arc::new(Mutex::new(String::new()));
     let recorded = sent.clone();
     fake.on_https(move |_, exchange| {
-        let host::https::Ask::Request { request, .. } = &exchange.ask else { return None };
+        let host::https::Purpose::Request { request, .. } = &exchange.purpose else { return None };
         host::ExposeSecret::expose_secret(request.form.as_ref()?).clone_into(&mut recorded.lock().unwrap());
         None
     });
@@ -156,9 +156,9 @@ fn interrupted_operation_stays_unfinished_when_no_unit_can_be_started() {
     let begun = Journal { steps: vec![step], ..unfinished_join(&fake) };
     begun.save(&fake.node()).unwrap();
     let timeout = Duration::from_secs(60);
-    let error = settle_earlier(&fake.node(), "join", "pve2 into \"oracle\"", timeout, false).unwrap_err();
+    let error = recover_previous(&fake.node(), "join", "pve2 into \"oracle\"", timeout, false).unwrap_err();
     assert!(format!("{error:#}").contains("Failed to connect to bus"), "{error:#}");
-    assert_eq!(unended(&fake.node()).unwrap().unwrap().id, "1-join");
+    assert_eq!(unfinished(&fake.node()).unwrap().unwrap().id, "1-join");
 }
 
 #[test]
@@ -177,8 +177,8 @@ fn rerun_attaches_to_the_same_operation_and_returns_its_outcome() {
         None
     });
     let outcome =
-        settle_earlier(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false).unwrap();
-    let Standing::Attached(report) = outcome else { panic!("{outcome:?}") };
+        recover_previous(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false).unwrap();
+    let PreviousOperation::Attached(report) = outcome else { panic!("{outcome:?}") };
     assert!(report.attached && report.result["members"][1] == "pve2");
 }
 
@@ -196,8 +196,8 @@ fn waiting_continues_when_systemd_does_not_respond() {
         journal.save(&other).unwrap();
         Some(Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
-    let outcome = settle_earlier(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false);
-    assert!(matches!(outcome.unwrap(), Standing::Attached(_)));
+    let outcome = recover_previous(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false);
+    assert!(matches!(outcome.unwrap(), PreviousOperation::Attached(_)));
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn operation_is_not_considered_dead_while_systemd_restarts() {
     let (fake, lines) = with_units(|_| {}, "");
     unfinished_join(&fake);
     fake.write(&format!("/run/systemd/transient/{UNIT}"), "");
-    let error = settle_earlier(&fake.node(), "create", "x", Duration::from_secs(60), false).unwrap_err();
+    let error = recover_previous(&fake.node(), "create", "x", Duration::from_secs(60), false).unwrap_err();
     assert!(error.to_string().contains("is in progress") && lines.lock().unwrap().is_empty(), "{error}");
 }
 
@@ -214,7 +214,7 @@ fn operation_is_refused_while_another_is_running() {
     let (fake, lines) = with_units(|_| {}, "active");
     unfinished_join(&fake);
     let node = fake.node();
-    let error = settle_earlier(&node, "create", "x", Duration::from_secs(60), false).unwrap_err().to_string();
+    let error = recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err().to_string();
     assert!(error.contains("join of pve2 into \"oracle\" (operation 1-join) is in progress"), "{error}");
     assert!(perform(&node, create_request(), Duration::from_secs(60)).is_err());
     assert!(lines.lock().unwrap().is_empty());
@@ -225,8 +225,8 @@ fn killed_operation_is_rolled_back_first_and_only_reported_in_check_mode() {
     let (fake, lines) = with_units(|_| {}, "inactive");
     unfinished_join(&fake);
     let node = fake.node();
-    let recover = |is_check| settle_earlier(&node, "join", "x", Duration::from_secs(60), is_check);
-    let Standing::Unsettled(message) = recover(true).unwrap() else { panic!() };
+    let recover = |is_check| recover_previous(&node, "join", "x", Duration::from_secs(60), is_check);
+    let PreviousOperation::Unfinished(message) = recover(true).unwrap() else { panic!() };
     assert!(
         message.contains("would first finish or undo it") && lines.lock().unwrap().is_empty(),
         "{message}"
@@ -238,7 +238,7 @@ fn killed_operation_is_rolled_back_first_and_only_reported_in_check_mode() {
     assert_eq!(id, "1-join");
     run_unit(&node, &id).unwrap();
     assert_eq!(Journal::load(&node, &id).unwrap().unwrap().state, State::RolledBack);
-    assert!(matches!(recover(false).unwrap(), Standing::Clear));
+    assert!(matches!(recover(false).unwrap(), PreviousOperation::Clear));
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn unit_that_cannot_be_started_leaves_no_assignment_and_a_closed_journal() {
         "{error}"
     );
     assert!(!node.list("/run/sddc-pve").unwrap().iter().any(|name| name.ends_with(".assignment")));
-    assert!(unended(&node).unwrap().is_none());
+    assert!(unfinished(&node).unwrap().is_none());
 }
 
 #[test]
@@ -263,27 +263,27 @@ fn partial_rollback_is_retried_by_the_next_run_only() {
     let (fake, lines) = with_units(|_| {}, "inactive");
     let node = fake.node();
     let mut partial = Journal { state: State::Failed, ..unfinished_join(&fake) };
-    partial.marks.insert(journal::UNDO.to_owned(), journal::HALF.to_owned());
+    partial.marks.insert(journal::ROLLBACK_MARK.to_owned(), journal::ROLLBACK_FAILED_ONCE.to_owned());
     partial.save(&node).unwrap();
     // The rollback unit does nothing here, so the journal still shows the operation as unfinished.
-    let error = settle_earlier(&node, "create", "x", Duration::from_secs(60), false).unwrap_err();
+    let error = recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err();
     assert!(format!("{error:#}").contains("ended in the middle"), "{error:#}");
     assert_eq!(lines.lock().unwrap().len(), 1);
     run_unit(&node, "1-join").unwrap();
     assert_eq!(Journal::load(&node, "1-join").unwrap().unwrap().state, State::RolledBack);
-    assert!(unended(&node).unwrap().is_none(), "an operation that was finally rolled back still blocks new operations");
+    assert!(unfinished(&node).unwrap().is_none(), "an operation that was finally rolled back still blocks new operations");
 
-    partial.marks.insert(journal::UNDO.to_owned(), "failed again".to_owned());
+    partial.marks.insert(journal::ROLLBACK_MARK.to_owned(), "failed again".to_owned());
     partial.save(&node).unwrap();
-    assert!(unended(&node).unwrap().is_none());
-    partial.marks.insert(journal::UNDO.to_owned(), journal::HALF.to_owned());
+    assert!(unfinished(&node).unwrap().is_none());
+    partial.marks.insert(journal::ROLLBACK_MARK.to_owned(), journal::ROLLBACK_FAILED_ONCE.to_owned());
     partial.save(&node).unwrap();
-    assert_eq!(unended(&node).unwrap().unwrap().id, "1-join");
+    assert_eq!(unfinished(&node).unwrap().unwrap().id, "1-join");
     // A later operation builds on the current state, so the rollback must not be retried after it.
     Journal { id: "2-join".into(), started: 7, state: State::Succeeded, ..Journal::default() }
         .save(&node)
         .unwrap();
-    assert!(unended(&node).unwrap().is_none());
+    assert!(unfinished(&node).unwrap().is_none());
 }
 
 fn create_request() -> create::Request {
@@ -323,7 +323,7 @@ fn operation_waits_for_a_unit_that_systemd_still_has_loaded() {
     let error = format!("{:#}", perform(&fake.node(), join_request(), Duration::from_secs(60)).unwrap_err());
     assert!(error.contains("systemd still has sddc-pve-operation.service"), "{error}");
     assert!(lines.lock().unwrap().is_empty(), "a second unit with the same name was started");
-    assert!(unended(&fake.node()).unwrap().is_none());
+    assert!(unfinished(&fake.node()).unwrap().is_none());
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().take(32).collect();
     match words.as_slice() {
         [_, command, id] if command == operation::COMMAND => {
-            ended(operation::run_unit(&Node::real_that_undoes(), id).context(format!("operation {id}")))
+            ended(operation::run_unit(&Node::real_with_sigterm_handler(), id).context(format!("operation {id}")))
         }
         [_, command] if command == link_probe::unit::COMMAND => {
             ended(link_probe::unit::run(&Node::real()).context("link probe"))
@@ -34,8 +34,8 @@ fn main() -> ExitCode {
         }
         // A unit of an earlier release.
         [_, command] if command == "__provision" => {
-            let cmd = Cmd::new(&operation::installer(), [command.as_str()], Duration::MAX);
-            eprintln!("{}: run sddc.pve.provision again", Node::real().become_program(&cmd));
+            let cmd = Cmd::new(&operation::installer_path(), [command.as_str()], Duration::MAX);
+            eprintln!("{}: run sddc.pve.provision again", Node::real().exec(&cmd));
             ExitCode::FAILURE
         }
         [_, command] if command == password::COMMAND => printed(password::restore_as_unit(&Node::real())),
@@ -109,7 +109,7 @@ fn serve(served: Result<Served, impl std::fmt::Display>) -> ExitCode {
             print!("{text}");
             return ExitCode::SUCCESS;
         }
-        Ok(Served::Becomes(cmd)) => Node::real().become_program(&cmd).to_string(),
+        Ok(Served::Becomes(cmd)) => Node::real().exec(&cmd).to_string(),
         Err(error) => format!("{error:#}"),
     };
     eprintln!("{error}");

@@ -149,7 +149,7 @@ fn look(fake: &Fake, wanted: &Wanted) {
         registry::state(&node, "0123456789ab"),
     ));
     drop((password::current(&node), password::problems(&node), ticket::second_factors(&node)));
-    drop((Journal::all(&node), audit::trail::read(&node), sshd::settings(&node, "10.88.0.12", "10.88.0.11")));
+    drop((Journal::all(&node), audit::log::read(&node), sshd::settings(&node, "10.88.0.12", "10.88.0.11")));
 }
 
 /// A fresh node that has the facts of two others.

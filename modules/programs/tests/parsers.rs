@@ -53,7 +53,7 @@ const PARSERS: &[Parser] = &[
     ("the end of a certificate", |text| _ = certificate::end_of_der(text.as_bytes())),
     ("a fingerprint", |text| _ = text.parse::<https::Fingerprint>()),
     ("a public key", |text| _ = seal::parse_public_key(text)),
-    ("an HTTP answer", |text| _ = https::parse_answer(text.as_bytes())),
+    ("an HTTP answer", |text| _ = https::parse_response(text.as_bytes())),
     ("a join token", |text| _ = credential::token::Token::parse(&text.into())),
     ("a journal", |text| _ = serde_json::from_str::<operation::Journal>(text)),
 ];
@@ -168,7 +168,7 @@ proptest! {
 
     #[test]
     fn no_bytes_make_a_parser_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-        let _ = https::parse_answer(&bytes);
+        let _ = https::parse_response(&bytes);
         // As the host seam hands over what is not UTF-8.
         let text = String::from_utf8_lossy(&bytes);
         for (_, parse) in PARSERS {

@@ -104,7 +104,7 @@ fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
         ("corosync.conf", |node| failure(observe::shared_conf(node))),
         ("guests", |node| failure(observe::all_guests(node))),
         ("a guest", |node| failure(tools::guests::config(node, "pve1", tools::guests::Kind::Qemu, 100))),
-        ("nodes", |node| failure(observe::nodes_ever(node))),
+        ("nodes", |node| failure(observe::known_node_names(node))),
         ("an address", |node| failure(tools::member_ssh::address(node, "pve2"))),
         ("storages", |node| failure(observe::storage_list(node))),
         ("mappings", |node| failure(observe::mappings(node))),

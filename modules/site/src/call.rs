@@ -12,7 +12,7 @@ use membership::modules::{
     pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_cluster_recover, pve_cluster_trust,
     pve_join_credential, pve_preflight,
 };
-use module_support::needs::with_proxmox;
+use module_support::requirements::with_proxmox;
 use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info, pve_node_prepare};
 
 /// How long each small program may take while facts are gathered.

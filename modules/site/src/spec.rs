@@ -8,7 +8,7 @@ use formats::inventory::Described;
 use host::SecretString;
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, MSG, ROOT};
+use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -119,7 +119,7 @@ const TABLE: Spec = Spec {
     supports_diff: true,
     examples: EXAMPLES,
     returns: RETURNS,
-    notes: &[ROOT],
+    notes: &[REQUIRES_ROOT],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_cluster_plan_info",
         "Decides who creates the cluster and who joins it.",

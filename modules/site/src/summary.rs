@@ -6,7 +6,7 @@ use ansible_module::Failure;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use membership::plan::Votes;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use serde_json::json;
 use tools::api;
 
@@ -136,7 +136,7 @@ fn survival(facts: &NodeFacts, cluster: &ClusterConfig) -> String {
     let (Some(quorum), Ok(conf)) = (&facts.quorum, CorosyncConf::parse(&cluster.text)) else {
         return format!("not known, since corosync on {} reports no votes", facts.node);
     };
-    let mut standing = Standing::shown(&conf, cluster, quorum.quorate);
+    let mut standing = MembershipState::from_facts(&conf, cluster, quorum.quorate);
     let mut device = "";
     if cluster.qdevice {
         // A device that does not vote is expected all the same.

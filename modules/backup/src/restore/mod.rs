@@ -148,7 +148,7 @@ impl Operation for Request {
             run.step("write the cluster's files", |_| self.write_files(node).map(done))?;
             run.step("pvecm updatecerts --force", |run| {
                 let output =
-                    node.run(&Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.left(node)))?;
+                    node.run(&Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(node)))?;
                 let has_certificate = node.exists(&pmxcfs::certificate(&self.own));
                 ensure!(
                     has_certificate,

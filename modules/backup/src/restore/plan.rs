@@ -7,7 +7,7 @@ use formats::facts::NodeFacts;
 use formats::inventory::WantedNode;
 use formats::network::is_same;
 use membership::recovery::gone;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::packages;
 
 use crate::archive::Archive;
@@ -84,11 +84,11 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
     }
     if faults.is_empty() {
         faults.extend(conf.findings());
-        let first = Standing { online: [request.own.to_owned()].into(), ..Standing::configured(&conf) };
+        let first = MembershipState { online: [request.own.to_owned()].into(), ..MembershipState::from_conf(&conf) };
         let others =
             Vec::from_iter(conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own));
         faults.extend(reinstate::no_quorum(
-            &Standing { is_quorate: first.starts(), ..first },
+            &MembershipState { is_quorate: first.can_establish_quorum(), ..first },
             &others,
             request.forks,
         ));

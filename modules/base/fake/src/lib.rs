@@ -29,8 +29,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use host::https::{Ask, Exchange, Fingerprint, HttpsError, Reply};
-use host::{Cmd, Host, Node, Output, Partner, RunError};
+use host::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply};
+use host::{Cmd, Host, Node, Output, PromptResponder, RunError};
 
 pub use guests::Guests;
 pub use machine::{FakeUnit, Machine, Port};
@@ -132,7 +132,7 @@ impl Fake {
     pub fn set_peer_date(&self, address: &'static str, date: &str) {
         let date = date.to_owned();
         self.on_https(move |_, exchange| {
-            let is_match = matches!(exchange.ask, Ask::Date) && exchange.address.ip().to_string() == address;
+            let is_match = matches!(exchange.purpose, Purpose::Date) && exchange.address.ip().to_string() == address;
             let certificate = Fingerprint([0; 32]);
             let reply = Reply { certificate, status: None, date: Some(date.clone()), body: String::new() };
             is_match.then_some(Ok(reply))
@@ -160,7 +160,7 @@ impl Host for FakeHost {
         answer
     }
 
-    fn converse(&self, cmd: &Cmd, partner: &mut Partner<'_>) -> Result<Output, RunError> {
+    fn run_interactive(&self, cmd: &Cmd, partner: &mut PromptResponder<'_>) -> Result<Output, RunError> {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
         machine.calls.push(cmd.line());
         for hook in self.0.hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
@@ -196,7 +196,7 @@ impl Host for FakeHost {
         machine.own_api(exchange)
     }
 
-    fn own_program(&self) -> Option<PathBuf> {
+    fn current_exe(&self) -> Option<PathBuf> {
         self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).own_program.clone()
     }
 
@@ -218,7 +218,7 @@ impl Host for FakeHost {
         machine.is_terminating && !machine.is_termination_acknowledged
     }
 
-    fn hear_end(&self) {
+    fn acknowledge_termination(&self) {
         self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).is_termination_acknowledged = true;
     }
 

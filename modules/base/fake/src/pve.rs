@@ -4,7 +4,7 @@
 use std::fs;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress, NewCluster};
-use host::{Cmd, Output, Partner, RunError, Turn};
+use host::{Cmd, Output, PromptResponder, RunError, PromptAction};
 
 use super::Machine;
 use super::machine::certificate;
@@ -64,15 +64,15 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, Run
 pub(super) fn converse(
     machine: &mut Machine,
     cmd: &Cmd,
-    partner: &mut Partner<'_>,
+    partner: &mut PromptResponder<'_>,
 ) -> Result<Output, RunError> {
     let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
     let ("pvecm", ["add", peer, options @ ..]) = (cmd.program.as_str(), args.as_slice()) else {
         return Err(RunError::NotFound { program: cmd.program.clone() });
     };
     let mut ask = |shown: &str| match partner(shown, true) {
-        Turn::Say(text) => Some(text),
-        Turn::Wait | Turn::HangUp => None,
+        PromptAction::Answer(text) => Some(text),
+        PromptAction::Wait | PromptAction::Kill => None,
     };
     let killed = Ok(Output::default());
     let question = format!("Please enter superuser (root) password for '{peer}': ");

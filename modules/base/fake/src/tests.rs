@@ -106,7 +106,7 @@ fn replaced_file_keeps_its_mode_and_symlinks() {
 #[test]
 fn parallel_work_runs_sequentially_on_the_calling_thread() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let threads = fake.node().together(&["a", "b", "c"], 3, |word| {
+    let threads = fake.node().parallel_map(&["a", "b", "c"], 3, |word| {
         run(&fake, &format!("logger {word}"));
         std::thread::current().id()
     });

@@ -1,5 +1,5 @@
-//! UDP sockets of a node. Each is bound to one address of its own and never shares a port: beside a socket that is
-//! bound already it fails, so a program that runs loses nothing to it.
+//! The UDP sockets of a node. Each socket is bound to one local address and never shares its port. Binding fails if the
+//! port is in use, so a running program never loses datagrams to one of these sockets.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
@@ -11,52 +11,56 @@ use nix::sys::socket::{setsockopt, sockopt};
 
 use super::Node;
 
-/// Datagrams that wait while a busy machine gets round to reading them: those of a large cluster.
-const WAITING: usize = 4 << 20;
+/// Size of the receive buffer. It is large enough to hold the datagrams of a large cluster until a busy node reads
+/// them.
+const RECEIVE_BUFFER_SIZE: usize = 4 << 20;
 
-/// A UDP socket that does not block.
+/// A non-blocking UDP socket.
 pub struct Socket {
     inner: UdpSocket,
 }
 
 impl Socket {
-    /// Binds to an address that this machine has. Neither SO_REUSEADDR nor SO_REUSEPORT is set: either would take
-    /// datagrams away from who has the port.
+    /// Binds to a local address. Neither `SO_REUSEADDR` nor `SO_REUSEPORT` is set, because either could divert
+    /// datagrams from a program that already uses the port.
     pub(super) fn bind(address: SocketAddr) -> io::Result<Self> {
         let inner = UdpSocket::bind(address)?;
         inner.set_nonblocking(true)?;
-        // More than the limit needs a right that a restricted root lacks: then it is as large as it is.
-        let _ = setsockopt(&inner, sockopt::RcvBufForce, &WAITING);
+        // Exceeding the system limit requires a capability that a restricted root lacks. The buffer then keeps its
+        // default size.
+        let _ = setsockopt(&inner, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE);
         if address.is_ipv6() {
-            // Larger ones than the path takes are refused rather than cut in pieces. IPv4 has no such option here, so
-            // nothing is sent that is larger than `path_mtu`: it leaves with DF set (ip(7), IP_PMTUDISC_WANT).
+            // Reject datagrams larger than the path MTU instead of fragmenting them. No such option is available here
+            // for IPv4, so nothing larger than `path_mtu` is sent, and such packets leave with DF set (ip(7),
+            // IP_PMTUDISC_WANT).
             setsockopt(&inner, sockopt::Ipv6DontFrag, &true)?;
         }
         Ok(Self { inner })
     }
 
-    /// Takes datagrams of one peer only from now on, and hears of its refusals.
+    /// Connects the socket to one peer. It then receives datagrams only from that peer, and reports when the peer
+    /// refuses one.
     pub fn connect(&self, peer: SocketAddr) -> io::Result<()> {
         self.inner.connect(peer)
     }
 
-    /// The largest packet that the kernel knows to fit on the way to the peer; of IPv4 only.
+    /// Returns the path MTU to the peer, as known to the kernel. Works only for IPv4.
     pub fn path_mtu(&self) -> Option<u32> {
         let mtu = nix::sys::socket::getsockopt(&self.inner, sockopt::IpMtu).ok()?;
         u32::try_from(mtu).ok()
     }
 
-    /// Sends to the peer.
+    /// Sends a datagram to the connected peer.
     pub fn send(&self, bytes: &[u8]) -> io::Result<()> {
         self.inner.send(bytes).map(drop)
     }
 
-    /// Sends to an address.
+    /// Sends a datagram to the given address.
     pub fn send_to(&self, bytes: &[u8], to: SocketAddr) -> io::Result<()> {
         self.inner.send_to(bytes, to).map(drop)
     }
 
-    /// The next datagram that has come, if any.
+    /// Receives the next pending datagram, if any, and returns its length and sender.
     pub fn receive(&self, buffer: &mut [u8]) -> io::Result<Option<(usize, SocketAddr)>> {
         match self.inner.recv_from(buffer) {
             Ok(received) => Ok(Some(received)),
@@ -72,13 +76,13 @@ impl Node {
         self.host.bind(address)
     }
 
-    /// Waits until one of the sockets has something, or the time is over. A signal may end it early.
-    pub fn await_datagram(&self, sockets: &[Socket], limit: Duration) {
-        let mut waiting: Vec<PollFd<'_>> =
+    /// Waits until one of the sockets is readable or `limit` has elapsed. A signal may end the wait early.
+    pub fn wait_for_datagram(&self, sockets: &[Socket], limit: Duration) {
+        let mut poll_fds: Vec<PollFd<'_>> =
             sockets.iter().map(|socket| PollFd::new(socket.inner.as_fd(), PollFlags::POLLIN)).collect();
-        // Up to a millisecond late rather than in a hurry for the rest of one.
+        // Round up to a whole millisecond, to avoid busy-waiting for the remaining fraction.
         let millis = (limit + Duration::from_micros(999)).as_millis().min(60_000) as u16;
-        let _ = poll(&mut waiting, PollTimeout::from(millis));
+        let _ = poll(&mut poll_fds, PollTimeout::from(millis));
     }
 }
 
@@ -96,23 +100,23 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_is_awaited_and_what_nobody_hears_is_refused() {
+    fn waits_for_a_datagram_and_reports_a_refused_one() {
         let node = Node::new(Box::new(crate::RealHost::default()), "/".into());
         let [one, two] = [(); 2].map(|()| Socket::bind("127.0.0.1:0".parse().unwrap()).unwrap());
-        let (at, gone) = (two.inner.local_addr().unwrap(), one.inner.local_addr().unwrap());
-        one.connect(at).unwrap();
+        let (receiver, sender) = (two.inner.local_addr().unwrap(), one.inner.local_addr().unwrap());
+        one.connect(receiver).unwrap();
         assert!(one.path_mtu().unwrap() > 1280);
         one.send(b"ask").unwrap();
         let sockets = [two];
-        node.await_datagram(&sockets, Duration::from_secs(60));
+        node.wait_for_datagram(&sockets, Duration::from_secs(60));
         let mut buffer = [0; 16];
-        assert_eq!(sockets[0].receive(&mut buffer).unwrap(), Some((3, gone)));
+        assert_eq!(sockets[0].receive(&mut buffer).unwrap(), Some((3, sender)));
         assert_eq!(sockets[0].receive(&mut buffer).unwrap(), None);
-        // Closing it would not do: a process that another test has just forked may hold it.
-        sockets[0].connect(at).unwrap();
+        // Closing the socket would not be enough, because a process just forked by another test may still hold it.
+        sockets[0].connect(receiver).unwrap();
         one.send(b"ask").unwrap();
         let sockets = [one];
-        node.await_datagram(&sockets, Duration::from_secs(60));
+        node.wait_for_datagram(&sockets, Duration::from_secs(60));
         assert_eq!(sockets[0].receive(&mut buffer).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     }
 }

@@ -1,82 +1,84 @@
-//! Deadlines and waits. A wait names what it waits for, ends at its deadline, and then says what it saw last.
+//! Deadlines and waits. Every wait has a description and a deadline. If it times out, its error reports the last
+//! observed state.
 
 use std::time::Duration;
 
 use crate::Node;
 use crate::pmxcfs::Unavailable;
 
-/// A point on the node's monotonic clock after which an operation gives up.
+/// A point in time on the node's monotonic clock at which an operation times out.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
     at: Duration,
 }
 
-/// What one look at an awaited condition found.
+/// The result of polling a condition once.
 pub enum Progress<T> {
     /// The condition holds.
     Done(T),
-    /// Not yet; the text is the state seen, for the error if the deadline passes.
+    /// The condition does not hold yet. The text describes the observed state, and is included in the error if the
+    /// deadline passes.
     Pending(String),
 }
 
-/// The deadline passed before the condition held.
+/// The error of a wait whose deadline passed before the condition held.
 #[derive(Debug, thiserror::Error)]
 #[error("gave up waiting for {what} after {} s; last state seen: {last}", waited.as_secs())]
 pub struct Expired {
-    /// The condition in words.
+    /// A description of the awaited condition.
     pub what: String,
-    /// The last state seen.
+    /// The last observed state.
     pub last: String,
     /// How long the wait lasted.
     pub waited: Duration,
 }
 
 impl Deadline {
-    /// The deadline that is `after` from now.
+    /// Returns the deadline that is `after` from now.
     pub fn after(node: &Node, after: Duration) -> Self {
         Self { at: node.monotonic().saturating_add(after) }
     }
 
-    /// The earlier of this deadline and `after` from now.
+    /// Returns this deadline or the one that is `after` from now, whichever is earlier.
     pub fn within(self, node: &Node, after: Duration) -> Self {
         Self { at: self.at.min(Self::after(node, after).at) }
     }
 
-    /// Time left; zero when it has passed, or when this process was told to end.
-    pub fn left(self, node: &Node) -> Duration {
+    /// Returns the remaining time. It is zero if the deadline has passed or this process has received SIGTERM.
+    pub fn remaining(self, node: &Node) -> Duration {
         if node.is_terminating() {
             return Duration::ZERO;
         }
         self.at.saturating_sub(node.monotonic())
     }
 
-    /// Whether it has passed.
-    pub fn is_over(self, node: &Node) -> bool {
-        self.left(node).is_zero()
+    /// Whether no time remains.
+    pub fn is_expired(self, node: &Node) -> bool {
+        self.remaining(node).is_zero()
     }
 
-    /// Looks at a condition every `interval` until it holds, fails, or the deadline passes.
+    /// Polls a condition every `interval` until it holds, returns an error, or the deadline passes.
     ///
-    /// The condition is looked at once more when the deadline is reached, so that a slow look is not a failure. While pmxcfs is
-    /// [`Unavailable`] the condition does not hold.
+    /// The condition is polled once more after the deadline is reached, so that a slow poll does not cause a failure.
+    /// An [`Unavailable`] error from pmxcfs counts as "not yet".
     pub fn wait<T>(
         self,
         node: &Node,
         what: &str,
         interval: Duration,
-        mut look: impl FnMut() -> anyhow::Result<Progress<T>>,
+        mut poll: impl FnMut() -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
         let started = node.monotonic();
         loop {
-            let over = self.is_over(node);
-            let progress = look().or_else(|error| match error.is::<Unavailable>() {
+            let is_last_attempt = self.is_expired(node);
+            let progress = poll().or_else(|error| match error.is::<Unavailable>() {
                 true => Ok(Progress::Pending(format!("{error:#}"))),
                 false => Err(error),
             });
             match progress? {
                 Progress::Done(value) => return Ok(value),
-                Progress::Pending(last) if over => return Err(expired(node, what, last, started)),
-                Progress::Pending(_) => node.sleep(interval.min(self.left(node))),
+                Progress::Pending(last) if is_last_attempt => return Err(expired(node, what, last, started)),
+                Progress::Pending(_) => node.sleep(interval.min(self.remaining(node))),
             }
         }
     }

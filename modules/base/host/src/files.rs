@@ -1,5 +1,5 @@
-//! Files of a node: lenient reads, atomic writes. pmxcfs refuses chmod, chown and links, so nothing here
-//! asks for them below /etc/pve.
+//! File access on a node, with lenient reads and atomic writes. pmxcfs does not support chmod, chown or links, so
+//! nothing here depends on them below /etc/pve.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
@@ -10,17 +10,17 @@ use anyhow::Context;
 
 use super::Node;
 
-/// Permission bits of a file that is written.
+/// The permissions of a file to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileMode {
-    /// 0600: root only.
+    /// 0600: readable and writable only by root.
     Private,
-    /// 0400: root only, as corosync's authkey.
+    /// 0400: readable only by root, like corosync's authkey.
     PrivateReadOnly,
-    /// 0644.
+    /// 0644: readable by everyone.
     Public,
-    /// 0755: a program.
-    Program,
+    /// 0755: executable by everyone.
+    Executable,
 }
 
 impl FileMode {
@@ -29,69 +29,71 @@ impl FileMode {
             Self::Private => 0o600,
             Self::PrivateReadOnly => 0o400,
             Self::Public => 0o644,
-            Self::Program => 0o755,
+            Self::Executable => 0o755,
         }
     }
 }
 
-/// The longest text that is read; a file that holds more is not what its name says.
-const TEXT_LIMIT: u64 = 32 << 20;
+/// Maximum size of a text file. A larger file cannot be the one that its name suggests.
+const MAX_TEXT_SIZE: u64 = 32 << 20;
 
-/// More than a file of pmxcfs usually has, and what one request to it brings.
-const ONE_READ: usize = 128 << 10;
+/// Buffer size for reading from pmxcfs. It exceeds the usual file size, and is the most that a single request returns.
+const PMXCFS_READ_SIZE: usize = 128 << 10;
 
-/// What one request brings at least: 32 pages, of which the first is partial where the buffer is not aligned.
-const ONE_REQUEST: usize = ONE_READ - 4096;
+/// The least that a full request to pmxcfs returns: 32 pages, of which the first is partial if the buffer is not
+/// aligned.
+const PMXCFS_MIN_REQUEST_SIZE: usize = PMXCFS_READ_SIZE - 4096;
 
-/// How often a longer file of pmxcfs is read again, at most, until it is the same twice.
-const REREADS: usize = 10;
+/// Maximum number of times that a large pmxcfs file is reread to get two identical results in a row.
+const MAX_REREADS: usize = 10;
 
 /// Whether a write changed the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Replaced {
-    /// The content was there already.
-    Same,
-    /// It is new or other content.
+pub enum WriteOutcome {
+    /// The file already had this content.
+    Unchanged,
+    /// The file was created or replaced.
     Changed,
 }
 
-/// What EIO of pmxcfs means, and what helps.
-pub(crate) const BROKEN_PMXCFS: &str = "pmxcfs could not write its database and changes nothing until it is restarted: check \
-                                        that /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\"";
+/// The explanation and remedy for an EIO from pmxcfs.
+pub(crate) const BROKEN_PMXCFS: &str = "pmxcfs could not write its database and rejects all changes until it is restarted: check that \
+     /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\"";
 
-/// Why nothing can be written there. pmxcfs refuses every change after a write of its own database that failed, until it
-/// is started again (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).
-pub fn unwritten(error: io::Error, path: &str) -> anyhow::Error {
+/// Converts a write error, adding an explanation if it is an EIO from pmxcfs. After a failed write to its database,
+/// pmxcfs rejects every change until it is restarted (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).
+pub fn explain_write_error(error: io::Error, path: &str) -> anyhow::Error {
     let is_broken = path.starts_with("/etc/pve/") && error.raw_os_error() == Some(nix::libc::EIO);
     let error = anyhow::Error::from(error);
     if is_broken { error.context(BROKEN_PMXCFS) } else { error }
 }
 
-/// What a file holds, up to a limit. A long file of pmxcfs takes several requests, between which it may change: a `.vmlist` that
-/// has moved by one line is valid JSON that lacks a guest (pve-cluster `src/pmxcfs/cfs-plug-func.c`, `cfs_plug_func_read`).
-fn contents(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
+/// Reads up to `limit` bytes of a file. A large pmxcfs file takes several requests and may change between them, so it
+/// is reread until two results match. For example, a `.vmlist` that has shifted by one line is valid JSON but lacks a
+/// guest (pve-cluster `src/pmxcfs/cfs-plug-func.c`, `cfs_plug_func_read`).
+fn read_consistently(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = read_once(file, path, limit)?;
-    if !path.starts_with("/etc/pve/") || bytes.len() < ONE_REQUEST {
+    if !path.starts_with("/etc/pve/") || bytes.len() < PMXCFS_MIN_REQUEST_SIZE {
         return Ok(bytes);
     }
-    for _ in 0..REREADS {
+    for _ in 0..MAX_REREADS {
         let before = std::mem::replace(&mut bytes, read_once(file, path, limit)?);
         if before == bytes {
             return Ok(bytes);
         }
     }
-    Err(io::Error::other("it keeps changing while it is read: run this again"))
+    Err(io::Error::other("the file keeps changing while it is being read: try again"))
 }
 
-/// pmxcfs answers each read from what there is at that moment: a second one, from
-/// where a shorter file ended, brings the tail of a newer, longer one. So its files are taken by one read (pve-cluster
-/// `src/pmxcfs/pmxcfs.c`, `cfs_fuse_read`).
+/// Reads a file once, with a single `read` call if it is a pmxcfs file that fits. pmxcfs serves each read from the
+/// current content, so a second read at the end of a short file could return the tail of a newer, longer version
+/// (pve-cluster `src/pmxcfs/pmxcfs.c`, `cfs_fuse_read`).
 fn read_once(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
     let mut file = fs::File::open(file)?;
     let mut bytes = Vec::new();
     if path.starts_with("/etc/pve/") {
-        // Not `resize`, which an unoptimised build does byte by byte.
-        bytes = vec![0; ONE_READ];
+        // Avoid `resize`, which fills the buffer byte by byte in an unoptimised build.
+        bytes = vec![0; PMXCFS_READ_SIZE];
         let count = loop {
             match file.read(&mut bytes) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -99,7 +101,7 @@ fn read_once(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
             }
         };
         bytes.truncate(count);
-        if count < ONE_READ {
+        if count < PMXCFS_READ_SIZE {
             return Ok(bytes);
         }
     }
@@ -108,12 +110,13 @@ fn read_once(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
 }
 
 impl Node {
-    /// The content of a text file, `None` when there is none.
+    /// Returns the content of a text file, or `None` if it does not exist.
     pub fn read(&self, path: &str) -> anyhow::Result<Option<String>> {
-        // One byte more tells a longer file from one of just this length; a device or pipe has no length to ask for.
-        match contents(&self.path(path), path, TEXT_LIMIT + 1) {
-            Ok(bytes) if bytes.len() as u64 > TEXT_LIMIT => {
-                anyhow::bail!("cannot read {path:?}: it is longer than {} MiB", TEXT_LIMIT >> 20)
+        // Read one extra byte to detect a file that exceeds the limit. A device or pipe has no size that could be
+        // queried.
+        match read_consistently(&self.path(path), path, MAX_TEXT_SIZE + 1) {
+            Ok(bytes) if bytes.len() as u64 > MAX_TEXT_SIZE => {
+                anyhow::bail!("cannot read {path:?}: the file is larger than {} MiB", MAX_TEXT_SIZE >> 20)
             }
             Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
             Err(error) if is_absent(&error) => Ok(None),
@@ -121,35 +124,36 @@ impl Node {
         }
     }
 
-    /// The content of a file, `None` when there is none.
+    /// Returns the content of a file, or `None` if it does not exist.
     pub fn read_bytes(&self, path: &str) -> anyhow::Result<Option<Vec<u8>>> {
-        match contents(&self.path(path), path, u64::MAX) {
+        match read_consistently(&self.path(path), path, u64::MAX) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(error) if is_absent(&error) => Ok(None),
             Err(error) => Err(error).with_context(|| format!("cannot read {path:?}")),
         }
     }
 
-    /// Whether nobody but root can read or change a file: owned as the root directory is, and closed to all others.
+    /// Whether only root can access a file: it has the same owner as the root directory, and no permissions for group
+    /// or others.
     pub fn is_private(&self, path: &str) -> anyhow::Result<bool> {
-        let look = |path: &Path| fs::metadata(path).with_context(|| format!("cannot access {path:?}"));
-        let (file, root) = (look(&self.path(path))?, look(&self.root)?);
+        let stat = |path: &Path| fs::metadata(path).with_context(|| format!("cannot access {path:?}"));
+        let (file, root) = (stat(&self.path(path))?, stat(&self.root)?);
         Ok(file.uid() == root.uid() && file.mode() & 0o077 == 0)
     }
 
-    /// Whether something stands there, a dangling link included.
+    /// Whether the path exists. A dangling symbolic link counts as existing.
     pub fn exists(&self, path: &str) -> bool {
         fs::symlink_metadata(self.path(path)).is_ok()
     }
 
-    /// What a path stands for when every link is followed; `None` when there is no such thing.
-    pub fn resolved(&self, path: &str) -> Option<String> {
+    /// Resolves all symbolic links in a path. Returns `None` if the target does not exist.
+    pub fn canonicalize(&self, path: &str) -> Option<String> {
         let (root, target) =
             (fs::canonicalize(self.path("/")).ok()?, fs::canonicalize(self.path(path)).ok()?);
         Some(format!("/{}", target.strip_prefix(root).ok()?.display()))
     }
 
-    /// Names in a directory, sorted; none when there is no such directory.
+    /// Returns the sorted names of a directory's entries, or an empty list if the directory does not exist.
     pub fn list(&self, path: &str) -> anyhow::Result<Vec<String>> {
         let entries = match fs::read_dir(self.path(path)) {
             Ok(entries) => entries,
@@ -165,65 +169,68 @@ impl Node {
         Ok(names)
     }
 
-    /// Replaces a file as a whole: temporary file beside it, fsync, rename, fsync of the directory.
-    pub fn write(&self, path: &str, content: &[u8], mode: FileMode) -> anyhow::Result<Replaced> {
+    /// Replaces a file atomically: writes a temporary file in the same directory, syncs it, renames it, and syncs the
+    /// directory.
+    pub fn write(&self, path: &str, content: &[u8], mode: FileMode) -> anyhow::Result<WriteOutcome> {
         self.ensure_mounted(path)?;
         let target = self.path(path);
         let same_mode =
             fs::metadata(&target).is_ok_and(|meta| meta.permissions().mode() & 0o7777 == mode.bits());
         if same_mode && self.read_bytes(path)?.as_deref() == Some(content) {
-            return Ok(Replaced::Same);
+            return Ok(WriteOutcome::Unchanged);
         }
         let bits = mode.bits();
         replace(&target, content, bits, |file| set_mode(file, bits))
-            .map_err(|error| unwritten(error, path))
+            .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot write {path:?}"))?;
-        Ok(Replaced::Changed)
+        Ok(WriteOutcome::Changed)
     }
 
-    /// Replaces a file that is not ours alone: it keeps its owner and mode. A new one is public.
-    pub fn rewrite(&self, path: &str, content: &[u8]) -> anyhow::Result<Replaced> {
+    /// Replaces a file that other software also uses, keeping its owner and mode. A new file is world-readable.
+    pub fn rewrite(&self, path: &str, content: &[u8]) -> anyhow::Result<WriteOutcome> {
         self.write_like(path, content, path)
     }
 
-    /// Writes a file with the owner and mode of another one, where that exists.
-    pub fn write_like(&self, path: &str, content: &[u8], model: &str) -> anyhow::Result<Replaced> {
+    /// Writes a file with the owner and mode of the file `model`. If `model` does not exist, the file is
+    /// world-readable.
+    pub fn write_like(&self, path: &str, content: &[u8], model: &str) -> anyhow::Result<WriteOutcome> {
         let model = match fs::metadata(self.path(model)) {
             Ok(model) => model,
             Err(error) if is_absent(&error) => return self.write(path, content, FileMode::Public),
             Err(error) => return Err(error).with_context(|| format!("cannot access {model:?}")),
         };
         self.ensure_mounted(path)?;
-        let rights = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
-        let (target, (owner, group, bits)) = (self.path(path), rights(&model));
-        let is_alike = fs::metadata(&target).is_ok_and(|meta| rights(&meta) == rights(&model));
-        if is_alike && self.read_bytes(path)?.as_deref() == Some(content) {
-            return Ok(Replaced::Same);
+        let attributes = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
+        let (target, (owner, group, bits)) = (self.path(path), attributes(&model));
+        let has_same_attributes = fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&model));
+        if has_same_attributes && self.read_bytes(path)?.as_deref() == Some(content) {
+            return Ok(WriteOutcome::Unchanged);
         }
-        let settle = |file: &fs::File| {
+        let set_attributes = |file: &fs::File| {
             let new = file.metadata()?;
             if (new.uid(), new.gid()) != (owner, group) {
                 fchown(file, Some(owner), Some(group))?;
             }
             set_mode(file, bits)
         };
-        replace(&target, content, 0o600, settle)
-            .map_err(|error| unwritten(error, path))
+        replace(&target, content, 0o600, set_attributes)
+            .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot write {path:?}"))?;
-        Ok(Replaced::Changed)
+        Ok(WriteOutcome::Changed)
     }
 
-    /// pmxcfs starts over an empty folder only: what was written while it is down would keep the node out of its cluster.
+    /// Refuses to write below /etc/pve while it is not mounted. pmxcfs can only be mounted on an empty directory, so a
+    /// file written there would keep the node out of its cluster.
     fn ensure_mounted(&self, path: &str) -> anyhow::Result<()> {
-        let is_below = Path::new(path).starts_with(CLUSTER) && path != CLUSTER;
+        let is_below = Path::new(path).starts_with(MOUNT_POINT) && path != MOUNT_POINT;
         anyhow::ensure!(
             !is_below || self.is_pmxcfs_mounted(),
-            "{CLUSTER} is not mounted, as pve-cluster does not run: {path:?} is not written"
+            "{MOUNT_POINT} is not mounted because pve-cluster is not running, so {path:?} was not written"
         );
         Ok(())
     }
 
-    /// Creates a directory and its parents, root only where it creates them.
+    /// Creates a directory and its parents. Newly created directories are accessible only to root.
     pub fn create_private_dir(&self, path: &str) -> anyhow::Result<()> {
         use std::os::unix::fs::DirBuilderExt;
         self.ensure_mounted(path)?;
@@ -231,11 +238,11 @@ impl Node {
             .recursive(true)
             .mode(0o700)
             .create(self.path(path))
-            .map_err(|error| unwritten(error, path))
+            .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot create directory {path:?}"))
     }
 
-    /// Creates a directory and its parents, for everyone to read where it creates them.
+    /// Creates a directory and its parents. Newly created directories are world-readable.
     pub fn create_public_dir(&self, path: &str) -> anyhow::Result<()> {
         use std::os::unix::fs::DirBuilderExt;
         self.ensure_mounted(path)?;
@@ -243,26 +250,26 @@ impl Node {
             .recursive(true)
             .mode(0o755)
             .create(self.path(path))
-            .map_err(|error| unwritten(error, path))
+            .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot create directory {path:?}"))
     }
 
-    /// Removes a file or link; returns whether there was one.
+    /// Removes a file or link, and returns whether it existed.
     pub fn remove(&self, path: &str) -> anyhow::Result<bool> {
         match fs::remove_file(self.path(path)) {
             Ok(()) => Ok(true),
             Err(error) if is_absent(&error) => Ok(false),
-            Err(error) => Err(unwritten(error, path)).with_context(|| format!("cannot remove {path:?}")),
+            Err(error) => Err(explain_write_error(error, path)).with_context(|| format!("cannot remove {path:?}")),
         }
     }
 
-    /// Removes a directory with all that is in it, or a file or link; returns whether there was one. What could not be removed is for
-    /// the caller to say.
+    /// Removes a directory recursively, or a file or link, and returns whether it existed. The caller adds the path to
+    /// any error.
     pub fn remove_tree(&self, path: &str) -> io::Result<bool> {
-        let place = self.path(path);
-        let removed = match fs::symlink_metadata(&place) {
-            Ok(found) if found.is_dir() => fs::remove_dir_all(&place),
-            Ok(_) => fs::remove_file(&place),
+        let target = self.path(path);
+        let removed = match fs::symlink_metadata(&target) {
+            Ok(found) if found.is_dir() => fs::remove_dir_all(&target),
+            Ok(_) => fs::remove_file(&target),
             Err(error) => Err(error),
         };
         match removed {
@@ -272,60 +279,66 @@ impl Node {
         }
     }
 
-    /// The same as [`Self::remove`] for a file that holds a secret, with the copies of it that writes which were cut off have left.
-    pub fn remove_wholly(&self, path: &str) -> anyhow::Result<bool> {
-        self.remove_drafts(path)?;
+    /// Like [`Self::remove`], but also removes the temporary copies left by interrupted writes. Use this for files that
+    /// hold secrets.
+    pub fn remove_with_temp_files(&self, path: &str) -> anyhow::Result<bool> {
+        self.remove_temp_files(path)?;
         self.remove(path)
     }
 
-    /// Removes what writes of a file that were cut off have left beside it.
-    pub fn remove_drafts(&self, path: &str) -> anyhow::Result<()> {
+    /// Removes the temporary files left next to a file by interrupted writes.
+    pub fn remove_temp_files(&self, path: &str) -> anyhow::Result<()> {
         let (dir, name) = path.rsplit_once('/').unwrap_or_default();
-        for other in self.list(dir)?.iter().filter(|other| other.starts_with(&draft(name))) {
+        for other in self.list(dir)?.iter().filter(|other| other.starts_with(&temp_file_prefix(name))) {
             self.remove(&format!("{dir}/{other}"))?;
         }
         Ok(())
     }
 }
 
-/// The cluster's file system.
-const CLUSTER: &str = "/etc/pve";
+/// The mount point of the cluster file system.
+const MOUNT_POINT: &str = "/etc/pve";
 
-/// How the next content of a file is called until it is in place; some random letters follow.
-fn draft(name: &str) -> String {
+/// Returns the name prefix of the temporary file that is written before it replaces `name`. Random letters follow the
+/// prefix.
+fn temp_file_prefix(name: &str) -> String {
     format!(".{name}.sddc.")
 }
 
-/// A path through something that is no directory, or below a stopped pmxcfs mount, holds nothing to read.
+/// Whether an error means that there is nothing to read, as for a path that leads through a non-directory or is below
+/// an unmounted pmxcfs.
 fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-/// Replaces a file as a whole, also when the power fails. `settle` gives the new one its owner and mode while it is empty.
+/// Replaces a file atomically, even across a power failure. `set_attributes` sets the owner and mode of the new file
+/// while it is still empty.
 pub fn replace(
     target: &Path,
     content: &[u8],
     mode: u32,
-    settle: impl FnOnce(&fs::File) -> io::Result<()>,
+    set_attributes: impl FnOnce(&fs::File) -> io::Result<()>,
 ) -> io::Result<()> {
     let dir = target.parent().unwrap_or(Path::new("/"));
     let name = target.file_name().unwrap_or_default().to_string_lossy();
-    // Opened and written by the standard library: errors of tempfile's own calls lack the number that shows a broken pmxcfs.
+    // Open and write the file with the standard library. Errors from tempfile's own calls lack the errno that
+    // identifies a broken pmxcfs.
     let mut file = tempfile::Builder::new()
-        .prefix(&draft(&name))
+        .prefix(&temp_file_prefix(&name))
         .make_in(dir, |path| OpenOptions::new().write(true).create_new(true).mode(mode).open(path))?;
-    settle(file.as_file())?;
+    set_attributes(file.as_file())?;
     file.as_file_mut().write_all(content)?;
     file.as_file().sync_all()?;
     file.persist(target).map_err(|failed| failed.error)?;
-    // pmxcfs knows no fsync of directories (EINVAL or ENOSYS); everywhere else it makes the rename durable.
+    // Syncing the directory makes the rename durable. pmxcfs does not support this, and returns EINVAL or ENOSYS.
     match fs::File::open(dir).and_then(|dir| dir.sync_all()) {
         Err(error) if !matches!(error.raw_os_error(), Some(22 | 38 | 95)) => Err(error),
         _ => Ok(()),
     }
 }
 
-/// The umask may have taken bits away; pmxcfs fixes modes itself and refuses others with EPERM.
+/// Sets the mode, since the umask may have cleared some bits. EPERM is ignored, because pmxcfs assigns modes itself and
+/// rejects any others.
 fn set_mode(file: &fs::File, mode: u32) -> io::Result<()> {
     match file.set_permissions(fs::Permissions::from_mode(mode)) {
         Err(error) if error.kind() != io::ErrorKind::PermissionDenied => Err(error),
@@ -345,28 +358,28 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_rewritten_keeps_its_owner_and_mode() {
+    fn a_rewritten_file_keeps_its_owner_and_mode() {
         let (_dir, node) = node();
-        let rights =
+        let attributes =
             |path| fs::metadata(node.path(path)).map(|meta| (meta.gid(), meta.mode() & 0o777)).unwrap();
         node.rewrite("/own.list", b"first").unwrap();
-        assert_eq!(rights("/own.list").1, 0o644);
+        assert_eq!(attributes("/own.list").1, 0o644);
         fs::set_permissions(node.path("/own.list"), fs::Permissions::from_mode(0o640)).unwrap();
-        // Only root may give a file to any group.
-        let group = if rights("/own.list").0 == 0 { 42 } else { rights("/own.list").0 };
+        // Only root may assign a file to an arbitrary group.
+        let group = if attributes("/own.list").0 == 0 { 42 } else { attributes("/own.list").0 };
         std::os::unix::fs::chown(node.path("/own.list"), None, Some(group)).unwrap();
-        assert_eq!(node.rewrite("/own.list", b"first").unwrap(), Replaced::Same);
-        assert_eq!(node.rewrite("/own.list", b"second").unwrap(), Replaced::Changed);
+        assert_eq!(node.rewrite("/own.list", b"first").unwrap(), WriteOutcome::Unchanged);
+        assert_eq!(node.rewrite("/own.list", b"second").unwrap(), WriteOutcome::Changed);
         node.write_like("/own.list.old", b"first", "/own.list").unwrap();
-        assert_eq!([rights("/own.list"), rights("/own.list.old")], [(group, 0o640); 2]);
+        assert_eq!([attributes("/own.list"), attributes("/own.list.old")], [(group, 0o640); 2]);
     }
 
     #[test]
-    fn nothing_is_written_where_the_clusters_file_system_is_to_be_mounted() {
+    fn nothing_is_written_below_etc_pve_while_it_is_not_mounted() {
         let (_dir, node) = node();
         fs::create_dir_all(node.path("/etc/pve")).unwrap();
         let refusal = node.create_private_dir("/etc/pve/priv/lock").unwrap_err().to_string();
-        assert!(refusal.contains("pve-cluster does not run"), "{refusal}");
+        assert!(refusal.contains("pve-cluster is not running"), "{refusal}");
         assert!(node.write("/etc/pve/storage.cfg", b"", FileMode::Public).is_err());
         assert!(node.list("/etc/pve").unwrap().is_empty());
         fs::write(node.path("/etc/pve/.members"), "{}").unwrap();
@@ -376,24 +389,25 @@ mod tests {
     #[test]
     fn a_second_write_of_the_same_content_changes_nothing() {
         let (_dir, node) = node();
-        assert_eq!(node.write("/key", b"x", FileMode::PrivateReadOnly).unwrap(), Replaced::Changed);
-        assert_eq!(node.write("/key", b"x", FileMode::PrivateReadOnly).unwrap(), Replaced::Same);
-        assert_eq!(node.write("/key", b"x", FileMode::Private).unwrap(), Replaced::Changed);
+        assert_eq!(node.write("/key", b"x", FileMode::PrivateReadOnly).unwrap(), WriteOutcome::Changed);
+        assert_eq!(node.write("/key", b"x", FileMode::PrivateReadOnly).unwrap(), WriteOutcome::Unchanged);
+        assert_eq!(node.write("/key", b"x", FileMode::Private).unwrap(), WriteOutcome::Changed);
         assert_eq!(node.list("/").unwrap(), ["key"]);
         assert_eq!(fs::metadata(node.path("/key")).unwrap().permissions().mode() & 0o7777, 0o600);
     }
 
     #[test]
-    fn what_is_absent_reads_as_none() {
+    fn missing_files_and_directories_are_not_errors() {
         let (_dir, node) = node();
         assert_eq!(node.read("/etc/pve/corosync.conf").unwrap(), None);
         assert!(node.list("/etc/pve/nodes").unwrap().is_empty());
         assert!(!node.remove("/etc/corosync/authkey").unwrap());
     }
 
-    /// A pipe that stays open stands for a file that has grown: whoever reads on gets (here: waits for) what came later.
+    /// A pipe that stays open simulates a file that has grown. A second read would return the later data; here it would
+    /// block.
     #[test]
-    fn a_file_of_pmxcfs_is_of_one_moment() {
+    fn a_pmxcfs_file_is_read_with_a_single_call() {
         let (_dir, node) = node();
         fs::create_dir_all(node.path("/etc/pve")).unwrap();
         let path = node.path("/etc/pve/.members");
@@ -407,47 +421,47 @@ mod tests {
     }
 
     #[test]
-    fn a_long_file_of_pmxcfs_counts_only_if_it_reads_the_same_twice() {
-        let read = |file: &str| contents(Path::new(file), "/etc/pve/.vmlist", 2 * ONE_READ as u64);
-        assert_eq!(read("/dev/zero").unwrap().len(), 2 * ONE_READ);
+    fn a_large_pmxcfs_file_is_accepted_only_if_two_reads_match() {
+        let read = |file: &str| read_consistently(Path::new(file), "/etc/pve/.vmlist", 2 * PMXCFS_READ_SIZE as u64);
+        assert_eq!(read("/dev/zero").unwrap().len(), 2 * PMXCFS_READ_SIZE);
         assert!(read("/dev/urandom").is_err());
     }
 
     #[test]
-    fn a_pmxcfs_that_changes_nothing_any_more_is_distinguished_from_another_disk_error() {
-        let of = |path| unwritten(io::Error::from_raw_os_error(nix::libc::EIO), path);
-        let text = format!("{:#}", of("/etc/pve/priv/lock/a"));
+    fn eio_from_pmxcfs_is_distinguished_from_other_disk_errors() {
+        let explain = |path| explain_write_error(io::Error::from_raw_os_error(nix::libc::EIO), path);
+        let text = format!("{:#}", explain("/etc/pve/priv/lock/a"));
         assert!(text.contains("\"systemctl restart pve-cluster\"") && text.contains("os error 5"), "{text}");
-        assert!(!format!("{:#}", of("/etc/corosync/authkey")).contains("pmxcfs"));
-        let other = unwritten(io::Error::from_raw_os_error(nix::libc::EACCES), "/etc/pve/a");
+        assert!(!format!("{:#}", explain("/etc/corosync/authkey")).contains("pmxcfs"));
+        let other = explain_write_error(io::Error::from_raw_os_error(nix::libc::EACCES), "/etc/pve/a");
         assert!(!format!("{other:#}").contains("pmxcfs"));
     }
 
     #[test]
-    fn a_file_without_end_is_refused_and_not_held() {
+    fn an_oversized_file_is_rejected_and_invalid_utf8_is_replaced() {
         let (_dir, node) = node();
         let file = fs::File::create(node.path("/corosync.conf")).unwrap();
         file.set_len(100 << 20).unwrap();
         let error = node.read("/corosync.conf").unwrap_err().to_string();
-        assert_eq!(error, "cannot read \"/corosync.conf\": it is longer than 32 MiB");
+        assert_eq!(error, "cannot read \"/corosync.conf\": the file is larger than 32 MiB");
         fs::write(node.path("/corosync.conf"), [0xff, b'x']).unwrap();
         assert_eq!(node.read("/corosync.conf").unwrap().as_deref(), Some("\u{fffd}x"));
     }
 
     #[test]
-    fn a_secret_goes_with_what_a_write_that_was_cut_off_left_of_it() {
+    fn a_secret_is_removed_with_the_temp_files_of_interrupted_writes() {
         let (_dir, node) = node();
         for name in ["key", ".key.sddc.1", ".key.sddc.22", ".key2.sddc.1", "key.sddc"] {
             fs::write(node.path(&format!("/{name}")), b"x").unwrap();
         }
-        assert!(node.remove_wholly("/key").unwrap());
+        assert!(node.remove_with_temp_files("/key").unwrap());
         assert_eq!(node.list("/").unwrap(), [".key2.sddc.1", "key.sddc"]);
-        assert!(!node.remove_wholly("/key").unwrap());
-        assert!(!node.remove_wholly("/no/such/key").unwrap());
+        assert!(!node.remove_with_temp_files("/key").unwrap());
+        assert!(!node.remove_with_temp_files("/no/such/key").unwrap());
     }
 
     #[test]
-    fn a_new_file_has_its_mode_before_its_content_and_a_name_by_which_it_is_found() {
+    fn a_temp_file_has_a_known_prefix_and_gets_its_mode_before_its_content() {
         let (_dir, node) = node();
         replace(&node.path("/key"), b"secret", 0o640, |file| {
             assert_eq!((file.metadata()?.len(), file.metadata()?.mode() & 0o137), (0, 0));
@@ -460,19 +474,19 @@ mod tests {
         assert_eq!(fs::metadata(node.path("/key")).unwrap().mode() & 0o7777, 0o600);
     }
 
-    /// By the number a pmxcfs that changes nothing any more is known.
+    /// The errno is needed to recognise a pmxcfs that rejects all changes.
     #[test]
-    fn an_error_keeps_the_number_that_the_system_gave_it() {
+    fn a_write_error_keeps_its_errno() {
         let (_dir, node) = node();
-        let number = |result: io::Result<()>| result.unwrap_err().raw_os_error();
+        let errno = |result: io::Result<()>| result.unwrap_err().raw_os_error();
         fs::create_dir_all(node.path("/busy/x")).unwrap();
         let write = |path: &str, content: &[u8]| replace(&node.path(path), content, 0o600, |_| Ok(()));
-        assert_eq!(number(write("/none/key", b"x")), Some(nix::libc::ENOENT));
-        assert_eq!(number(write("/busy", b"x")), Some(nix::libc::EISDIR));
+        assert_eq!(errno(write("/none/key", b"x")), Some(nix::libc::ENOENT));
+        assert_eq!(errno(write("/busy", b"x")), Some(nix::libc::EISDIR));
     }
 
     #[test]
-    fn a_failed_write_leaves_no_temporary_file_and_names_the_path() {
+    fn a_failed_write_leaves_no_temp_file_and_reports_the_path() {
         let (_dir, node) = node();
         fs::create_dir_all(node.path("/etc/corosync.conf/busy")).unwrap();
         let error = node.write("/etc/corosync.conf", b"x", FileMode::Public).unwrap_err();

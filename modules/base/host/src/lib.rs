@@ -1,5 +1,6 @@
-//! The host seam: the one way to the machine. Files are below a root, programs are argv vectors with a
-//! time-out, time comes from a clock; tests put a stateful fake behind the same trait.
+//! The host abstraction, through which all access to the machine passes. File paths are resolved below a root
+//! directory, programs are run from an argument vector with a timeout, and time is read from a replaceable clock. Tests
+//! implement the same trait with a stateful fake.
 
 mod datagrams;
 pub mod deadline;
@@ -25,121 +26,125 @@ pub use secrecy::{ExposeSecret, SecretString};
 use crate::https::{Exchange, HttpsError, Reply};
 pub use datagrams::Socket;
 pub use deadline::{Deadline, Progress};
-pub use files::{FileMode, Replaced};
-pub use files::{replace, unwritten};
+pub use files::{FileMode, WriteOutcome};
+pub use files::{replace, explain_write_error};
 pub use lock::{Lock, PasswordLock};
 pub use real::RealHost;
 
-/// The outside world as one node sees it, files apart.
+/// A node's access to everything outside this process, except files: programs, the network and clocks.
 pub trait Host: Send + Sync {
-    /// Runs a program to its end or its time-out.
+    /// Runs a program until it exits or times out.
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError>;
-    /// Runs a program on a terminal of its own, without echo, and lets `partner` answer what it shows.
-    fn converse(&self, cmd: &Cmd, _partner: &mut Partner<'_>) -> Result<Output, RunError> {
+    /// Runs a program on its own pseudo-terminal, with echo disabled, and lets `responder` answer its prompts.
+    fn run_interactive(&self, cmd: &Cmd, _responder: &mut PromptResponder<'_>) -> Result<Output, RunError> {
         Err(RunError::NotFound { program: cmd.program.clone() })
     }
-    /// Runs a program in place of this one, with this one's standard input and output; returns only what kept it from it.
-    fn become_program(&self, cmd: &Cmd) -> RunError {
+    /// Replaces this process with a program, which inherits standard input and output. Returns only on failure.
+    fn exec(&self, cmd: &Cmd) -> RunError {
         RunError::NotFound { program: cmd.program.clone() }
     }
-    /// Opens and closes a TCP connection; returns how long the handshake took.
+    /// Opens and closes a TCP connection, and returns how long the handshake took.
     fn connect(&self, address: SocketAddr, timeout: Duration) -> std::io::Result<Duration>;
     /// Binds a UDP socket to an address of this node.
     fn bind(&self, _address: SocketAddr) -> std::io::Result<Socket> {
         Err(std::io::ErrorKind::Unsupported.into())
     }
-    /// Wall clock.
+    /// Returns the wall-clock time.
     fn now(&self) -> SystemTime;
-    /// A clock that never goes back.
+    /// Returns the time of a monotonic clock.
     fn monotonic(&self) -> Duration;
-    /// Whether this process was told to end (SIGTERM) and has not said yet that it heard it: no wait lasts any longer.
+    /// Whether this process has received a SIGTERM that it has not yet acknowledged. While this is true, every wait
+    /// ends immediately.
     fn is_terminating(&self) -> bool {
         false
     }
-    /// What is done from now on takes its time, whoever tells it to end.
-    fn hear_end(&self) {}
-    /// Lets time pass. Only waits on a condition call this, see [`crate::Deadline::wait`].
+    /// Acknowledges SIGTERM, so that later waits, such as those of a rollback, get their full time. Further SIGTERMs
+    /// are ignored.
+    fn acknowledge_termination(&self) {}
+    /// Sleeps. Only waits for a condition may call this; see [`crate::Deadline::wait`].
     fn sleep(&self, duration: Duration);
-    /// Whether work that may overlap is done in order by the calling thread instead. A fake says so to make tests repeatable.
+    /// Whether concurrent work runs in sequence on the calling thread instead. The fake returns true to keep tests
+    /// deterministic.
     fn is_sequential(&self) -> bool {
         false
     }
-    /// Speaks HTTPS to another node, or only sees which certificate it shows.
+    /// Sends an HTTPS request to another node, or only fetches the certificate that it presents.
     fn https(&self, _exchange: &Exchange) -> Result<Reply, HttpsError> {
         Err(HttpsError::Unsupported)
     }
-    /// This program's own file, so that a copy of it can go on when this process ends; `None` where nothing
-    /// can be started apart from this process.
-    fn own_program(&self) -> Option<PathBuf> {
+    /// Returns the path of the running executable, so that a copy of it can keep running after this process exits.
+    /// Returns `None` if the host cannot start detached processes.
+    fn current_exe(&self) -> Option<PathBuf> {
         None
     }
-    /// A variable of this process's environment: who called, never how to behave.
-    fn variable(&self, _name: &str) -> Option<String> {
+    /// Returns an environment variable of this process. Use it only to identify the caller, never to configure
+    /// behaviour.
+    fn env_var(&self, _name: &str) -> Option<String> {
         None
     }
 }
 
-/// Who answers a program on a terminal: given what it has shown since the last answer, and whether it has been silent
-/// for some seconds since.
-pub type Partner<'a> = dyn FnMut(&str, bool) -> Turn + 'a;
+/// A callback that answers the prompts of an interactive program. It receives the output since the last answer, and
+/// whether the program has printed nothing for several seconds.
+pub type PromptResponder<'a> = dyn FnMut(&str, bool) -> PromptAction + 'a;
 
-/// What is done about what a program has shown.
-pub enum Turn {
-    /// Nothing yet.
+/// How to react to the output of an interactive program.
+pub enum PromptAction {
+    /// Wait for more output.
     Wait,
-    /// This is typed.
-    Say(SecretString),
-    /// It is killed.
-    HangUp,
+    /// Type this line.
+    Answer(SecretString),
+    /// Kill the program.
+    Kill,
 }
 
-/// A program to run. Never a shell; secrets go to standard input, never into `args`.
+/// A program to run. It is never run through a shell. Pass secrets on standard input, never in `args`.
 pub struct Cmd {
-    /// Bare program name, looked up in the fixed PATH.
+    /// The program name without a directory. It is looked up in the fixed `PATH`.
     pub program: String,
-    /// Its arguments.
+    /// The arguments, without the program name.
     pub args: Vec<String>,
-    /// What it reads on standard input; nothing (`/dev/null`) when absent.
+    /// The text for standard input. If `None`, the program reads from `/dev/null`.
     pub stdin: Option<SecretString>,
-    /// After this the whole process group is killed.
+    /// The time after which the whole process group is killed.
     pub timeout: Duration,
-    /// Its time begins anew whenever it prints to standard output.
-    pub is_timed_by_silence: bool,
-    /// How long it may take to end by itself, once it is told to at the time-out.
+    /// Whether the timeout restarts whenever the program writes to standard output.
+    pub has_idle_timeout: bool,
+    /// How long the program may take to exit after it is sent SIGTERM at the timeout.
     pub grace: Duration,
-    /// Once this is raised, its time is up.
+    /// A flag that, once set, makes the program time out immediately.
     pub cancel: Option<Arc<AtomicBool>>,
 }
 
 impl Cmd {
-    /// A program with arguments and a time-out.
+    /// Creates a command with arguments and a timeout.
     pub fn new<A: Into<String>>(program: &str, args: impl IntoIterator<Item = A>, timeout: Duration) -> Self {
         Self {
             program: program.to_owned(),
             args: args.into_iter().map(Into::into).collect(),
             stdin: None,
             timeout,
-            is_timed_by_silence: false,
+            has_idle_timeout: false,
             grace: Duration::ZERO,
             cancel: None,
         }
     }
 
-    /// Has it told to end at the time-out, by SIGTERM, and killed only if it does not in this time.
+    /// Sends SIGTERM at the timeout, and kills the program only if it does not exit within `grace`.
     #[must_use]
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
         self
     }
 
-    /// Lets it run for as long as it reports progress: the time-out is that of its silence.
+    /// Lets the program run as long as it reports progress. The timeout then applies to the time since its last output.
     #[must_use]
-    pub fn while_it_prints(mut self) -> Self {
-        self.is_timed_by_silence = true;
+    pub fn with_idle_timeout(mut self) -> Self {
+        self.has_idle_timeout = true;
         self
     }
 
-    /// Ends it as at its time-out when another thread raises the flag.
+    /// Stops the program as if it had timed out when another thread sets the flag.
     #[must_use]
     pub fn cancelled_by(mut self, flag: &Arc<AtomicBool>) -> Self {
         self.cancel = Some(flag.clone());
@@ -150,14 +155,14 @@ impl Cmd {
         self.cancel.as_ref().is_some_and(|flag| flag.load(Ordering::SeqCst))
     }
 
-    /// Feeds standard input.
+    /// Sets the text for standard input.
     #[must_use]
     pub fn stdin(mut self, text: SecretString) -> Self {
         self.stdin = Some(text);
         self
     }
 
-    /// The command line for messages: program and arguments, never what it is fed.
+    /// Returns the command line for messages: the program and its arguments, but never its standard input.
     pub fn line(&self) -> String {
         std::iter::once(self.program.as_str())
             .chain(self.args.iter().map(String::as_str))
@@ -165,16 +170,17 @@ impl Cmd {
             .join(" ")
     }
 
-    /// What it is fed, for the host that runs it.
+    /// Returns the text for standard input. Intended for the host that runs the command.
     pub fn input(&self) -> &str {
         self.stdin.as_ref().map_or("", |text| text.expose_secret())
     }
 }
 
-/// What a program left behind. An exit code proves nothing about PVE's tools: look at the state.
+/// The exit code and output of a program. The exit codes of Proxmox VE's tools are unreliable, so check the resulting
+/// state instead.
 #[derive(Clone, Debug, Default)]
 pub struct Output {
-    /// Exit code; `None` when a signal ended it.
+    /// The exit code, or `None` if the program was killed by a signal.
     pub code: Option<i32>,
     /// Standard output, lossily decoded.
     pub stdout: String,
@@ -188,7 +194,7 @@ impl Output {
         self.code == Some(0)
     }
 
-    /// The last lines of both streams, for an error message.
+    /// Returns the last lines of standard output and standard error, for use in an error message.
     pub fn tail(&self) -> String {
         let text = format!("{}\n{}", self.stdout.trim_end(), self.stderr.trim_end());
         let lines: Vec<&str> = text.lines().map(str::trim_end).filter(|line| !line.is_empty()).collect();
@@ -196,80 +202,81 @@ impl Output {
     }
 }
 
-/// A program could not be run to its end.
+/// The reason why a program could not be run to completion.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// Not installed.
+    /// The program is not installed.
     #[error("program {program:?} is not installed on this node")]
     NotFound {
-        /// Its name.
+        /// The name of the program.
         program: String,
     },
-    /// Killed at its time-out.
+    /// The program was killed because it timed out.
     #[error("{line:?} did not finish within {} s and was killed; last output: {tail}", timeout.as_secs())]
     TimedOut {
-        /// Command line.
+        /// The command line.
         line: String,
-        /// Its limit.
+        /// The timeout that was exceeded.
         timeout: Duration,
-        /// The end of what it printed.
+        /// The last lines of the program's output.
         tail: String,
     },
-    /// The system refused.
+    /// A system call failed.
     #[error("cannot run {line:?}")]
     Io {
-        /// Command line.
+        /// The command line.
         line: String,
-        /// Why.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
-/// One machine: its files below `root`, its programs, its network and its clock behind [`Host`].
+/// One machine. Its files are below `root`; its programs, network and clocks are accessed through [`Host`].
 pub struct Node {
     host: Box<dyn Host>,
     root: PathBuf,
-    /// The last read through [`Node::pmxcfs`] waited for it in vain.
+    /// Whether the last read through [`Node::pmxcfs`] timed out waiting for pmxcfs.
     is_pmxcfs_down: AtomicBool,
 }
 
 impl Node {
-    /// The machine this process runs on.
+    /// Returns the machine on which this process runs.
     pub fn real() -> Self {
         Self::new(Box::new(RealHost::default()), PathBuf::from("/"))
     }
 
-    /// The same for a process of which SIGTERM is a wish that it obeys when it has tidied up.
-    pub fn real_that_undoes() -> Self {
-        Self::new(Box::new(RealHost::that_listens()), PathBuf::from("/"))
+    /// Like [`Self::real`], but SIGTERM only requests termination, so the process can clean up before it exits.
+    pub fn real_with_sigterm_handler() -> Self {
+        Self::new(Box::new(RealHost::with_sigterm_handler()), PathBuf::from("/"))
     }
 
-    /// A machine behind another host and root, for tests.
+    /// Creates a node with a custom host and root directory, for tests.
     pub fn new(host: Box<dyn Host>, root: PathBuf) -> Self {
         Self { host, root, is_pmxcfs_down: AtomicBool::new(false) }
     }
 
-    /// Where an absolute path of the node lies.
+    /// Resolves an absolute path of the node against its root directory.
     pub fn path(&self, path: &str) -> PathBuf {
         self.root.join(Path::new(path).strip_prefix("/").unwrap_or(Path::new(path)))
     }
 
-    /// Runs a program to its end; a non-zero exit code is no error here.
+    /// Runs a program to completion. A non-zero exit code is not treated as an error.
     pub fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         self.host.run(cmd)
     }
 
-    /// Runs a program on a terminal of its own.
-    pub fn converse(&self, cmd: &Cmd, partner: &mut Partner<'_>) -> Result<Output, RunError> {
-        self.host.converse(cmd, partner)
+    /// Runs a program on its own pseudo-terminal and lets `responder` answer its prompts.
+    pub fn run_interactive(&self, cmd: &Cmd, responder: &mut PromptResponder<'_>) -> Result<Output, RunError> {
+        self.host.run_interactive(cmd, responder)
     }
 
-    /// Runs a program whose failure is an error: that of a tool that is reliable about it.
+    /// Runs a program and returns an error unless it exits with code 0. Use this only for tools whose exit code is
+    /// reliable.
     pub fn run_ok(&self, cmd: &Cmd) -> anyhow::Result<Output> {
         let output = self.run(cmd)?;
         anyhow::ensure!(
             output.is_success(),
-            "{:?} ended with {}: {}",
+            "{:?} failed with {}: {}",
             cmd.line(),
             output.code.map_or("a signal".to_owned(), |code| format!("exit code {code}")),
             output.tail()
@@ -277,9 +284,9 @@ impl Node {
         Ok(output)
     }
 
-    /// Runs a program in place of this one.
-    pub fn become_program(&self, cmd: &Cmd) -> RunError {
-        self.host.become_program(cmd)
+    /// Replaces this process with a program. Returns only on failure.
+    pub fn exec(&self, cmd: &Cmd) -> RunError {
+        self.host.exec(cmd)
     }
 
     /// Opens and closes a TCP connection.
@@ -287,42 +294,42 @@ impl Node {
         self.host.connect(address, timeout)
     }
 
-    /// Speaks HTTPS to another node.
+    /// Sends an HTTPS request to another node.
     pub fn https(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
         self.host.https(exchange)
     }
 
-    /// This program's own file, where a copy of it can be started apart from this process.
-    pub fn own_program(&self) -> Option<PathBuf> {
-        self.host.own_program()
+    /// Returns the path of the running executable, or `None` if the host cannot start a detached copy of it.
+    pub fn current_exe(&self) -> Option<PathBuf> {
+        self.host.current_exe()
     }
 
-    /// A variable of this process's environment.
-    pub fn variable(&self, name: &str) -> Option<String> {
-        self.host.variable(name)
+    /// Returns an environment variable of this process.
+    pub fn env_var(&self, name: &str) -> Option<String> {
+        self.host.env_var(name)
     }
 
-    /// Wall clock.
+    /// Returns the wall-clock time.
     pub fn now(&self) -> SystemTime {
         self.host.now()
     }
 
-    /// A clock that never goes back.
+    /// Returns the time of a monotonic clock.
     pub fn monotonic(&self) -> Duration {
         self.host.monotonic()
     }
 
-    /// Whether this process was told to end and has not said yet that it heard it.
+    /// Whether this process has received a SIGTERM that it has not yet acknowledged.
     pub fn is_terminating(&self) -> bool {
         self.host.is_terminating()
     }
 
-    /// What is done from now on takes its time.
-    pub fn hear_end(&self) {
-        self.host.hear_end();
+    /// Acknowledges SIGTERM, so that later waits get their full time.
+    pub fn acknowledge_termination(&self) {
+        self.host.acknowledge_termination();
     }
 
-    /// Lets time pass, for [`crate::Deadline::wait`] only.
+    /// Sleeps. Intended only for [`crate::Deadline::wait`].
     pub fn sleep(&self, duration: Duration) {
         self.host.sleep(duration);
     }

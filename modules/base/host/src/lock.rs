@@ -1,5 +1,6 @@
-//! Locks between processes of one node: flock on a file that stays, released when it is dropped or its
-//! process ends. pmxcfs has no such locks across nodes: that is another file's business.
+//! Locks between the processes of one node. Each is an flock on a file that is never deleted, and is released when its
+//! guard is dropped or the process exits. pmxcfs has no such locks across nodes; see `operation::cluster_lock` for
+//! those.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
@@ -13,54 +14,55 @@ use nix::libc;
 use super::Node;
 use crate::{Deadline, Progress};
 
-/// The system's lock of passwd, shadow and group, while it is held.
+/// A guard for the system lock on passwd, shadow and group. Dropping it releases the lock.
 pub struct PasswordLock {
     _file: std::fs::File,
 }
 
-/// A lock that is held.
+/// A guard for a file lock. Dropping it releases the lock.
 pub struct Lock {
     _file: Flock<std::fs::File>,
 }
 
 impl Node {
-    /// Takes the lock that passwd and its like respect: a record lock on /etc/.pwd.lock (lckpwdf(3)), which ends with the
-    /// file that holds it. Waits for it until the deadline.
+    /// Acquires the lock that passwd and similar tools respect, waiting until the deadline. It is a record lock on
+    /// /etc/.pwd.lock (lckpwdf(3)), and is released when the file is closed.
     pub fn lock_passwords(&self, deadline: Deadline) -> anyhow::Result<PasswordLock> {
         const PATH: &str = "/etc/.pwd.lock";
         let file =
             OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(self.path(PATH));
         let file = file.with_context(|| format!("cannot open {PATH:?}"))?;
-        let whole = libc::flock {
+        let whole_file = libc::flock {
             l_type: libc::F_WRLCK as libc::c_short,
             l_whence: libc::SEEK_SET as libc::c_short,
             l_start: 0,
             l_len: 0,
             l_pid: 0,
         };
-        deadline.wait(self, "the system's lock of passwords", Duration::from_millis(100), || match fcntl(
+        deadline.wait(self, "the system's password file lock", Duration::from_millis(100), || match fcntl(
             &file,
-            FcntlArg::F_SETLK(&whole),
+            FcntlArg::F_SETLK(&whole_file),
         ) {
             Ok(_) => Ok(Progress::Done(())),
             Err(Errno::EACCES | Errno::EAGAIN) => {
-                Ok(Progress::Pending("passwd or a similar program holds it".to_owned()))
+                Ok(Progress::Pending("passwd or a similar program holds the lock".to_owned()))
             }
             Err(error) => Err(error).with_context(|| format!("cannot lock {PATH:?}")),
         })?;
         Ok(PasswordLock { _file: file })
     }
 
-    /// Takes the exclusive lock on a file, which it creates root only; waits for it until the deadline.
+    /// Acquires an exclusive lock on a file, waiting until the deadline. A missing file is created, accessible only to
+    /// root.
     pub fn lock(&self, path: &str, deadline: Deadline) -> anyhow::Result<Lock> {
         let open = || OpenOptions::new().create(true).append(true).mode(0o600).open(self.path(path));
-        let mut file = open().with_context(|| format!("cannot open lock {path:?}"))?;
+        let mut file = open().with_context(|| format!("cannot open lock file {path:?}"))?;
         deadline.wait(self, &format!("the lock {path:?}"), Duration::from_millis(20), || {
             match Flock::lock(file.try_clone()?, FlockArg::LockExclusiveNonblock) {
                 Ok(held) => Ok(Progress::Done(Lock { _file: held })),
                 Err((unlocked, Errno::EWOULDBLOCK)) => {
                     file = unlocked;
-                    Ok(Progress::Pending("another process holds it".to_owned()))
+                    Ok(Progress::Pending("another process holds the lock".to_owned()))
                 }
                 Err((_, error)) => Err(error).with_context(|| format!("cannot lock {path:?}")),
             }

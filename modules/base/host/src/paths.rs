@@ -1,22 +1,23 @@
-//! The directories that this product has on a node. What lies in them is the business of the file that writes it.
+//! The directories and shared files that this collection uses on a node. Their contents are defined by the code that
+//! writes them.
 
-/// Locks, and what is handed from one process to the next; gone after a boot.
+/// Holds locks and data passed between processes. It does not survive a reboot.
 pub const RUNTIME_DIR: &str = "/run/sddc-pve";
-/// What outlives a boot: journals, snapshots, copies, keys.
+/// Holds data that must survive a reboot: journals, snapshots, safety copies and keys.
 pub const STATE_DIR: &str = "/var/lib/sddc-pve";
-/// What members write for each other to read; it reports when each was last validated, and nothing else.
+/// Holds the nonces that members write for each other to read. They reveal only when each member was last validated.
 pub const NONCES: &str = "/etc/pve/priv/sddc-pve-seen";
-/// Nodes that are in maintenance, and where their guests went.
+/// Records which nodes are in maintenance, and where their guests were moved.
 pub const MAINTENANCE: &str = "/etc/pve/priv/sddc-pve/maintenance";
-/// Says that high availability was disarmed by this product, and until when.
+/// Records that this collection has disarmed HA, and until when.
 pub const HA_DISARMED: &str = "/etc/pve/priv/sddc-pve/ha-disarmed";
-/// Names the host of a quorum device that was taken out while nodes join or leave.
+/// Records the host of a quorum device that was temporarily removed while nodes join or leave.
 pub const QDEVICE_PAUSED: &str = "/etc/pve/priv/sddc-pve/qdevice-paused";
-/// Settings of Ceph that are changed while it is upgraded.
+/// Records the Ceph settings that are changed during a Ceph upgrade.
 pub const CEPH_UPGRADE: &str = "/etc/pve/priv/sddc-pve/ceph-upgrade.json";
-/// What is kept of each token, on every member.
+/// Holds the record of each token, shared by all members.
 pub const TOKENS: &str = "/etc/pve/priv/sddc-pve/tokens";
-/// What a shutdown of the cluster has changed, until its start.
+/// Records what a cluster shutdown has changed, until the cluster is started again.
 pub const OUTAGE: &str = "/etc/pve/priv/sddc-pve/outage.json";
-/// The files of high availability of a restored cluster, until its guests may start.
+/// Holds the HA configuration files of a restored cluster until its guests may start.
 pub const HELD_HA: &str = "/etc/pve/priv/sddc-pve/held-ha";

@@ -1,4 +1,4 @@
-//! Starts a program, reads what it prints, and ends it when its time is up.
+//! Runs a program, captures its output, and kills it if it times out.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read, Write};
@@ -16,47 +16,50 @@ use which::sys::Sys;
 
 use super::{Cmd, Output, RunError};
 
-/// Fixed, so that neither a login profile nor a task's environment decides which program runs.
+/// The search path for programs. It is fixed, so that neither a login profile nor a task's environment affects which
+/// program runs.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// More than any tool here prints; a runaway one must not fill memory.
+/// Maximum captured size of each output stream. It exceeds the normal output of any tool, and stops a runaway program
+/// from exhausting memory.
 const OUTPUT_LIMIT: u64 = 16 << 20;
-/// How often a silent program's flag is looked at.
-const CANCEL_LOOK: Duration = Duration::from_millis(200);
+/// How often the cancellation flag is checked while a program prints nothing.
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
-    let failed = |source: io::Error| RunError::Io { line: cmd.line(), source };
+    let io_error = |source: io::Error| RunError::Io { line: cmd.line(), source };
     let mut command = command(cmd)?;
     let mut deadline = Instant::now() + cmd.timeout;
-    // Own process group, so that a time-out reaches the children too.
+    // Use a separate process group, so that a timeout also kills the program's children.
     let mut child = command
         .stdin(if cmd.stdin.is_some() { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0)
         .spawn()
-        .map_err(failed)?;
-    feed(&mut child, cmd.input().as_bytes().to_vec());
+        .map_err(io_error)?;
+    write_stdin(&mut child, cmd.input().as_bytes().to_vec());
     let stdout = drain(child.stdout.take());
     let stderr = drain(child.stderr.take());
 
-    // Both streams end when the program does; a daemon it left behind may hold them open, hence the limit.
-    let (out, out_over) = receive(&stdout, cmd, &mut deadline);
-    let (err, err_over) = receive(&stderr, cmd, &mut deadline);
-    // One that closes its streams may run on.
-    let status = match out_over || err_over {
+    // Both streams normally close when the program exits. The deadline is needed because a daemon that it started may
+    // keep them open.
+    let (out, out_timed_out) = receive(&stdout, cmd, &mut deadline);
+    let (err, err_timed_out) = receive(&stderr, cmd, &mut deadline);
+    // A program may keep running after it has closed its streams.
+    let status = match out_timed_out || err_timed_out {
         true => None,
-        false => wait_until(|| child.try_wait(), deadline).map_err(failed)?,
+        false => wait_until(|| child.try_wait(), deadline).map_err(io_error)?,
     };
     let Some(status) = status else {
-        return finish_late(cmd, &mut child, out, err).map_err(failed)?;
+        return handle_timeout(cmd, &mut child, out, err).map_err(io_error)?;
     };
     Ok(Output { code: status.code().filter(|_| status.signal().is_none()), stdout: out, stderr: err })
 }
 
-/// `LC_ALL=C`, so that parsers read English; `/` as working directory, since pvecm refuses to run below /etc/pve
-/// (pvecm.pm).
+/// Builds the command with a clean environment. `LC_ALL=C` ensures that parsers get English output. The working
+/// directory is `/` because pvecm refuses to run below /etc/pve (pvecm.pm).
 pub(super) fn command(cmd: &Cmd) -> Result<Command, RunError> {
-    let found = WhichConfig::new_with_sys(Programs).binary_name((&cmd.program).into()).first_result();
+    let found = WhichConfig::new_with_sys(ProgramLookup).binary_name((&cmd.program).into()).first_result();
     let program = found.map_err(|_| RunError::NotFound { program: cmd.program.clone() })?;
     let mut command = Command::new(program);
     command
@@ -68,11 +71,11 @@ pub(super) fn command(cmd: &Cmd) -> Result<Command, RunError> {
     Ok(command)
 }
 
-/// Where programs are looked for. The crate's own answers ask for the home directory of a user, which a static program
-/// can't.
-struct Programs;
+/// The system interface for looking up programs. The default one of the `which` crate queries the user's home
+/// directory, which a statically linked binary cannot do.
+struct ProgramLookup;
 
-impl Sys for Programs {
+impl Sys for ProgramLookup {
     type ReadDirEntry = fs::DirEntry;
     type Metadata = fs::Metadata;
 
@@ -117,8 +120,9 @@ impl Sys for Programs {
     }
 }
 
-/// A program that ends without reading is no error here, so a failed write says nothing.
-fn feed(child: &mut Child, input: Vec<u8>) {
+/// Writes `input` to the child's standard input. Write errors are ignored, because a program may exit without reading
+/// its input.
+fn write_stdin(child: &mut Child, input: Vec<u8>) {
     if let Some(mut stdin) = child.stdin.take() {
         thread::spawn(move || {
             let mut input = zeroize::Zeroizing::new(input);
@@ -132,11 +136,11 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         let Some(mut stream) = stream else { return };
-        let mut left = OUTPUT_LIMIT;
+        let mut remaining = OUTPUT_LIMIT;
         let mut buffer = [0; 8192];
         while let Ok(count @ 1..) = stream.read(&mut buffer) {
-            let keep = (count as u64).min(left) as usize;
-            left -= keep as u64;
+            let keep = (count as u64).min(remaining) as usize;
+            remaining -= keep as u64;
             if sender.send(buffer[..keep].to_vec()).is_err() {
                 return;
             }
@@ -145,33 +149,35 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
     receiver
 }
 
-/// Everything received until the stream ended or the program's time was up; returns which.
+/// Collects output until the stream closes or the program times out. Returns the text and whether the program timed
+/// out.
 fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: &mut Instant) -> (String, bool) {
     let mut bytes = Vec::new();
     loop {
-        match stream.recv_timeout(deadline.saturating_duration_since(Instant::now()).min(CANCEL_LOOK)) {
+        match stream.recv_timeout(deadline.saturating_duration_since(Instant::now()).min(CANCEL_POLL_INTERVAL)) {
             Ok(chunk) => {
                 bytes.extend(chunk);
-                if cmd.is_timed_by_silence {
+                if cmd.has_idle_timeout {
                     *deadline = Instant::now() + cmd.timeout;
                 }
             }
             Err(mpsc::RecvTimeoutError::Timeout) if Instant::now() < *deadline && !cmd.is_cancelled() => {}
             Err(error) => {
-                let over = error == mpsc::RecvTimeoutError::Timeout;
-                return (String::from_utf8_lossy(&bytes).into_owned(), over);
+                let timed_out = error == mpsc::RecvTimeoutError::Timeout;
+                return (String::from_utf8_lossy(&bytes).into_owned(), timed_out);
             }
         }
     }
 }
 
-/// How a program ended, unless it still runs when the time is up. Its streams have ended, so it mostly has too.
+/// Polls for a program's exit status, and returns `None` if it is still running at the deadline. Its streams are
+/// already closed, so it has usually exited.
 pub(super) fn wait_until<T>(
-    mut look: impl FnMut() -> io::Result<Option<T>>,
+    mut poll: impl FnMut() -> io::Result<Option<T>>,
     deadline: Instant,
 ) -> io::Result<Option<T>> {
     loop {
-        if let Some(status) = look()? {
+        if let Some(status) = poll()? {
             return Ok(Some(status));
         }
         if Instant::now() >= deadline {
@@ -181,8 +187,8 @@ pub(super) fn wait_until<T>(
     }
 }
 
-/// The time is up: a program that has ended counts with what it printed, one that still runs is killed.
-fn finish_late(
+/// Handles a timeout. If the program has already exited, returns its output. Otherwise kills it.
+fn handle_timeout(
     cmd: &Cmd,
     child: &mut Child,
     out: String,
@@ -192,7 +198,7 @@ fn finish_late(
         return Ok(Ok(Output { code: status.code(), stdout: out, stderr: err }));
     }
     if let Ok(pid) = i32::try_from(child.id()) {
-        // ESRCH: it ended in between, which the wait below sees.
+        // Ignore ESRCH: the program exited in the meantime, which the wait below detects.
         let send = |signal| {
             let _ = killpg(Pid::from_raw(pid), signal);
         };
@@ -230,21 +236,22 @@ mod tests {
     }
 
     #[test]
-    fn feeds_standard_input_and_is_null_without() {
+    fn passes_standard_input_and_defaults_to_dev_null() {
         let cmd = Cmd::new("cat", [""; 0], Duration::from_secs(60)).stdin("secret\n".to_owned().into());
         assert_eq!(RealHost::default().run(&cmd).unwrap().stdout, "secret\n");
         assert_eq!(run("cat", &[], 60_000).unwrap().stdout, "");
     }
 
-    /// A time-out must come after the shell has begun, which on a busy machine takes a longer one.
-    fn with_some_time_out(holds: impl Fn(u64) -> bool) {
+    /// Retries with increasing timeouts. The timeout must expire after the shell has started, which takes longer on a
+    /// busy machine.
+    fn assert_with_increasing_timeouts(holds: impl Fn(u64) -> bool) {
         assert!([300, 3000, 30_000].into_iter().any(holds));
     }
 
     #[test]
-    fn kills_the_whole_group_at_the_time_out() {
+    fn kills_the_whole_process_group_on_timeout() {
         let started = Instant::now();
-        with_some_time_out(|limit| {
+        assert_with_increasing_timeouts(|limit| {
             let error = run("sh", &["-c", "echo begun; sleep 600 & wait"], limit).unwrap_err();
             matches!(&error, RunError::TimedOut { tail, .. } if tail == "begun")
         });
@@ -252,29 +259,29 @@ mod tests {
     }
 
     #[test]
-    fn one_that_reports_progress_outlasts_its_time_out() {
-        with_some_time_out(|limit| {
+    fn a_program_that_reports_progress_outlives_its_idle_timeout() {
+        assert_with_increasing_timeouts(|limit| {
             let line = format!("for step in $(seq {}); do echo $step; sleep 0.05; done", limit / 25);
-            let cmd = Cmd::new("sh", ["-c", &line], Duration::from_millis(limit)).while_it_prints();
+            let cmd = Cmd::new("sh", ["-c", &line], Duration::from_millis(limit)).with_idle_timeout();
             RealHost::default().run(&cmd).is_ok_and(|output| output.is_success())
         });
     }
 
     #[test]
-    fn a_raised_flag_ends_a_silent_program_long_before_its_time_out() {
+    fn cancellation_stops_a_silent_program_before_its_timeout() {
         let flag = Arc::new(AtomicBool::new(true));
         let cmd = Cmd::new("sleep", ["600"], Duration::from_secs(900)).cancelled_by(&flag);
         assert!(matches!(RealHost::default().run(&cmd), Err(RunError::TimedOut { .. })));
-        assert_eq!(RealHost::default().converse(&cmd, &mut |_, _| crate::Turn::Wait).unwrap().code, None);
+        assert_eq!(RealHost::default().run_interactive(&cmd, &mut |_, _| crate::PromptAction::Wait).unwrap().code, None);
     }
 
     #[test]
-    fn one_that_may_end_by_itself_does() {
+    fn a_program_with_a_grace_period_can_exit_cleanly() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let line =
             format!("trap 'echo tidied >{}; exit' TERM; while :; do sleep 0.05; done", file.path().display());
         let started = Instant::now();
-        with_some_time_out(|limit| {
+        assert_with_increasing_timeouts(|limit| {
             let cmd =
                 Cmd::new("sh", ["-c", &line], Duration::from_millis(limit)).grace(Duration::from_secs(600));
             assert!(matches!(RealHost::default().run(&cmd).unwrap_err(), RunError::TimedOut { .. }));
@@ -284,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_closes_its_streams_and_runs_on_is_killed_too() {
+    fn a_program_that_closes_its_streams_is_still_killed_on_timeout() {
         let started = Instant::now();
         let error = run("sh", &["-c", "exec >&- 2>&-; sleep 600"], 300).unwrap_err();
         assert!(matches!(error, RunError::TimedOut { .. }), "{error}");
@@ -292,8 +299,8 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_that_keeps_the_streams_does_not_hide_the_end() {
-        with_some_time_out(|limit| {
+    fn an_exit_is_detected_even_if_a_daemon_keeps_the_streams_open() {
+        assert_with_increasing_timeouts(|limit| {
             let script = format!("echo done; sleep {} & exit 0", limit / 1000 + 5);
             run("sh", &["-c", &script], limit)
                 .is_ok_and(|output| output.code == Some(0) && output.stdout == "done\n")
@@ -301,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn names_a_program_that_is_not_installed() {
+    fn reports_a_program_that_is_not_installed() {
         assert!(matches!(run("no-such-program", &[], 500), Err(RunError::NotFound { .. })));
     }
 }

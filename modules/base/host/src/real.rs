@@ -1,4 +1,4 @@
-//! The real machine behind the host seam: processes, sockets, clocks.
+//! The implementation of the host abstraction for a real machine: processes, sockets and clocks.
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -10,23 +10,23 @@ use std::{io, thread};
 
 use signal_hook::consts::signal::SIGTERM;
 
-use super::{Cmd, Host, Output, Partner, RunError, Socket, process};
+use super::{Cmd, Host, Output, PromptResponder, RunError, Socket, process};
 use crate::https::{Exchange, HttpsError, Reply};
 
-/// The machine this process runs on.
+/// The machine on which this process runs.
 pub struct RealHost {
     started: Instant,
     terminating: Arc<AtomicBool>,
-    has_heard: AtomicBool,
+    is_termination_acknowledged: AtomicBool,
 }
 
 impl RealHost {
-    /// SIGTERM does not kill this process, but is noted.
-    pub(super) fn that_listens() -> Self {
+    /// Creates a host on which SIGTERM sets a flag instead of killing the process.
+    pub(super) fn with_sigterm_handler() -> Self {
         let host = Self::default();
         if let Err(error) = signal_hook::flag::register(SIGTERM, host.terminating.clone()) {
-            // It is killed by it then, which the next run settles.
-            eprintln!("SIGTERM can't be listened for: {error}");
+            // SIGTERM will then kill the process, and the next run will recover the operation.
+            eprintln!("cannot install the SIGTERM handler: {error}");
         }
         host
     }
@@ -34,7 +34,7 @@ impl RealHost {
 
 impl Default for RealHost {
     fn default() -> Self {
-        Self { started: Instant::now(), terminating: Arc::default(), has_heard: AtomicBool::new(false) }
+        Self { started: Instant::now(), terminating: Arc::default(), is_termination_acknowledged: AtomicBool::new(false) }
     }
 }
 
@@ -43,15 +43,15 @@ impl Host for RealHost {
         process::run(cmd)
     }
 
-    fn become_program(&self, cmd: &Cmd) -> RunError {
+    fn exec(&self, cmd: &Cmd) -> RunError {
         match process::command(cmd) {
             Ok(mut command) => RunError::Io { line: cmd.line(), source: command.exec() },
             Err(error) => error,
         }
     }
 
-    fn converse(&self, cmd: &Cmd, partner: &mut Partner<'_>) -> Result<Output, RunError> {
-        super::terminal::converse(cmd, partner)
+    fn run_interactive(&self, cmd: &Cmd, responder: &mut PromptResponder<'_>) -> Result<Output, RunError> {
+        super::terminal::run_interactive(cmd, responder)
     }
 
     fn connect(&self, address: SocketAddr, timeout: Duration) -> io::Result<Duration> {
@@ -73,11 +73,11 @@ impl Host for RealHost {
     }
 
     fn is_terminating(&self) -> bool {
-        self.terminating.load(Ordering::SeqCst) && !self.has_heard.load(Ordering::SeqCst)
+        self.terminating.load(Ordering::SeqCst) && !self.is_termination_acknowledged.load(Ordering::SeqCst)
     }
 
-    fn hear_end(&self) {
-        self.has_heard.store(true, Ordering::SeqCst);
+    fn acknowledge_termination(&self) {
+        self.is_termination_acknowledged.store(true, Ordering::SeqCst);
     }
 
     fn sleep(&self, duration: Duration) {
@@ -88,11 +88,11 @@ impl Host for RealHost {
         crate::https::client::exchange(exchange)
     }
 
-    fn own_program(&self) -> Option<PathBuf> {
+    fn current_exe(&self) -> Option<PathBuf> {
         Some(PathBuf::from("/proc/self/exe"))
     }
 
-    fn variable(&self, name: &str) -> Option<String> {
+    fn env_var(&self, name: &str) -> Option<String> {
         std::env::var(name).ok()
     }
 }

@@ -1,4 +1,4 @@
-//! Work that overlaps in time. On a sequential host, which only tests have, none of it starts a thread.
+//! Concurrent work. On a sequential host, which exists only in tests, no threads are started.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -8,19 +8,19 @@ use std::{iter, panic, thread};
 
 use crate::Node;
 
-/// Enough for work that only waits for an answer of the network.
-pub const WAITING: usize = 64;
+/// The number of threads for work that only waits for network responses.
+pub const NETWORK_CONCURRENCY: usize = 64;
 
-/// Work that [`Node::start`] has started.
-pub enum Started<'scope, T> {
-    /// It has a thread.
+/// A handle for work started by [`Node::spawn`].
+pub enum Spawned<'scope, T> {
+    /// The work is running on its own thread.
     Running(ScopedJoinHandle<'scope, T>),
-    /// It needed none.
+    /// The work has already run on the calling thread.
     Done(T),
 }
 
-impl<T> Started<'_, T> {
-    /// Waits for the result; an error is a panic of its thread.
+impl<T> Spawned<'_, T> {
+    /// Waits for the result. Returns an error if the thread panicked.
     pub fn join(self) -> thread::Result<T> {
         match self {
             Self::Running(thread) => thread.join(),
@@ -30,33 +30,35 @@ impl<T> Started<'_, T> {
 }
 
 impl Node {
-    /// Whether work that may overlap is to be done in order by the calling thread.
+    /// Whether concurrent work must run in sequence on the calling thread instead.
     pub fn is_sequential(&self) -> bool {
         self.host.is_sequential()
     }
 
-    /// What the work returns for each, in their order. At most `most` are under way at a time.
-    pub fn together<'a, T: Sync, R: Send>(
+    /// Applies `work` to every item, using at most `max_threads` threads, and returns the results in the order of the
+    /// items.
+    pub fn parallel_map<'a, T: Sync, R: Send>(
         &self,
-        all: &'a [T],
-        most: usize,
+        items: &'a [T],
+        max_threads: usize,
         work: impl Fn(&'a T) -> R + Sync,
     ) -> Vec<R> {
-        together(all, if self.is_sequential() { 1 } else { most }, work)
+        parallel_map(items, if self.is_sequential() { 1 } else { max_threads }, work)
     }
 
-    /// Starts work that does not wait for the caller.
-    pub fn start<'scope, T: Send + 'scope>(
+    /// Starts work in the background. The work must not wait for the caller.
+    pub fn spawn<'scope, T: Send + 'scope>(
         &self,
         scope: &'scope Scope<'scope, '_>,
         work: impl FnOnce() -> T + Send + 'scope,
-    ) -> Started<'scope, T> {
-        if self.is_sequential() { Started::Done(work()) } else { Started::Running(scope.spawn(work)) }
+    ) -> Spawned<'scope, T> {
+        if self.is_sequential() { Spawned::Done(work()) } else { Spawned::Running(scope.spawn(work)) }
     }
 
-    /// Runs `watch` while `work` runs. Its argument waits for `interval` and returns true, or returns false as soon as the work
-    /// has ended. On a sequential host the work ends before the first interval.
-    pub fn watched<T, W: Send>(
+    /// Runs `watch` concurrently with `work`. `watch` receives a function that returns true after waiting for
+    /// `interval`, or false as soon as the work has finished. On a sequential host, the work finishes before the first
+    /// interval.
+    pub fn run_with_watcher<T, W: Send>(
         &self,
         interval: Duration,
         watch: impl FnOnce(&dyn Fn() -> bool) -> W + Send,
@@ -76,16 +78,16 @@ impl Node {
     }
 }
 
-fn together<'a, T: Sync, R: Send>(all: &'a [T], most: usize, work: impl Fn(&'a T) -> R + Sync) -> Vec<R> {
+fn parallel_map<'a, T: Sync, R: Send>(items: &'a [T], max_threads: usize, work: impl Fn(&'a T) -> R + Sync) -> Vec<R> {
     let next = AtomicUsize::new(0);
     let worker = || {
-        let mine = iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        Vec::from_iter(mine.map_while(|at| Some((at, work(all.get(at)?)))))
+        let indices = iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        Vec::from_iter(indices.map_while(|index| Some((index, work(items.get(index)?)))))
     };
     let mut done = thread::scope(|scope| {
-        // Where the system has no more threads, those that it gave do all of it.
+        // If the system runs out of threads, the threads already started do all the work.
         let spawned =
-            (1..all.len().min(most)).map_while(|_| thread::Builder::new().spawn_scoped(scope, worker).ok());
+            (1..items.len().min(max_threads)).map_while(|_| thread::Builder::new().spawn_scoped(scope, worker).ok());
         let others = Vec::from_iter(spawned);
         let mut done = worker();
         for other in others {
@@ -93,7 +95,7 @@ fn together<'a, T: Sync, R: Send>(all: &'a [T], most: usize, work: impl Fn(&'a T
         }
         done
     });
-    done.sort_by_key(|(at, _)| *at);
+    done.sort_by_key(|(index, _)| *index);
     done.into_iter().map(|(_, result)| result).collect()
 }
 
@@ -105,36 +107,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn so_many_work_at_once_and_no_more_and_the_order_stays() {
-        let (all, four) = (Vec::from_iter(0..400), Barrier::new(4));
-        let done = Node::real().together(&all, 4, |number| {
+    fn parallel_map_uses_the_given_thread_count_and_keeps_the_order() {
+        let (items, four) = (Vec::from_iter(0..400), Barrier::new(4));
+        let done = Node::real().parallel_map(&items, 4, |number| {
             four.wait();
             (*number, thread::current().id())
         });
         let (numbers, threads): (Vec<i32>, HashSet<_>) = done.into_iter().unzip();
-        assert_eq!((numbers, threads.len()), (all, 4));
-        assert!(together(&[0; 0], 4, |_| ()).is_empty());
+        assert_eq!((numbers, threads.len()), (items, 4));
+        assert!(parallel_map(&[0; 0], 4, |_| ()).is_empty());
     }
 
     #[test]
-    fn started_work_overlaps_with_its_caller() {
+    fn spawned_work_runs_concurrently_with_its_caller() {
         let both = Barrier::new(2);
         thread::scope(|scope| {
-            let started = Node::real().start(scope, || both.wait().is_leader());
+            let started = Node::real().spawn(scope, || both.wait().is_leader());
             assert_ne!(both.wait().is_leader(), started.join().unwrap());
         });
     }
 
     #[test]
-    fn a_watcher_looks_while_the_work_runs_and_ends_with_it() {
-        let (looked, looks) = mpsc::channel();
+    fn a_watcher_polls_while_the_work_runs_and_stops_with_it() {
+        let (sender, polls) = mpsc::channel();
         let watch = move |is_running: &dyn Fn() -> bool| {
             while is_running() {
-                looked.send(()).unwrap();
+                sender.send(()).unwrap();
             }
         };
         let node = Node::real();
-        assert_eq!(node.watched(Duration::from_millis(1), watch, || looks.iter().take(3).count()).0, 3);
-        assert_eq!(node.watched(Duration::from_secs(3600), |is_running| is_running(), || 7), (7, false));
+        assert_eq!(node.run_with_watcher(Duration::from_millis(1), watch, || polls.iter().take(3).count()).0, 3);
+        assert_eq!(node.run_with_watcher(Duration::from_secs(3600), |is_running| is_running(), || 7), (7, false));
     }
 }

@@ -1,5 +1,6 @@
-//! A small HTTP server on two ports, one of them with TLS, for one caller's function. It keeps limits of size, time and
-//! number, so that nobody who connects holds it up. Knows nothing of what is served.
+//! A small HTTP server that passes requests to a single handler. It listens on two ports, one of them with TLS. It
+//! limits request size, connection time and the number of connections, so that no client can block it. It is
+//! independent of the content that it serves.
 
 use std::convert::Infallible;
 use std::io;
@@ -29,49 +30,51 @@ use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 
 use super::https::Fingerprint;
 
-/// Of a request's body. A machine with a hundred disks reports them in half of it.
+/// Maximum size of a request body. The report of a host with a hundred disks takes half of this.
 const BODY_LIMIT: usize = 1 << 20;
-/// So much more is read and thrown away, so that the refusal arrives: a connection with unread data is reset.
-const DISCARDED: usize = 16 << 20;
-/// For a whole connection.
-const TIME_LIMIT: Duration = Duration::from_secs(20);
-/// At a time on each port; others wait.
-const CONNECTIONS: usize = 64;
+/// How much of an oversized body is read and discarded so that the client receives the error. Closing a connection with
+/// unread data would reset it.
+const DISCARD_LIMIT: usize = 16 << 20;
+/// Timeout for an entire connection.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of concurrent connections on each port. Further clients have to wait.
+const MAX_CONNECTIONS: usize = 64;
 
-/// A request.
-pub struct Call {
-    /// `GET`, `POST` or another.
+/// An HTTP request received by the server.
+pub struct HttpRequest {
+    /// The HTTP method, such as `GET` or `POST`.
     pub method: String,
-    /// Path without what follows `?`.
+    /// The path, without the query string.
     pub path: String,
-    /// What `Authorization: Bearer` shows.
+    /// The token from the `Authorization: Bearer` header.
     pub bearer: Option<SecretString>,
-    /// Its body.
+    /// The request body.
     pub body: Vec<u8>,
-    /// Who asks.
+    /// The client's address.
     pub peer: IpAddr,
-    /// Whether it came over TLS.
-    pub is_private: bool,
+    /// Whether the request arrived over TLS.
+    pub is_tls: bool,
 }
 
-/// What is answered.
+/// An HTTP response to be sent.
 pub struct Response {
-    /// Status code.
+    /// The HTTP status code.
     pub status: u16,
-    /// Media type.
-    pub kind: &'static str,
-    /// Body.
+    /// The media type of the body.
+    pub content_type: &'static str,
+    /// The response body, which may contain secrets.
     pub body: SecretString,
 }
 
 impl Response {
-    /// A line of text.
+    /// Creates a response with one line of plain text.
     pub fn text(status: u16, line: impl AsRef<str>) -> Self {
-        Self { status, kind: "text/plain; charset=utf-8", body: format!("{}\n", line.as_ref()).into() }
+        Self { status, content_type: "text/plain; charset=utf-8", body: format!("{}\n", line.as_ref()).into() }
     }
 }
 
-/// A certificate that nobody signed, and its key, in base64 of DER. Whoever connects knows it by its fingerprint.
+/// A self-signed certificate and its key, both as base64-encoded DER. Clients identify the certificate by its
+/// fingerprint.
 #[derive(Deserialize, Serialize)]
 pub struct Identity {
     certificate: String,
@@ -84,23 +87,23 @@ fn expose<S: serde::Serializer>(secret: &SecretString, serializer: S) -> Result<
 }
 
 impl Identity {
-    /// Makes a new one.
+    /// Generates a new key and a certificate for `name`.
     pub fn generate(name: &str) -> anyhow::Result<Self> {
-        let made =
-            rcgen::generate_simple_self_signed([name.to_owned()]).context("no certificate can be made")?;
-        let key = base64::encode(made.signing_key.serialized_der());
-        Ok(Self { certificate: base64::encode(made.cert.der()), key: key.into() })
+        let generated =
+            rcgen::generate_simple_self_signed([name.to_owned()]).context("cannot generate a certificate")?;
+        let key = base64::encode(generated.signing_key.serialized_der());
+        Ok(Self { certificate: base64::encode(generated.cert.der()), key: key.into() })
     }
 
-    /// By which it is known.
+    /// Returns the fingerprint by which clients identify the certificate.
     pub fn fingerprint(&self) -> anyhow::Result<Fingerprint> {
-        let der = base64::decode(&self.certificate).context("the certificate is damaged")?;
+        let der = base64::decode(&self.certificate).context("the certificate is corrupt")?;
         Ok(Fingerprint(Sha256::digest(der).into()))
     }
 
     fn acceptor(&self) -> anyhow::Result<TlsAcceptor> {
-        let certificate = base64::decode(&self.certificate).context("the certificate is damaged")?;
-        let key = base64::decode(self.key.expose_secret()).context("the certificate's key is damaged")?;
+        let certificate = base64::decode(&self.certificate).context("the certificate is corrupt")?;
+        let key = base64::decode(self.key.expose_secret()).context("the certificate's key is corrupt")?;
         let config =
             rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
                 .with_safe_default_protocol_versions()?
@@ -113,13 +116,13 @@ impl Identity {
     }
 }
 
-/// Answers a request.
-pub type Answer = Arc<dyn Fn(&Call) -> Response + Send + Sync>;
+/// The function that handles a request.
+pub type RequestHandler = Arc<dyn Fn(&HttpRequest) -> Response + Send + Sync>;
 
-/// Hears of a client that ended the handshake, since it does not know the certificate.
-pub type Distrust = Arc<dyn Fn(IpAddr) + Send + Sync>;
+/// The function called when a client aborts the TLS handshake because it does not trust the certificate.
+pub type RejectionHandler = Arc<dyn Fn(IpAddr) + Send + Sync>;
 
-/// Takes a port at an address of this machine, or at all of them.
+/// Listens on a port at the given local address, or at all addresses if none is given.
 pub fn bind(address: Option<IpAddr>, port: u16) -> anyhow::Result<TcpListener> {
     if let Some(address) = address {
         return TcpListener::bind((address, port))
@@ -127,31 +130,32 @@ pub fn bind(address: Option<IpAddr>, port: u16) -> anyhow::Result<TcpListener> {
     }
     let bound = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).or_else(|error| match error.kind() {
         io::ErrorKind::AddrInUse => Err(error),
-        // Without IPv6.
+        // Fall back to IPv4 on a host without IPv6.
         _ => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)),
     });
     bound.with_context(|| format!("cannot listen on port {port}"))
 }
 
-/// Serves until the process ends. `chore` is called every so often beside it.
+/// Serves requests until the process exits. `periodic_task` runs in the background, with a pause of `interval` between
+/// runs.
 pub fn serve(
     plain: TcpListener,
-    private: TcpListener,
+    tls: TcpListener,
     identity: &Identity,
-    answer: &Answer,
-    distrust: &Distrust,
+    handler: &RequestHandler,
+    on_rejection: &RejectionHandler,
     interval: Duration,
-    chore: impl Fn() + Send + Sync + 'static,
+    periodic_task: impl Fn() + Send + Sync + 'static,
 ) -> anyhow::Result<()> {
     let acceptor = identity.acceptor()?;
-    let chore = Arc::new(chore);
+    let periodic_task = Arc::new(periodic_task);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        tokio::spawn(accept(listener(plain)?, None, answer.clone(), distrust.clone()));
-        tokio::spawn(accept(listener(private)?, Some(acceptor), answer.clone(), distrust.clone()));
+        tokio::spawn(accept(listener(plain)?, None, handler.clone(), on_rejection.clone()));
+        tokio::spawn(accept(listener(tls)?, Some(acceptor), handler.clone(), on_rejection.clone()));
         loop {
-            let chore = chore.clone();
-            tokio::task::spawn_blocking(move || chore()).await?;
+            let periodic_task = periodic_task.clone();
+            tokio::task::spawn_blocking(move || periodic_task()).await?;
             tokio::time::sleep(interval).await;
         }
     })
@@ -165,55 +169,56 @@ fn listener(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
 async fn accept(
     listener: tokio::net::TcpListener,
     acceptor: Option<TlsAcceptor>,
-    answer: Answer,
-    distrust: Distrust,
+    handler: RequestHandler,
+    on_rejection: RejectionHandler,
 ) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
-        let Ok(place) = room.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((socket, peer)) = listener.accept().await else {
-            // As without a free file descriptor: that passes.
+            // The error is temporary, such as running out of file descriptors.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let (acceptor, answer, distrust) = (acceptor.clone(), answer.clone(), distrust.clone());
+        let (acceptor, handler, on_rejection) = (acceptor.clone(), handler.clone(), on_rejection.clone());
         tokio::spawn(async move {
             let connection = async {
                 match acceptor {
-                    None => speak(socket, peer, false, answer).await,
-                    Some(acceptor) => match greeted(&acceptor, socket).await {
-                        Ok(Some(stream)) => speak(stream, peer, true, answer).await,
-                        Ok(None) => distrust(peer.ip().to_canonical()),
-                        // Whoever only looks which ports are open.
+                    None => handle_connection(socket, peer, false, handler).await,
+                    Some(acceptor) => match handshake(&acceptor, socket).await {
+                        Ok(Some(stream)) => handle_connection(stream, peer, true, handler).await,
+                        Ok(None) => on_rejection(peer.ip().to_canonical()),
+                        // Ignore clients that only check whether the port is open.
                         Err(_) => {}
                     },
                 }
             };
-            let _ = tokio::time::timeout(TIME_LIMIT, connection).await;
-            drop(place);
+            let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
+            drop(permit);
         });
     }
 }
 
-/// The connection when both sides agree; `None` where the client has seen the certificate and hung up, mostly without a word.
-async fn greeted<S>(acceptor: &TlsAcceptor, socket: S) -> io::Result<Option<TlsStream<S>>>
+/// Performs the TLS handshake. Returns `None` if the client disconnected after seeing the certificate, which it usually
+/// does without an alert.
+async fn handshake<S>(acceptor: &TlsAcceptor, socket: S) -> io::Result<Option<TlsStream<S>>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let greeting = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
-    Ok(greeting.into_stream(acceptor.config().clone()).await.ok())
+    let client_hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
+    Ok(client_hello.into_stream(acceptor.config().clone()).await.ok())
 }
 
-/// One request, one answer.
-async fn speak<S>(stream: S, peer: SocketAddr, is_private: bool, answer: Answer)
+/// Serves a single request on a connection.
+async fn handle_connection<S>(stream: S, peer: SocketAddr, is_tls: bool, handler: RequestHandler)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let service = service_fn(move |request| {
-        let answer = answer.clone();
-        async move { Ok::<_, Infallible>(respond(request, peer, is_private, &answer).await) }
+        let handler = handler.clone();
+        async move { Ok::<_, Infallible>(respond(request, peer, is_tls, &handler).await) }
     });
-    // Whoever hangs up gets no answer.
+    // An error means that the client disconnected, so there is no one to report it to.
     let _ = http1::Builder::new()
         .keep_alive(false)
         .max_buf_size(16 << 10)
@@ -224,38 +229,38 @@ where
 async fn respond(
     request: Request<Incoming>,
     peer: SocketAddr,
-    is_private: bool,
-    answer: &Answer,
+    is_tls: bool,
+    handler: &RequestHandler,
 ) -> hyper::Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
-    let reply = match read(body, &head.headers).await {
-        Ok(body) => answer(&Call {
+    let reply = match read_body(body, &head.headers).await {
+        Ok(body) => handler(&HttpRequest {
             method: head.method.as_str().to_owned(),
             path: head.uri.path().to_owned(),
-            bearer: text(&head.headers, &AUTHORIZATION)
+            bearer: header_value(&head.headers, &AUTHORIZATION)
                 .and_then(|value| value.strip_prefix("Bearer "))
                 .map(SecretString::from),
             body,
             peer: peer.ip().to_canonical(),
-            is_private,
+            is_tls,
         }),
         Err(refusal) => refusal,
     };
     let mut response = hyper::Response::new(Full::new(Bytes::from(reply.body.expose_secret().to_owned())));
     *response.status_mut() = hyper::StatusCode::from_u16(reply.status).unwrap_or_default();
-    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(reply.kind));
+    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(reply.content_type));
     response
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+fn header_value<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-async fn read(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Response> {
-    let too_long = || Response::text(413, format!("the request is longer than {BODY_LIMIT} bytes"));
-    let length = text(headers, &CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok()).unwrap_or(0);
-    // Who asks first whether it may send has sent nothing yet.
-    if length > DISCARDED || length > BODY_LIMIT && headers.contains_key(EXPECT) {
+async fn read_body(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Response> {
+    let too_long = || Response::text(413, format!("the request is larger than {BODY_LIMIT} bytes"));
+    let length = header_value(headers, &CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok()).unwrap_or(0);
+    // A client that sends `Expect` has not sent its body yet, so there is nothing to discard.
+    if length > DISCARD_LIMIT || length > BODY_LIMIT && headers.contains_key(EXPECT) {
         return Err(too_long());
     }
     let (mut bytes, mut count) = (Vec::new(), 0);
@@ -265,14 +270,14 @@ async fn read(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Respon
         count += data.len();
         if count <= BODY_LIMIT {
             bytes.extend_from_slice(&data);
-        } else if count > DISCARDED {
+        } else if count > DISCARD_LIMIT {
             break;
         }
     }
     if count > BODY_LIMIT { Err(too_long()) } else { Ok(bytes) }
 }
 
-/// A stream of tokio as hyper takes it.
+/// Adapts a tokio stream to hyper's I/O traits.
 struct Stream<S>(S);
 
 impl<S: AsyncRead + Unpin> Read for Stream<S> {
@@ -282,8 +287,8 @@ impl<S: AsyncRead + Unpin> Read for Stream<S> {
         mut to: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         let mut buffer = [0; 8 << 10];
-        let room = buffer.len().min(to.remaining());
-        let mut read = ReadBuf::new(&mut buffer[..room]);
+        let capacity = buffer.len().min(to.remaining());
+        let mut read = ReadBuf::new(&mut buffer[..capacity]);
         ready!(Pin::new(&mut self.0).poll_read(cx, &mut read))?;
         to.put_slice(read.filled());
         Poll::Ready(Ok(()))
@@ -311,35 +316,37 @@ mod tests {
     use std::sync::mpsc::Receiver;
 
     use super::*;
-    use crate::https::{Ask, Exchange, Request};
+    use crate::https::{Purpose, Exchange, Request};
 
-    /// Serves on ports of its own for the rest of the test; returns them, the fingerprint, and who distrusts it.
-    fn served() -> (SocketAddr, SocketAddr, Fingerprint, Receiver<IpAddr>) {
+    /// Starts a server on free ports for the rest of the test. Returns both addresses, the fingerprint, and a channel
+    /// of the clients that rejected the certificate.
+    fn start_server() -> (SocketAddr, SocketAddr, Fingerprint, Receiver<IpAddr>) {
         let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [plain, private] = [0, 1].map(|index: usize| ports[index].local_addr().unwrap());
+        let [plain, tls] = [0, 1].map(|index: usize| ports[index].local_addr().unwrap());
         let identity = Identity::generate("192.0.2.1").unwrap();
         let identity: Identity = serde_json::from_str(&serde_json::to_string(&identity).unwrap()).unwrap();
         let fingerprint = identity.fingerprint().unwrap();
-        let answer: Answer = Arc::new(|call| {
+        let handler: RequestHandler = Arc::new(|call| {
             Response::text(
                 200,
-                format!("{} {} {} {}", call.method, call.path, call.body.len(), call.is_private),
+                format!("{} {} {} {}", call.method, call.path, call.body.len(), call.is_tls),
             )
         });
         let [one, two] = ports;
-        let (sender, distrusting) = std::sync::mpsc::channel();
-        let note: Distrust = Arc::new(move |peer| sender.send(peer).unwrap());
+        let (sender, rejections) = std::sync::mpsc::channel();
+        let on_rejection: RejectionHandler = Arc::new(move |peer| sender.send(peer).unwrap());
         std::thread::spawn(move || {
-            serve(one, two, &identity, &answer, &note, Duration::from_secs(60), || ())
+            serve(one, two, &identity, &handler, &on_rejection, Duration::from_secs(60), || ())
         });
-        (plain, private, fingerprint, distrusting)
+        (plain, tls, fingerprint, rejections)
     }
 
-    fn ask(address: SocketAddr, request: &[u8]) -> String {
+    fn send_raw(address: SocketAddr, request: &[u8]) -> String {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
         let mut text = String::new();
-        // A server that answers before it has read everything resets the connection, which the client may or may not notice.
+        // A server that responds before it has read the whole request resets the connection, which the client may or
+        // may not notice.
         let results = [stream.write_all(request), stream.read_to_string(&mut text).map(drop)];
         for error in results.into_iter().filter_map(Result::err) {
             assert!(
@@ -351,17 +358,17 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_answered_with_and_without_tls() {
-        let (plain, private, pin, _) = served();
-        let output = ask(plain, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
+    fn a_request_is_served_with_and_without_tls() {
+        let (plain, tls, pin, _) = start_server();
+        let output = send_raw(plain, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
         assert!(
             output.starts_with("HTTP/1.1 200 OK\r\n") && output.ends_with("\r\n\r\nPOST /a/b 3 false\n"),
             "{output}"
         );
         let request = Request { method: "GET", path: "/x".into(), ..Request::default() };
         let exchange = Exchange {
-            address: private,
-            ask: Ask::Request { pin, request },
+            address: tls,
+            purpose: Purpose::Request { pin, request },
             timeout: Duration::from_secs(30),
         };
         let reply = crate::https::client::exchange(&exchange).unwrap();
@@ -369,22 +376,22 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_know_the_certificate_is_heard_of() {
-        let (_, private, _, distrusting) = served();
-        let silent = TcpStream::connect(private).unwrap();
+    fn a_client_that_rejects_the_certificate_is_reported() {
+        let (_, tls, _, rejections) = start_server();
+        let silent = TcpStream::connect(tls).unwrap();
         drop(silent);
         let exchange = Exchange {
-            address: private,
-            ask: Ask::Request { pin: Fingerprint([7; 32]), request: Request::default() },
+            address: tls,
+            purpose: Purpose::Request { pin: Fingerprint([7; 32]), request: Request::default() },
             timeout: Duration::from_secs(30),
         };
         assert!(crate::https::client::exchange(&exchange).is_err());
-        assert_eq!(distrusting.recv_timeout(Duration::from_secs(30)), Ok(private.ip()));
+        assert_eq!(rejections.recv_timeout(Duration::from_secs(30)), Ok(tls.ip()));
     }
 
     #[test]
-    fn bad_and_oversized_requests_are_refused_at_once() {
-        let (plain, ..) = served();
+    fn malformed_and_oversized_requests_are_rejected_immediately() {
+        let (plain, ..) = start_server();
         let long = format!("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", BODY_LIMIT + 1);
         let whole = [long.as_bytes(), &vec![b'x'; BODY_LIMIT + 1]].concat();
         for (request, status) in [
@@ -395,17 +402,17 @@ mod tests {
             (b"GET / HTTP/1.1\r\nContent-Length: x\r\n\r\n", "400"),
             (&[b"GET /".as_slice(), &[b'a'; 70_000], b" HTTP/1.1\r\n\r\n"].concat(), "4"),
         ] {
-            let reply = ask(plain, request);
+            let reply = send_raw(plain, request);
             assert!(reply.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {reply}");
         }
     }
 
     #[test]
-    fn who_says_nothing_holds_nobody_up() {
-        let (plain, private, ..) = served();
+    fn idle_connections_do_not_block_other_clients() {
+        let (plain, tls, ..) = start_server();
         let silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(plain).unwrap()).collect();
-        let _also = TcpStream::connect(private).unwrap();
-        assert!(ask(plain, b"GET / HTTP/1.0\r\n\r\n").contains("200 OK"));
+        let _also = TcpStream::connect(tls).unwrap();
+        assert!(send_raw(plain, b"GET / HTTP/1.0\r\n\r\n").contains("200 OK"));
         drop(silent);
     }
 }

@@ -1,35 +1,35 @@
-//! The audit trail as modules write it: they ask before a change whether it takes a line, and write the line after it. A
-//! line that can't be written is an error or a warning, never nothing.
+//! Audit logging for modules. A module checks that the log is writable before a change, and appends an entry
+//! afterwards. A failure to write an entry is always reported, as an error or a warning.
 
 use ansible_module::Choices;
 use host::Node;
 pub use operation::audit::Entry;
-use operation::audit::{Origin, append, ensure_writable, not_audited};
+use operation::audit::{Origin, append, ensure_writable, not_audited_message};
 use serde::{Deserialize, Serialize};
 use tools::names;
 
-/// What an audit trail that can't be written means.
+/// What to do if the audit log cannot be written.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
-pub enum Audit {
-    /// Nothing is done.
+pub enum AuditPolicy {
+    /// Refuse to make the change.
     #[default]
     Required,
-    /// It is done with a warning.
+    /// Make the change and issue a warning.
     BestEffort,
 }
 
-impl Audit {
-    /// Before a change: an error where the trail must have a line of it and would take none.
+impl AuditPolicy {
+    /// Fails if auditing is required and the log is not writable. Call this before making a change.
     pub fn ensure_writable(self, node: &Node) -> anyhow::Result<()> {
         match self {
             Self::Required => ensure_writable(node),
-            // Whether the trail takes the line shows when it is written.
+            // Any problem is reported when the entry is written.
             Self::BestEffort => Ok(()),
         }
     }
 
-    /// Writes a line of what only counts with it.
+    /// Appends an entry. A write failure is an error if auditing is required, and a warning otherwise.
     pub fn record(self, node: &Node, entry: Entry, warnings: &mut Vec<String>) -> anyhow::Result<()> {
         match (write(node, entry), self) {
             (Err(text), Self::Required) => Err(anyhow::Error::msg(text)),
@@ -40,38 +40,38 @@ impl Audit {
         }
     }
 
-    /// Writes down how a change ended, and returns that. Where the change failed, its error is the one that counts, and a
-    /// line that is lacking is a warning.
-    pub fn close<T>(
+    /// Records the result of a change and returns that result. If the change failed, its error takes precedence, and a
+    /// failure to write the entry is only a warning.
+    pub fn record_result<T>(
         self,
         node: &Node,
         entry: Entry,
-        ended: anyhow::Result<T>,
+        result: anyhow::Result<T>,
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<T> {
-        match ended {
+        match result {
             Ok(value) => {
                 let entry = Entry { result: "succeeded".to_owned(), ..entry };
                 self.record(node, entry, warnings).map(|()| value)
             }
             Err(error) => {
-                note(node, Entry { result: "failed".to_owned(), ..entry }, warnings);
+                record_or_warn(node, Entry { result: "failed".to_owned(), ..entry }, warnings);
                 Err(error)
             }
         }
     }
 }
 
-/// Writes a line of what stands with or without it.
-pub fn note(node: &Node, entry: Entry, warnings: &mut Vec<String>) {
+/// Appends an entry for an event that does not depend on being audited. A write failure is only a warning.
+pub fn record_or_warn(node: &Node, entry: Entry, warnings: &mut Vec<String>) {
     warnings.extend(write(node, entry).err());
 }
 
-/// Adds where it was done and who asked for it. The error is a sentence for people.
+/// Appends an entry after adding the node name and the caller's identity. The error is a message for the administrator.
 fn write(node: &Node, entry: Entry) -> Result<(), String> {
-    let own = names::own_name(node).unwrap_or_default();
-    let entry = Entry { node: own, who: Origin::of(node), ..entry };
-    append(node, entry).map_err(|error| not_audited(&error))
+    let node_name = names::own_name(node).unwrap_or_default();
+    let entry = Entry { node: node_name, who: Origin::of(node), ..entry };
+    append(node, entry).map_err(|error| not_audited_message(&error))
 }
 
 #[cfg(test)]
@@ -81,49 +81,49 @@ mod tests {
 
     use super::*;
 
-    /// A directory in the place of the trail: it takes no line.
-    fn without_trail() -> Fake {
+    /// Creates a node whose audit log is unwritable because a directory is in its place.
+    fn node_with_unwritable_log() -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         std::fs::create_dir_all(fake.path(LOG)).unwrap();
         fake
     }
 
     #[test]
-    fn a_trail_that_takes_no_line_is_an_error_before_a_change_only_where_it_is_required() {
-        let fake = without_trail();
-        assert!(Audit::Required.ensure_writable(&fake.node()).is_err());
-        assert!(Audit::BestEffort.ensure_writable(&fake.node()).is_ok());
+    fn an_unwritable_log_blocks_a_change_only_if_auditing_is_required() {
+        let fake = node_with_unwritable_log();
+        assert!(AuditPolicy::Required.ensure_writable(&fake.node()).is_err());
+        assert!(AuditPolicy::BestEffort.ensure_writable(&fake.node()).is_ok());
     }
 
     #[test]
-    fn a_line_that_is_lacking_is_an_error_or_a_warning() {
-        let fake = without_trail();
-        let close = |audit: Audit, ended: anyhow::Result<u8>| {
+    fn a_failure_to_write_an_entry_is_an_error_or_a_warning() {
+        let fake = node_with_unwritable_log();
+        let record = |audit: AuditPolicy, result: anyhow::Result<u8>| {
             let mut warnings = Vec::new();
-            let ended = audit.close(&fake.node(), Entry::default(), ended, &mut warnings);
-            (ended.map_err(|error| error.to_string()), warnings)
+            let result = audit.record_result(&fake.node(), Entry::default(), result, &mut warnings);
+            (result.map_err(|error| error.to_string()), warnings)
         };
-        let (ended, warnings) = close(Audit::Required, Ok(7));
-        assert!(ended.unwrap_err().starts_with("not audited") && warnings.is_empty());
-        let (ended, warnings) = close(Audit::BestEffort, Ok(7));
-        assert!(ended == Ok(7) && warnings.concat().starts_with("not audited"), "{warnings:?}");
-        for audit in [Audit::Required, Audit::BestEffort] {
-            let (ended, warnings) = close(audit, Err(anyhow::anyhow!("the disk burns")));
-            assert_eq!((ended, warnings.len()), (Err("the disk burns".to_owned()), 1), "{audit:?}");
+        let (result, warnings) = record(AuditPolicy::Required, Ok(7));
+        assert!(result.unwrap_err().starts_with("not audited") && warnings.is_empty());
+        let (result, warnings) = record(AuditPolicy::BestEffort, Ok(7));
+        assert!(result == Ok(7) && warnings.concat().starts_with("not audited"), "{warnings:?}");
+        for audit in [AuditPolicy::Required, AuditPolicy::BestEffort] {
+            let (result, warnings) = record(audit, Err(anyhow::anyhow!("the disk failed")));
+            assert_eq!((result, warnings.len()), (Err("the disk failed".to_owned()), 1), "{audit:?}");
         }
     }
 
     #[test]
-    fn a_line_says_where_it_was_done_and_how_it_ended() {
+    fn an_entry_records_the_node_and_the_result() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         let mut warnings = Vec::new();
-        Audit::Required.close(&node, Entry::default(), Ok(()), &mut warnings).unwrap();
-        Audit::Required
-            .close::<()>(&node, Entry::default(), Err(anyhow::anyhow!("no")), &mut warnings)
+        AuditPolicy::Required.record_result(&node, Entry::default(), Ok(()), &mut warnings).unwrap();
+        AuditPolicy::Required
+            .record_result::<()>(&node, Entry::default(), Err(anyhow::anyhow!("no")), &mut warnings)
             .unwrap_err();
-        let trail = operation::audit::trail::read(&node).unwrap();
-        let lines: Vec<_> = trail.entries.iter().map(|entry| (&entry["node"], &entry["result"])).collect();
+        let audit_log = operation::audit::log::read(&node).unwrap();
+        let lines: Vec<_> = audit_log.entries.iter().map(|entry| (&entry["node"], &entry["result"])).collect();
         assert_eq!(lines, [(&"pve1".into(), &"succeeded".into()), (&"pve1".into(), &"failed".into())]);
         assert_eq!(warnings, [""; 0]);
     }

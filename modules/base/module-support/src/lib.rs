@@ -1,11 +1,11 @@
-//! What the modules of all areas share: words of their options, their steps, the audit trail, and how they run an operation.
-//! Knows no area.
+//! Code shared by the modules of all areas: common option definitions, step records, the audit log, and running an
+//! operation. This crate does not depend on any area.
 
 pub mod audit;
-pub mod commas;
+pub mod comma_list;
 pub mod limits;
-pub mod needs;
-pub mod operating;
+pub mod requirements;
+pub mod session;
 pub mod settings;
 pub mod steps;
-pub mod vocabulary;
+pub mod shared_spec;

@@ -1,11 +1,12 @@
-//! The largest cluster that modules take. docs/limits.md states the same, and a test holds it.
+//! The limits on cluster size that modules accept. A test ensures that docs/limits.md states the same numbers.
 
 use ansible_module::ListLimit;
 
-/// Of one cluster. Much that a node is told or reports names every other, so the whole grows with the square.
-pub const NODES: ListLimit = ListLimit { count: 128, remedy: "form several clusters, each from a group of its own" };
-/// Of one list.
-pub const GUESTS: ListLimit = ListLimit { count: 10_000, remedy: "name fewer guests in one run" };
-/// Of one node.
+/// Maximum number of nodes in a cluster. Much of a node's input and output lists every other node, so the total size
+/// grows quadratically.
+pub const NODES: ListLimit = ListLimit { count: 128, remedy: "form several clusters, each from its own inventory group" };
+/// Maximum number of guests in one list.
+pub const GUESTS: ListLimit = ListLimit { count: 10_000, remedy: "specify fewer guests per run" };
+/// Maximum number of network interfaces on one node.
 pub const INTERFACES: ListLimit =
-    ListLimit { count: 4096, remedy: "use a VLAN-aware bridge in place of a bridge for each VLAN" };
+    ListLimit { count: 4096, remedy: "use one VLAN-aware bridge instead of a bridge for each VLAN" };

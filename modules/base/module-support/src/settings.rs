@@ -1,4 +1,5 @@
-//! How modules change the settings of a whole cluster through its API: on a member with quorum, with a line in the audit trail.
+//! The common flow of modules that change cluster-wide settings through the API. They run on a quorate member and write
+//! an audit entry.
 
 use std::time::Duration;
 
@@ -8,40 +9,41 @@ use host::{Deadline, Node};
 use tools::names;
 use tools::pvesh::{self, Change};
 
-use crate::audit::{Audit, Entry};
+use crate::audit::{AuditPolicy, Entry};
 use crate::steps::Steps;
 
-/// Refuses anybody but root, and a node that is not in this cluster or may have outdated settings.
+/// Fails unless the caller is root and this node is a quorate member of the cluster. Without quorum, its settings may
+/// be outdated.
 pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
     names::is_root(node)?;
     let conf = observe::shared_conf(node)?;
     match conf.as_ref().and_then(|conf| conf.cluster_name()) {
         Some(own) => ensure!(own == cluster_name, "this node is in cluster {own:?}, not in {cluster_name:?}"),
-        None => anyhow::bail!("this node is in no cluster: run sddc.pve.site first"),
+        None => anyhow::bail!("this node is not in a cluster: run sddc.pve.site first"),
     }
     ensure!(
         observe::is_pmxcfs_quorate(node)?,
-        "the cluster has no quorum: sddc.pve.recover says what is wrong"
+        "the cluster has no quorum: run sddc.pve.recover to diagnose the problem"
     );
     Ok(())
 }
 
-/// A change of settings.
-pub struct Work<'a> {
-    /// Its name in the audit trail.
+/// The parameters for one update of cluster settings.
+pub struct SettingsUpdate<'a> {
+    /// The name of the operation in the audit log.
     pub operation: &'a str,
-    /// The cluster.
+    /// The name of the cluster.
     pub cluster_name: &'a str,
-    /// What a trail that can't be written means.
-    pub audit: Audit,
-    /// Seconds for all of it.
+    /// What to do if the audit log cannot be written.
+    pub audit: AuditPolicy,
+    /// Timeout for the whole update, in seconds.
     pub timeout: u64,
-    /// Nothing is changed.
+    /// Whether check mode is enabled, in which nothing is changed.
     pub is_check: bool,
 }
 
-impl Work<'_> {
-    /// Makes the changes that `plan` finds; returns their lines.
+impl SettingsUpdate<'_> {
+    /// Applies the changes that `plan` returns, and returns their descriptions.
     pub fn apply(
         &self,
         node: &Node,
@@ -52,7 +54,7 @@ impl Work<'_> {
         if !lines.is_empty() && !self.is_check {
             self.audit.ensure_writable(node)?;
             let deadline = Deadline::after(node, Duration::from_secs(self.timeout));
-            let done = steps.attempt(node, "change what differs", || pvesh::apply(node, deadline, plan));
+            let result = steps.attempt(node, "change what differs", || pvesh::apply(node, deadline, plan));
             let entry = Entry {
                 cluster: self.cluster_name.to_owned(),
                 operation: self.operation.to_owned(),
@@ -60,12 +62,12 @@ impl Work<'_> {
                 duration: steps.elapsed(node),
                 ..Entry::default()
             };
-            self.audit.close(node, entry, done, &mut steps.warnings)?;
+            self.audit.record_result(node, entry, result, &mut steps.warnings)?;
         }
         Ok(lines)
     }
 
-    /// The result of these lines; `unchanged` is the message where there are none.
+    /// Builds the outcome from the descriptions of the changes. `unchanged` is the message to use if there are none.
     pub fn outcome(&self, lines: &[String], unchanged: &str) -> Outcome {
         let msg = match (lines.is_empty(), self.is_check) {
             (true, _) => unchanged.to_owned(),

@@ -1,4 +1,4 @@
-//! The record of an operation's steps, as every module returns it.
+//! The list of steps that every module returns in its result.
 
 use std::time::Duration;
 
@@ -6,35 +6,35 @@ use ansible_module::{Failure, Outcome};
 use host::Node;
 use serde::Serialize;
 
-/// One step.
+/// The record of one step.
 #[derive(Clone, Debug, Serialize)]
 pub struct Step {
-    /// What it is.
+    /// The name of the step.
     pub name: String,
     /// `ok`, `failed` or `skipped`.
     pub status: &'static str,
-    /// Seconds it took.
+    /// The duration, in seconds.
     pub elapsed: f64,
-    /// What it found.
+    /// What the step found, or its error.
     pub detail: String,
 }
 
-/// Steps of one run, in order.
+/// The steps of one run, in order.
 #[derive(Clone, Debug)]
 pub struct Steps {
     started: Duration,
-    done: Vec<Step>,
-    /// What is to be said with the result, whatever that is.
+    recorded: Vec<Step>,
+    /// The warnings to return, whether the run succeeds or fails.
     pub warnings: Vec<String>,
 }
 
 impl Steps {
-    /// Starts the clock.
+    /// Creates an empty list and starts timing the run.
     pub fn start(node: &Node) -> Self {
-        Self { started: node.monotonic(), done: Vec::new(), warnings: Vec::new() }
+        Self { started: node.monotonic(), recorded: Vec::new(), warnings: Vec::new() }
     }
 
-    /// Runs a step that cannot fail as a whole.
+    /// Runs and records a step that cannot fail.
     pub fn run<T>(&mut self, node: &Node, name: &str, step: impl FnOnce() -> T) -> T {
         let started = node.monotonic();
         let value = step();
@@ -42,7 +42,7 @@ impl Steps {
         value
     }
 
-    /// Runs a step and notes whether it failed.
+    /// Runs a step and records whether it failed.
     pub fn attempt<T>(
         &mut self,
         node: &Node,
@@ -58,26 +58,26 @@ impl Steps {
         result
     }
 
-    /// Seconds since the start, in milliseconds' precision.
+    /// Returns the seconds since the start, rounded to milliseconds.
     pub fn elapsed(&self, node: &Node) -> f64 {
         seconds(node.monotonic().saturating_sub(self.started))
     }
 
-    /// The steps so far.
-    pub fn done(&self) -> &[Step] {
-        &self.done
+    /// Returns the steps recorded so far.
+    pub fn recorded(&self) -> &[Step] {
+        &self.recorded
     }
 
-    /// The result of the run with its steps, its time and its warnings.
-    pub fn close(&self, node: &Node, ended: Result<Outcome, impl Into<Failure>>) -> Result<Outcome, Failure> {
+    /// Adds the steps, elapsed time and warnings to the result of the run.
+    pub fn finish(&self, node: &Node, result: Result<Outcome, impl Into<Failure>>) -> Result<Outcome, Failure> {
         let elapsed = self.elapsed(node);
-        match ended {
+        match result {
             Ok(outcome) => {
-                let outcome = outcome.with("steps", &self.done).with("elapsed", elapsed);
+                let outcome = outcome.with("steps", &self.recorded).with("elapsed", elapsed);
                 Ok(self.warnings.iter().fold(outcome, Outcome::warn))
             }
             Err(error) => {
-                let failure = error.into().with("steps", &self.done).with("elapsed", elapsed);
+                let failure = error.into().with("steps", &self.recorded).with("elapsed", elapsed);
                 Err(self.warnings.iter().fold(failure, Failure::warn))
             }
         }
@@ -85,7 +85,7 @@ impl Steps {
 
     fn push(&mut self, node: &Node, name: &str, status: &'static str, started: Duration, detail: String) {
         let elapsed = seconds(node.monotonic().saturating_sub(started));
-        self.done.push(Step { name: name.to_owned(), status, elapsed, detail });
+        self.recorded.push(Step { name: name.to_owned(), status, elapsed, detail });
     }
 }
 

@@ -1,53 +1,57 @@
-//! How far this node's clock is from those of other nodes, by the dates that their APIs give.
+//! Measures the offset between this node's clock and those of other nodes, using the `Date` headers of their APIs.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, UNIX_EPOCH};
 
 use formats::finding::Finding;
 use host::Node;
-use host::https::{Ask, Exchange};
+use host::https::{Purpose, Exchange};
 use tools::api::PORT;
 use tools::time_sync::seconds_of_http_date;
 
-/// PVE takes a ticket that is from the future by no more than this (pve-access-control, `verify_ticket`).
-const GRACE: f64 = 300.0;
-/// As many each node asks: in a ring every clock is compared with others, and no API is asked by all.
-const ASKED: usize = 3;
+/// How far in the future a ticket's timestamp may be for Proxmox VE to accept it, in seconds (pve-access-control,
+/// `verify_ticket`).
+const TICKET_TOLERANCE_SECS: f64 = 300.0;
+/// The number of peers that each node queries. The nodes form a ring, so every clock is compared with others and no API
+/// is queried by all nodes.
+const PEER_COUNT: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Compares with the first few of the peers, which are given from the one after this node on.
+/// Compares the clock with those of the first few `peers`, which must be in ring order, starting with the node after
+/// this one.
 pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding> {
-    let asked = &peers[..peers.len().min(ASKED)];
-    if asked.is_empty() {
-        return Finding::skipped("there is no other node to ask");
+    let queried = &peers[..peers.len().min(PEER_COUNT)];
+    if queried.is_empty() {
+        return Finding::skipped("there is no other node to compare with");
     }
-    let offsets = node.together(asked, ASKED, |(name, address)| Some((*name, offset(node, *address)?)));
+    let offsets = node.parallel_map(queried, PEER_COUNT, |(name, address)| Some((*name, offset(node, *address)?)));
     let known: Vec<(&str, f64)> = offsets.into_iter().flatten().collect();
-    let Some((name, most)) = known.iter().copied().max_by(|one, other| one.1.abs().total_cmp(&other.1.abs()))
+    let Some((name, largest)) = known.iter().copied().max_by(|one, other| one.1.abs().total_cmp(&other.1.abs()))
     else {
-        return Finding::skipped("no other node's API returns the time");
+        return Finding::skipped("none of the other nodes' APIs returned the time");
     };
-    let direction = if most > 0.0 { "ahead of" } else { "behind" };
-    let finding = format!("the clock is at least {:.1} s {direction} that of {name}", most.abs());
-    let hint = "let chrony on both nodes follow the same servers, then \"systemctl restart chrony\"";
-    if most.abs() >= GRACE {
-        return Finding::failed(format!("{finding}: tickets are refused from {GRACE:.0} s on"), hint);
+    let direction = if largest > 0.0 { "ahead of" } else { "behind" };
+    let finding = format!("the clock is at least {:.1} s {direction} that of {name}", largest.abs());
+    let hint = "configure chrony on both nodes to use the same servers, then run \"systemctl restart chrony\"";
+    if largest.abs() >= TICKET_TOLERANCE_SECS {
+        return Finding::failed(format!("{finding}: tickets are rejected at an offset of {TICKET_TOLERANCE_SECS:.0} s or more"), hint);
     }
-    if most.abs() >= 1.0 {
+    if largest.abs() >= 1.0 {
         return Finding::warned(finding, hint);
     }
-    Finding::passed(format!("within a second of {} other nodes", known.len()))
+    Finding::passed(format!("the clock is within one second of {} other nodes", known.len()))
 }
 
-/// How far this clock is ahead of a peer's, as a bound that is certain: the answer's date has whole seconds.
+/// Returns how far this clock is ahead of a peer's, in seconds. The magnitude is a lower bound, because the peer's date
+/// has a resolution of one second.
 fn offset(node: &Node, address: IpAddr) -> Option<f64> {
-    let question = Exchange { address: SocketAddr::new(address, PORT), ask: Ask::Date, timeout: TIMEOUT };
+    let exchange = Exchange { address: SocketAddr::new(address, PORT), purpose: Purpose::Date, timeout: TIMEOUT };
     let clock = || node.now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
     let before = clock();
-    let answered = node.https(&question).ok()?.date?;
+    let date_header = node.https(&exchange).ok()?.date?;
     let after = clock();
-    let date = seconds_of_http_date(&answered)? as f64;
-    // Theirs was in [date, date + 1) at some moment between the two looks.
+    let date = seconds_of_http_date(&date_header)? as f64;
+    // The peer's clock was in [date, date + 1) at some moment between the two local readings.
     let (ahead, behind) = (before - (date + 1.0), date - after);
     Some(if ahead > 0.0 {
         ahead

@@ -1,11 +1,11 @@
-//! Looking until something is so: quorum, pmxcfs, membership, the API's certificate. Success of an operation
-//! is what is seen here, never an exit code.
+//! Observes a node and waits for conditions such as quorum, pmxcfs, membership and the API certificate. An operation
+//! succeeds only if the expected state is observed here, never because of an exit code.
 
 pub mod clocks;
 pub mod gather;
 pub mod node_certificate;
 pub mod replicas;
-pub mod standing;
+pub mod membership_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,40 +18,41 @@ use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::{Guest, Quorum};
 use formats::mappings::Mappings;
 use host::https::Fingerprint;
-use host::{Deadline, Node, Progress, unwritten};
+use host::{Deadline, Node, Progress, explain_write_error};
 use serde::{Deserialize, Serialize};
 use tools::{api, names, pmxcfs, pveproxy, quorumtool};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-/// For files of pmxcfs.
-const LOOK: Duration = Duration::from_millis(75);
-/// quorumtool's four connections keep corosync from its own work for 20 ms.
-const VOTES_LOOK: Duration = Duration::from_millis(200);
-/// A handshake takes the processor from a pveproxy that is starting.
-const API_LOOK: Duration = Duration::from_millis(150);
+/// Poll interval for pmxcfs files.
+const PMXCFS_POLL_INTERVAL: Duration = Duration::from_millis(75);
+/// Poll interval for corosync-quorumtool, whose four connections block corosync for 20 ms.
+const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Poll interval for the API. Each handshake takes CPU time away from a pveproxy that is starting.
+const API_POLL_INTERVAL: Duration = Duration::from_millis(150);
 
-/// What a member sees of its cluster.
+/// The cluster as seen from one member.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-pub struct View {
-    /// Cluster name.
+pub struct ClusterView {
+    /// The cluster name.
     pub cluster: String,
-    /// Config version.
+    /// The version of the cluster configuration.
     pub config_version: u64,
-    /// Names of the nodes that are online.
+    /// The names of the nodes that are online.
     pub members: Vec<String>,
 }
 
-/// The cluster's configuration as pmxcfs has it; `None` on a standalone node.
+/// Reads the cluster's corosync.conf from pmxcfs. Returns `None` on a standalone node.
 pub fn shared_conf(node: &Node) -> anyhow::Result<Option<CorosyncConf>> {
     let conf = parse_conf(node.pmxcfs().read(SHARED_CONF)?)?;
     ensure!(
         conf.as_ref().is_none_or(|conf| conf.cluster_name().is_some() && !conf.nodes().is_empty()),
-        "{SHARED_CONF} is empty or incomplete, without a cluster name or nodes: compare it with {LOCAL_CONF} on the members"
+        "{SHARED_CONF} is empty or incomplete (it has no cluster name or no nodes): compare it with {LOCAL_CONF} on \
+         the members"
     );
     Ok(conf)
 }
 
-/// The same for a diagnosis or repair: also `None` while /etc/pve is not mounted.
+/// Like [`shared_conf`], but also returns `None` while /etc/pve is not mounted. Intended for diagnosis and repair.
 pub fn shared_conf_if_mounted(node: &Node) -> anyhow::Result<Option<CorosyncConf>> {
     parse_conf(node.read(SHARED_CONF)?)
 }
@@ -61,107 +62,109 @@ fn parse_conf(text: Option<String>) -> anyhow::Result<Option<CorosyncConf>> {
         .transpose()
 }
 
-/// `storage.cfg`. Proxmox VE has the storage `local` also where the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
+/// Returns the content of `storage.cfg`, adding the `local` storage if it is missing. Proxmox VE provides that storage
+/// even if the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
 pub fn storage_list(node: &Node) -> anyhow::Result<String> {
     let list = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let has_local = formats::storages::has(&list, "local");
     Ok(if has_local { list } else { format!("dir: local\n\tpath /var/lib/vz\n\n{list}") })
 }
 
-/// Waits until corosync and pmxcfs of this node are in the cluster, quorate, with all `others` online.
+/// Waits until corosync and pmxcfs on this node are in the cluster and quorate, and all `others` are online.
 pub fn wait_until_quorate(
     node: &Node,
     cluster: &str,
     others: &[String],
     deadline: Deadline,
-) -> anyhow::Result<View> {
+) -> anyhow::Result<ClusterView> {
     let what = format!("this node to be a quorate member of {cluster:?}");
-    deadline.wait(node, &what, LOOK, || {
-        let shown = shown_by_pmxcfs(node, cluster, others)?;
-        // pmxcfs hears it from corosync, which is asked only to confirm it, or for the cause.
-        if matches!(shown, Progress::Pending(_)) && !deadline.is_over(node) {
-            return Ok(shown);
+    deadline.wait(node, &what, PMXCFS_POLL_INTERVAL, || {
+        let reported = poll_pmxcfs(node, cluster, others)?;
+        // pmxcfs gets its state from corosync, so query corosync only to confirm success or to explain a timeout.
+        if matches!(reported, Progress::Pending(_)) && !deadline.is_expired(node) {
+            return Ok(reported);
         }
-        Ok(match votes(node)? {
+        Ok(match poll_corosync(node)? {
             Progress::Pending(state) => Progress::Pending(state),
-            Progress::Done(_) => shown,
+            Progress::Done(_) => reported,
         })
     })
 }
 
-fn shown_by_pmxcfs(node: &Node, cluster: &str, others: &[String]) -> anyhow::Result<Progress<View>> {
+fn poll_pmxcfs(node: &Node, cluster: &str, others: &[String]) -> anyhow::Result<Progress<ClusterView>> {
     let Some(members) = pmxcfs::members_if_mounted(node)? else {
         return Ok(Progress::Pending("pmxcfs is not mounted".to_owned()));
     };
-    let Some(shown) = members.cluster.as_ref().filter(|shown| shown.name == cluster) else {
-        return Ok(Progress::Pending("pmxcfs does not show the cluster yet".to_owned()));
+    let Some(reported) = members.cluster.as_ref().filter(|reported| reported.name == cluster) else {
+        return Ok(Progress::Pending("pmxcfs does not report the cluster yet".to_owned()));
     };
     let online = members.online();
     let missing: Vec<&str> =
         others.iter().map(String::as_str).filter(|name| !online.iter().any(|on| on == name)).collect();
-    if shown.quorate != 1 || !missing.is_empty() {
+    if reported.quorate != 1 || !missing.is_empty() {
         return Ok(Progress::Pending(format!(
-            "pmxcfs shows quorate: {}, not online: {}",
-            shown.quorate == 1,
+            "pmxcfs reports quorate: {}, offline nodes: {}",
+            reported.quorate == 1,
             if missing.is_empty() { "none".to_owned() } else { missing.join(", ") }
         )));
     }
-    Ok(Progress::Done(View { cluster: shown.name.clone(), config_version: shown.version, members: online }))
+    Ok(Progress::Done(ClusterView { cluster: reported.name.clone(), config_version: reported.version, members: online }))
 }
 
-/// Waits until corosync of this node is quorate, whatever pmxcfs is.
-pub fn wait_until_votes_suffice(node: &Node, deadline: Deadline) -> anyhow::Result<Quorum> {
-    deadline.wait(node, "corosync to be quorate", VOTES_LOOK, || votes(node))
+/// Waits until corosync on this node is quorate, regardless of the state of pmxcfs.
+pub fn wait_for_corosync_quorum(node: &Node, deadline: Deadline) -> anyhow::Result<Quorum> {
+    deadline.wait(node, "corosync to be quorate", QUORUM_POLL_INTERVAL, || poll_corosync(node))
 }
 
-/// Whether pmxcfs of this node knows that there is quorum.
+/// Whether pmxcfs on this node reports quorum.
 pub fn is_pmxcfs_quorate(node: &Node) -> anyhow::Result<bool> {
     Ok(pmxcfs::members_if_mounted(node)?.is_some_and(|members| members.is_quorate() == Some(true)))
 }
 
-fn votes(node: &Node) -> anyhow::Result<Progress<Quorum>> {
+fn poll_corosync(node: &Node) -> anyhow::Result<Progress<Quorum>> {
     let Some(status) = quorumtool::query(node, TOOL_TIMEOUT)? else {
-        return Ok(Progress::Pending("corosync does not answer".to_owned()));
+        return Ok(Progress::Pending("corosync does not respond".to_owned()));
     };
     let votes = status.quorum;
     let (total, expected) = (votes.total_votes, votes.expected_votes);
     Ok(match votes.quorate {
         true => Progress::Done(votes),
-        false => Progress::Pending(format!("corosync has {total} of {expected} votes, no quorum")),
+        false => Progress::Pending(format!("corosync has {total} of {expected} votes and no quorum")),
     })
 }
 
-/// Waits until /etc/pve takes writes: right after a start it is quorate some time before it does.
+/// Waits until /etc/pve is writable. Just after pmxcfs starts, it reports quorum some time before it accepts writes.
 pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     const PROBE: &str = "/etc/pve/priv/lock/sddc-pve-probe";
-    deadline.wait(node, "/etc/pve to be writable", LOOK, || {
-        let made = node.create_private_dir("/etc/pve/priv/lock").and_then(|()| {
+    deadline.wait(node, "/etc/pve to be writable", PMXCFS_POLL_INTERVAL, || {
+        let created = node.create_private_dir("/etc/pve/priv/lock").and_then(|()| {
             std::fs::create_dir(node.path(PROBE)).or_else(|error| match error.kind() {
                 std::io::ErrorKind::AlreadyExists => Ok(()),
-                _ => Err(unwritten(error, PROBE)),
+                _ => Err(explain_write_error(error, PROBE)),
             })?;
             Ok(())
         });
-        match made {
+        match created {
             Ok(()) => {
                 let _ = std::fs::remove_dir(node.path(PROBE));
                 Ok(Progress::Done(()))
             }
-            // Without quorum it waits; a pmxcfs that changes nothing any more does not come back by itself.
-            Err(error) if is_input_output(&error) => Err(error),
+            // Quorum may return, so keep waiting for it. A pmxcfs that rejects all changes with EIO does not recover on
+            // its own.
+            Err(error) if is_eio(&error) => Err(error),
             Err(error) => Ok(Progress::Pending(format!("{error:#}"))),
         }
     })
 }
 
-fn is_input_output(error: &anyhow::Error) -> bool {
-    let of = |cause: &(dyn std::error::Error + 'static)| {
+fn is_eio(error: &anyhow::Error) -> bool {
+    let errno = |cause: &(dyn std::error::Error + 'static)| {
         cause.downcast_ref::<std::io::Error>().and_then(std::io::Error::raw_os_error)
     };
-    error.chain().any(|cause| of(cause) == Some(nix::libc::EIO))
+    error.chain().any(|cause| errno(cause) == Some(nix::libc::EIO))
 }
 
-/// The certificate that the API of this node should serve.
+/// Returns the fingerprint of the certificate that this node's API should serve.
 pub fn own_certificate(node: &Node) -> anyhow::Result<Option<Fingerprint>> {
     let own = names::own_name(node)?;
     for name in ["pveproxy-ssl.pem", "pve-ssl.pem"] {
@@ -172,55 +175,57 @@ pub fn own_certificate(node: &Node) -> anyhow::Result<Option<Fingerprint>> {
     Ok(None)
 }
 
-/// What is known of this node's API.
+/// The observed state of this node's API.
 #[derive(Clone, Copy, Debug)]
-pub struct OwnApi {
-    /// Its certificate.
+pub struct LocalApi {
+    /// The fingerprint of the API certificate.
     pub fingerprint: Fingerprint,
-    /// pveproxy lets this node not in, so nothing was seen.
-    is_closed: bool,
+    /// Whether pveproxy denies access to this node, so that the certificate could not be verified.
+    is_access_denied: bool,
 }
 
-impl fmt::Display for OwnApi {
+impl fmt::Display for LocalApi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_closed {
+        match self.is_access_denied {
             false => write!(f, "serves {}", self.fingerprint),
-            true => write!(f, "not asked, since {} does not let this node in", pveproxy::FILE),
+            true => write!(f, "not checked, because {} denies access to this node", pveproxy::FILE),
         }
     }
 }
 
-/// Waits until the API of this node serves its present certificate. For some seconds after a restart workers
-/// from before it go on answering with the old one, now and then: whether only the new one is left is for who
-/// looks at the whole cluster, since the next node need not wait for it.
-pub fn wait_for_api(node: &Node, address: IpAddr, deadline: Deadline) -> anyhow::Result<OwnApi> {
+/// Waits until this node's API serves its current certificate.
+///
+/// For a few seconds after a restart, old workers may still occasionally serve the previous certificate. The next node
+/// does not need to wait for them to exit, so that is left to the cluster-wide validation.
+pub fn wait_for_api(node: &Node, address: IpAddr, deadline: Deadline) -> anyhow::Result<LocalApi> {
     let expected = own_certificate(node)?.context(
-        "this node has no certificate in /etc/pve: run \"pvecm updatecerts --force\" on it and look at its output",
+        "this node has no certificate in /etc/pve: run \"pvecm updatecerts --force\" on it and check the output",
     )?;
-    let api = OwnApi {
+    let api = LocalApi {
         fingerprint: expected,
-        // It would be waited for in vain.
-        is_closed: !pveproxy::access(node)?.serves_itself(address),
+        // If pveproxy denies access, the wait could never succeed.
+        is_access_denied: !pveproxy::access(node)?.serves_itself(address),
     };
-    if api.is_closed {
+    if api.is_access_denied {
         return Ok(api);
     }
     let what = format!("the API on {address} to serve certificate {expected}");
-    deadline.wait(node, &what, API_LOOK, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
-        Ok(shown) if shown == expected => Ok(Progress::Done(api)),
-        Ok(shown) => Ok(Progress::Pending(format!("it serves {shown}"))),
+    deadline.wait(node, &what, API_POLL_INTERVAL, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
+        Ok(served) if served == expected => Ok(Progress::Done(api)),
+        Ok(served) => Ok(Progress::Pending(format!("the API serves {served}"))),
         Err(error) => Ok(Progress::Pending(error.to_string())),
     })
 }
 
-/// Ids of the guests of a node, as pmxcfs lists those of the cluster.
+/// Returns the IDs of a node's guests, according to the cluster's guest list in pmxcfs.
 pub fn guests(node: &Node, name: &str) -> anyhow::Result<Vec<u32>> {
     let guests = all_guests(node)?.remove(name).unwrap_or_default();
     Ok(guests.into_iter().map(|guest| guest.vmid).collect())
 }
 
-/// Names of machines that are or were nodes of the cluster: their directories are there still, or the others know their host keys.
-pub fn nodes_ever(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+/// Returns the names of current and former cluster nodes: those that still have a node directory, or whose host keys
+/// the members know.
+pub fn known_node_names(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let known = node.pmxcfs().read("/etc/pve/priv/known_hosts")?.unwrap_or_default();
     let hosts = known.lines().filter_map(|line| line.split_whitespace().next());
     let mut names: BTreeSet<String> = hosts.flat_map(|hosts| hosts.split(',')).map(str::to_owned).collect();
@@ -228,12 +233,12 @@ pub fn nodes_ever(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// All guests that pmxcfs knows, by the directory in /etc/pve/nodes that holds their configuration.
+/// Returns all guests known to pmxcfs, grouped by the directory in /etc/pve/nodes that holds their configuration.
 pub fn all_guests(node: &Node) -> anyhow::Result<BTreeMap<String, Vec<Guest>>> {
     pmxcfs::guests(node)
 }
 
-/// Devices and folders that guests know by one name on all nodes.
+/// Reads the resource mappings, which let guests refer to a device or directory by the same name on all nodes.
 pub fn mappings(node: &Node) -> anyhow::Result<Mappings> {
     let read = |file: &str| {
         node.pmxcfs().read(&format!("/etc/pve/mapping/{file}")).map(|text| text.unwrap_or_default())
@@ -248,11 +253,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn corosync_is_left_alone_while_pmxcfs_has_no_quorum_and_names_the_cause_in_the_end() {
+    fn corosync_is_queried_only_at_the_deadline_while_pmxcfs_has_no_quorum() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         let waited = wait_until_quorate(&node, "oracle", &[], Deadline::after(&node, Duration::from_secs(5)));
-        assert!(waited.unwrap_err().to_string().contains("corosync does not answer"));
+        assert!(waited.unwrap_err().to_string().contains("corosync does not respond"));
         assert_eq!(fake.calls(), ["corosync-quorumtool -s"]);
     }
 }

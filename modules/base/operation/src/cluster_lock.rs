@@ -1,146 +1,155 @@
-//! A lock that all nodes of a cluster respect: a directory below /etc/pve/priv/lock, of which pmxcfs lets
-//! exactly one node be the maker, and which it takes for abandoned after 120 s (pve-cluster, `cfs-plug`).
+//! Cluster-wide locks. A lock is a directory below /etc/pve/priv/lock. pmxcfs lets exactly one node create it, and
+//! considers it abandoned after 120 s (pve-cluster, `cfs-plug`).
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use anyhow::Context;
-use host::{Deadline, Node, Progress, unwritten};
+use host::{Deadline, Node, Progress, explain_write_error};
 
 use crate::{Journal, Run, State};
 
 const DIR: &str = "/etc/pve/priv/lock";
-/// The mark of an operation's journal that returns which lock it holds, and the times it gave it.
+/// The journal mark that records which lock an operation holds, and the timestamps that it has set on the lock.
 pub const MARK: &str = "cluster_lock";
-/// That, and the same for [`OF_PVE`], which is taken while one of ours is held.
+/// [`MARK`] and the corresponding mark for [`COROSYNC_CONF_LOCK`], which is acquired while one of our own locks is
+/// held.
 pub const MARKS: [&str; 2] = [MARK, "cluster_lock_of_pve"];
 
-/// PVE's own, under which its tools change corosync.conf (PVE/API2/ClusterConfig.pm, `config_change_lock`).
-pub const OF_PVE: &str = "file-corosync_conf";
+/// The lock under which Proxmox VE's tools change corosync.conf (PVE/API2/ClusterConfig.pm, `config_change_lock`).
+pub const COROSYNC_CONF_LOCK: &str = "file-corosync_conf";
 
-/// What is waited for.
-const HELD: &str = "another operation holds the cluster lock. If that operation crashed, the lock expires after 120 s: then run again";
+/// The state reported while waiting for a lock.
+const HELD_MESSAGE: &str = "another operation holds the cluster lock. If that operation crashed, run again after the lock expires, which \
+     takes 120 s";
 
-/// A lock that is held; given back when dropped.
+/// A guard for a cluster lock. Dropping it releases the lock.
 pub struct ClusterLock<'a> {
     node: &'a Node,
     path: String,
 }
 
 impl<'a> ClusterLock<'a> {
-    /// Takes the lock of a name, waiting for it until the deadline.
-    pub fn take(node: &'a Node, name: &str, deadline: Deadline) -> anyhow::Result<Self> {
+    /// Acquires the named lock, waiting until the deadline.
+    pub fn acquire(node: &'a Node, name: &str, deadline: Deadline) -> anyhow::Result<Self> {
         let path = format!("{DIR}/{name}");
-        // priv/lock is made by pmxcfs on first use.
+        // pmxcfs creates priv/lock only on first use.
         node.create_private_dir(DIR)?;
         let what = format!("the cluster's lock {path:?}");
         deadline.wait(node, &what, Duration::from_millis(500), || {
             match fs::create_dir(node.path(&path)) {
                 Ok(()) => Ok(Progress::Done(())),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                    there_already(ask_for_abandoned(node, &path), &path)
+                    handle_existing_lock(request_expiry(node, &path), &path)
                 }
-                Err(error) if is_broken(&error) => refused(error, &path),
+                Err(error) if is_eio(&error) => write_failure(error, &path),
                 Err(error) => Err(error).with_context(|| {
-                    format!("cannot take {what}: /etc/pve is not writable here, as without quorum")
+                    format!("cannot take {what}: /etc/pve is not writable on this node, for example because it has no \
+                         quorum")
                 }),
             }
         })?;
         Ok(Self { node, path })
     }
 
-    /// The same for an operation, whose journal notes it: should its process be killed, recovery gives it back.
-    pub fn take_for(run: &mut Run<'a>, name: &str, deadline: Deadline) -> anyhow::Result<Self> {
-        release_ended(run.node)?;
-        // A journal that can't be written is found out before: nobody would know whose the lock is, nor give it back. What a
-        // broken pmxcfs kept of this operation's own is given back once it is repaired, so that note stays until then.
-        let mark = MARKS[usize::from(name == OF_PVE)];
-        let noted = run.marked(mark).unwrap_or(name).to_owned();
-        run.mark(mark, &noted)?;
-        let lock = Self::take(run.node, name, deadline)?;
-        if let Some(taken) = seconds(run.node, &lock.path) {
-            run.mark(mark, &format!("{name} {taken}"))?;
+    /// Acquires the named lock and records it in the operation's journal, so that recovery can release it if the
+    /// process is killed.
+    pub fn acquire_for(run: &mut Run<'a>, name: &str, deadline: Deadline) -> anyhow::Result<Self> {
+        release_stale(run.node)?;
+        // Make sure that the journal is writable first, or the lock would have no known owner to release it. Keep any
+        // existing mark for now: it may describe a lock of this operation that a broken pmxcfs could not release, and
+        // that must be released after the repair.
+        let mark = MARKS[usize::from(name == COROSYNC_CONF_LOCK)];
+        let recorded = run.mark_value(mark).unwrap_or(name).to_owned();
+        run.mark(mark, &recorded)?;
+        let lock = Self::acquire(run.node, name, deadline)?;
+        if let Some(acquired_at) = timestamp(run.node, &lock.path) {
+            run.mark(mark, &format!("{name} {acquired_at}"))?;
         }
         Ok(lock)
     }
 
-    /// Says that it is still in use; to be called more often than every 120 s.
+    /// Renews the lock. Must be called at intervals of less than 120 s.
     pub fn renew(&self) {
         let now = self.node.now();
         let _ = set_times(self.node, &self.path, now);
     }
 
-    /// The same for an operation. The journal knows the new time before the lock has it.
+    /// Renews an operation's lock. The new timestamp is written to the journal before it is set on the lock.
     pub fn renew_for(&self, run: &mut Run<'_>) -> anyhow::Result<()> {
         let now = crate::journal::unix_seconds(run.node);
-        let mark = format!("{} {now}", run.marked(MARK).unwrap_or_default());
+        let mark = format!("{} {now}", run.mark_value(MARK).unwrap_or_default());
         run.mark(MARK, &mark)?;
         let _ = set_times(run.node, &self.path, UNIX_EPOCH + Duration::from_secs(now));
         Ok(())
     }
 }
 
-/// Gives back the lock that a killed operation held, as its mark says, if it is still that one: who takes it for abandoned
-/// does so 120 s later at the earliest, and then it has another time. Returns whether it did.
+/// Releases the lock that a killed operation recorded in `mark`, and returns whether it did. The lock is released only
+/// if its timestamp matches the mark. Another process can take over an abandoned lock no sooner than 120 s later, so
+/// its timestamp would differ.
 pub fn release(node: &Node, mark: &str) -> bool {
-    held(node, mark).is_some_and(|path| fs::remove_dir(node.path(&path)).is_ok())
+    held_lock_path(node, mark).is_some_and(|path| fs::remove_dir(node.path(&path)).is_ok())
 }
 
-/// Gives back what operations of this node still hold that have ended, as where pmxcfs wrote nothing any more by then.
-pub fn release_ended(node: &Node) -> anyhow::Result<()> {
+/// Releases the locks still held by finished operations of this node, for example because pmxcfs was rejecting writes
+/// when they finished.
+pub fn release_stale(node: &Node) -> anyhow::Result<()> {
     let journals = Journal::all(node)?;
-    let has_ended = |journal: &&Journal| !matches!(journal.state, State::Running | State::Unknown);
+    let has_finished = |journal: &&Journal| !matches!(journal.state, State::Running | State::Unknown);
     for mark in
-        journals.iter().filter(has_ended).flat_map(|ended| MARKS.map(|mark| ended.marks.get(mark))).flatten()
+        journals.iter().filter(has_finished).flat_map(|finished| MARKS.map(|mark| finished.marks.get(mark))).flatten()
     {
         release(node, mark);
     }
     Ok(())
 }
 
-/// Whether the lock of a mark is held still, as the mark says, or can't be looked at.
+/// Whether the lock recorded in `mark` is still held. Also returns true if the lock directory is unavailable.
 pub fn is_held(node: &Node, mark: &str) -> bool {
-    !node.exists(DIR) || held(node, mark).is_some()
+    !node.exists(DIR) || held_lock_path(node, mark).is_some()
 }
 
-fn held(node: &Node, mark: &str) -> Option<String> {
-    let mut words = mark.split(' ');
-    let path = format!("{DIR}/{}", words.next().unwrap_or_default());
-    let taken = seconds(node, &path)?;
-    words.any(|word| word.parse() == Ok(taken)).then_some(path)
+fn held_lock_path(node: &Node, mark: &str) -> Option<String> {
+    let mut fields = mark.split(' ');
+    let path = format!("{DIR}/{}", fields.next().unwrap_or_default());
+    let acquired_at = timestamp(node, &path)?;
+    fields.any(|field| field.parse() == Ok(acquired_at)).then_some(path)
 }
 
-fn seconds(node: &Node, path: &str) -> Option<u64> {
+fn timestamp(node: &Node, path: &str) -> Option<u64> {
     let changed = fs::metadata(node.path(path)).ok()?.modified().ok()?;
     Some(changed.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 impl Drop for ClusterLock<'_> {
     fn drop(&mut self) {
-        // A lock that can't be given back is taken for abandoned later.
+        // A lock that cannot be released expires later.
         let _ = fs::remove_dir(self.node.path(&self.path));
     }
 }
 
-/// pmxcfs removes the directory of a lock that was not renewed when someone sets its time to zero.
-fn ask_for_abandoned(node: &Node, path: &str) -> io::Result<()> {
+/// Asks pmxcfs to remove an abandoned lock. pmxcfs removes a lock that has not been renewed when its timestamp is set
+/// to zero.
+fn request_expiry(node: &Node, path: &str) -> io::Result<()> {
     set_times(node, path, UNIX_EPOCH)
 }
 
-/// There may be nobody who holds it: a pmxcfs that writes nothing gives nothing back.
-fn there_already(asked: io::Result<()>, path: &str) -> anyhow::Result<Progress<()>> {
-    match asked {
-        Err(error) if is_broken(&error) => refused(error, path),
-        _ => Ok(Progress::Pending(HELD.to_owned())),
+/// Handles a lock that already exists. On EIO the lock may have no holder, because a pmxcfs that rejects writes cannot
+/// release locks.
+fn handle_existing_lock(expiry_request: io::Result<()>, path: &str) -> anyhow::Result<Progress<()>> {
+    match expiry_request {
+        Err(error) if is_eio(&error) => write_failure(error, path),
+        _ => Ok(Progress::Pending(HELD_MESSAGE.to_owned())),
     }
 }
 
-fn is_broken(error: &io::Error) -> bool {
+fn is_eio(error: &io::Error) -> bool {
     error.raw_os_error() == Some(nix::libc::EIO)
 }
 
-fn refused<T>(error: io::Error, path: &str) -> anyhow::Result<T> {
-    Err(unwritten(error, path)).with_context(|| format!("cannot take the cluster's lock {path:?}"))
+fn write_failure<T>(error: io::Error, path: &str) -> anyhow::Result<T> {
+    Err(explain_write_error(error, path)).with_context(|| format!("cannot take the cluster's lock {path:?}"))
 }
 
 fn set_times(node: &Node, path: &str, time: SystemTime) -> io::Result<()> {
@@ -155,60 +164,60 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_at_a_time_and_given_back_at_the_end() {
+    fn a_lock_is_exclusive_and_released_on_drop() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         let soon = Deadline::after(&node, Duration::from_secs(2));
-        let held = ClusterLock::take(&node, "sddc-pve", soon).unwrap();
+        let held = ClusterLock::acquire(&node, "sddc-pve", soon).unwrap();
         held.renew();
-        let error = ClusterLock::take(&node, "sddc-pve", soon).err().unwrap().to_string();
+        let error = ClusterLock::acquire(&node, "sddc-pve", soon).err().unwrap().to_string();
         assert!(error.contains("another operation holds the cluster lock"), "{error}");
         drop(held);
-        ClusterLock::take(&node, "sddc-pve", Deadline::after(&node, Duration::from_secs(2))).unwrap();
+        ClusterLock::acquire(&node, "sddc-pve", Deadline::after(&node, Duration::from_secs(2))).unwrap();
     }
 
     #[test]
-    fn a_lock_that_a_broken_pmxcfs_kept_is_not_waited_for() {
-        let asked = |code| there_already(Err(io::Error::from_raw_os_error(code)), "/etc/pve/priv/lock/a");
-        let error = format!("{:#}", asked(nix::libc::EIO).err().unwrap());
+    fn a_lock_stuck_in_a_broken_pmxcfs_fails_without_waiting() {
+        let handle_errno = |code| handle_existing_lock(Err(io::Error::from_raw_os_error(code)), "/etc/pve/priv/lock/a");
+        let error = format!("{:#}", handle_errno(nix::libc::EIO).err().unwrap());
         assert!(error.contains("\"systemctl restart pve-cluster\""), "{error}");
         for code in [nix::libc::ENOENT, nix::libc::EACCES] {
-            assert!(matches!(asked(code), Ok(Progress::Pending(_))));
+            assert!(matches!(handle_errno(code), Ok(Progress::Pending(_))));
         }
     }
 
     #[test]
-    fn only_the_very_lock_of_the_mark_is_given_back() {
+    fn a_lock_is_released_only_if_it_matches_the_mark() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         let soon = Deadline::after(&node, Duration::from_secs(2));
-        std::mem::forget(ClusterLock::take(&node, "sddc-pve", soon).unwrap());
+        std::mem::forget(ClusterLock::acquire(&node, "sddc-pve", soon).unwrap());
         let path = format!("{DIR}/sddc-pve");
-        let taken = seconds(&node, &path).unwrap();
-        // Somebody else's, taken after this one was abandoned; or none at all.
-        assert!(!release(&node, &format!("sddc-pve {}", taken - 121)));
-        assert!(!release(&node, &format!("other {taken}")));
+        let acquired_at = timestamp(&node, &path).unwrap();
+        // The first mark predates a takeover by another process. The second names a lock that does not exist.
+        assert!(!release(&node, &format!("sddc-pve {}", acquired_at - 121)));
+        assert!(!release(&node, &format!("other {acquired_at}")));
         assert!(fake.path(&path).exists());
-        assert!(release(&node, &format!("sddc-pve {} {taken}", taken - 7)));
+        assert!(release(&node, &format!("sddc-pve {} {acquired_at}", acquired_at - 7)));
         assert!(!fake.path(&path).exists());
     }
 
     #[test]
-    fn what_an_operation_could_not_give_back_at_its_end_the_next_one_does() {
+    fn the_next_operation_releases_a_lock_left_by_a_finished_one() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         let soon = Deadline::after(&node, Duration::from_secs(2));
-        std::mem::forget(ClusterLock::take(&node, "sddc-pve", soon).unwrap());
-        let mark = format!("sddc-pve {}", seconds(&node, &format!("{DIR}/sddc-pve")).unwrap());
+        std::mem::forget(ClusterLock::acquire(&node, "sddc-pve", soon).unwrap());
+        let mark = format!("sddc-pve {}", timestamp(&node, &format!("{DIR}/sddc-pve")).unwrap());
         assert!(is_held(&node, &mark));
         let mut journal = Journal { id: "1-remove".into(), state: State::Running, ..Journal::default() };
         journal.marks.insert(MARK.to_owned(), mark.clone());
         journal.save(&node).unwrap();
-        release_ended(&node).unwrap();
-        assert!(is_held(&node, &mark), "the lock of one that runs was taken from it");
+        release_stale(&node).unwrap();
+        assert!(is_held(&node, &mark), "the lock of a running operation was released");
         journal.state = State::Failed;
         journal.save(&node).unwrap();
-        release_ended(&node).unwrap();
+        release_stale(&node).unwrap();
         assert!(!is_held(&node, &mark));
     }
 }

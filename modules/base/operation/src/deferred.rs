@@ -1,5 +1,6 @@
-//! Work that a node does by itself if whoever asked for it dies: a timer starts its unit when the time is up, and every boot does. The unit
-//! runs this program with a word of its own until that succeeds. What the work is, its owner knows.
+//! Work that a node performs automatically if the process that scheduled it dies. A systemd unit is started by a timer,
+//! and at every boot. The unit runs the `pve` binary with a dedicated subcommand until that succeeds. The work itself
+//! is defined by the code that schedules it.
 
 use std::time::Duration;
 
@@ -9,57 +10,58 @@ use tools::services;
 use super::audit::utc;
 
 const DIR: &str = "/etc/systemd/system";
-/// systemd reads all its units again, which takes a slow or busy node long.
+/// Timeout for systemctl. systemd reloads all units, which takes a long time on a slow or busy node.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The work, and what its units say.
+/// The definition of a deferred task and its systemd units.
 pub struct Deferred {
-    /// Name of the unit and of its timer.
+    /// The name of the service and its timer, without a suffix.
     pub unit: &'static str,
-    /// The program's word for the work.
+    /// The subcommand of the `pve` binary that performs the work.
     pub command: &'static str,
-    /// What the unit does.
-    pub does: &'static str,
-    /// What the timer is the end of.
-    pub ends: &'static str,
-    /// Further lines of `[Unit]`.
-    pub order: &'static str,
-    /// Further lines of `[Service]`.
-    pub service: &'static str,
+    /// The description of the service: what it does.
+    pub service_description: &'static str,
+    /// The description of the timer: what expires when it fires.
+    pub timer_description: &'static str,
+    /// Additional lines for the `[Unit]` section.
+    pub unit_lines: &'static str,
+    /// Additional lines for the `[Service]` section.
+    pub service_lines: &'static str,
 }
 
 impl Deferred {
-    /// Where the unit (`service`) or its timer (`timer`) is.
+    /// Returns the path of the unit file. `kind` is `service` or `timer`.
     pub fn path(&self, kind: &str) -> String {
         format!("{DIR}/{}.{kind}", self.unit)
     }
 
-    /// Whether it is still to be done.
-    pub fn is_due(&self, node: &Node) -> bool {
+    /// Whether the task is still scheduled.
+    pub fn is_scheduled(&self, node: &Node) -> bool {
         node.exists(&self.path("service")) || node.exists(&self.path("timer"))
     }
 
-    /// Has it done in so many seconds, or at the next boot. What was set before is replaced.
-    pub fn set(&self, node: &Node, expires: u64, seconds: u64) -> anyhow::Result<()> {
+    /// Schedules the task for the Unix time `expires`, which is `seconds` from now, and for the next boot. Replaces any
+    /// earlier schedule.
+    pub fn schedule(&self, node: &Node, expires: u64, seconds: u64) -> anyhow::Result<()> {
         self.write_service(node)?;
         let time = utc(expires).replace('T', " ").replace('Z', " UTC");
-        // Whichever comes first: a clock that is set back does not make it last longer.
+        // The timer fires at whichever time comes first, so setting the clock back does not delay it.
         let timer = format!(
             "[Unit]\nDescription={} (sddc.pve)\n\n[Timer]\nOnCalendar={time}\nOnActiveSec={seconds}\nPersistent=true\n\
              AccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n",
-            self.ends
+            self.timer_description
         );
         node.write(&self.path("timer"), timer.as_bytes(), FileMode::Public)?;
         let [service, timer] = self.names();
-        // In one call: each makes systemd read all units again (systemctl(1)).
+        // Enable both in one call, because each call makes systemd reload all units (systemctl(1)).
         services::systemctl(node, &["enable", &service, &timer], TIMEOUT)?;
-        // One of before may be at its work, or about to try again.
+        // A previously scheduled instance may be running or about to retry.
         self.stop(node)?;
         services::systemctl(node, &["restart", &timer], TIMEOUT)
     }
 
-    /// Has it done at the next boot, and not before.
-    pub fn set_for_boot(&self, node: &Node) -> anyhow::Result<()> {
+    /// Schedules the task for the next boot only.
+    pub fn schedule_at_boot(&self, node: &Node) -> anyhow::Result<()> {
         self.write_service(node)?;
         services::systemctl(node, &["enable", &format!("{}.service", self.unit)], TIMEOUT)
     }
@@ -69,7 +71,7 @@ impl Deferred {
         let service = format!(
             "[Unit]\nDescription={} (sddc.pve)\n{}StartLimitIntervalSec=0\n\n[Service]\n{}ExecStart={program} {}\n\
              Restart=on-failure\n\n[Install]\nWantedBy=multi-user.target\n",
-            self.does, self.order, self.service, self.command
+            self.service_description, self.unit_lines, self.service_lines, self.command
         );
         node.create_public_dir(DIR)?;
         node.write(&self.path("service"), service.as_bytes(), FileMode::Public).map(drop)
@@ -79,7 +81,7 @@ impl Deferred {
         ["service", "timer"].map(|kind| format!("{}.{kind}", self.unit))
     }
 
-    /// Ends the unit, if it is at work.
+    /// Stops the service if it is running.
     pub fn stop(&self, node: &Node) -> anyhow::Result<()> {
         match services::query(node, &[self.unit], TIMEOUT)?[self.unit].active.as_str() {
             "inactive" => Ok(()),
@@ -87,24 +89,25 @@ impl Deferred {
         }
     }
 
-    /// Has it done now, and again until it succeeds.
+    /// Starts the task now. It is retried until it succeeds.
     pub fn start(&self, node: &Node) -> anyhow::Result<()> {
         services::systemctl(node, &["start", "--no-block", &format!("{}.service", self.unit)], TIMEOUT)
     }
 
-    /// Removes unit and timer: it is done.
+    /// Removes the service and the timer, once the task is no longer needed.
     pub fn clear(&self, node: &Node) -> anyhow::Result<()> {
-        if !self.is_due(node) {
+        if !self.is_scheduled(node) {
             return Ok(());
         }
         let [service, timer] = self.names();
-        // Where the timer runs this, it is only told not to come again; the service is this very process.
+        // Stop the timer, but only disable the service. If the timer triggered this call, the service is this very
+        // process.
         let _ = services::systemctl(node, &["disable", "--no-reload", "--now", &timer], TIMEOUT);
         let _ = services::systemctl(node, &["disable", "--no-reload", &service], TIMEOUT);
         node.remove(&self.path("timer"))?;
-        // What systemd notes of a persistent timer.
+        // Remove the timestamp file that systemd keeps for a persistent timer.
         node.remove(&format!("/var/lib/systemd/timers/stamp-{}.timer", self.unit))?;
-        // Last, since this is what shows that something is left.
+        // Remove the service file last, because it indicates that something is left to clean up.
         node.remove(&self.path("service"))?;
         services::systemctl(node, &["daemon-reload"], TIMEOUT)
     }

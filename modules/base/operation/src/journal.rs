@@ -1,5 +1,6 @@
-//! The journal of an operation: a typed file that survives a crash at any line, written atomically, read
-//! leniently by a later version of this program. It holds no secret; who runs the operation is not known here.
+//! The journal of an operation. It is a typed file that is written atomically, so it survives a crash at any point, and
+//! parsed leniently, so other versions of this program can read it. It contains no secrets, and does not depend on how
+//! the operation is run.
 
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -9,74 +10,75 @@ use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Where journals are.
+/// The directory that holds the journals.
 pub const DIR: &str = "/var/lib/sddc-pve/operations";
-/// The mark of an operation that could not be undone.
-pub const UNDO: &str = "undo";
-/// Its value after the first try.
-pub const HALF: &str = "failed";
-/// The mark of what one leaves on other nodes when it is undone on this one, in words.
-pub(super) const LEFT: &str = "left";
-/// The mark of one of which all is done but to say how it ended.
-const CONCLUDED: &str = "concluded";
-/// How many ended operations are remembered.
-const KEPT: usize = 50;
+/// The mark of an operation whose rollback failed.
+pub const ROLLBACK_MARK: &str = "undo";
+/// The value of [`ROLLBACK_MARK`] after the first failed attempt.
+pub const ROLLBACK_FAILED_ONCE: &str = "failed";
+/// The mark that describes what remains on other nodes if the operation is rolled back on this one.
+pub(super) const LEFTOVERS_MARK: &str = "left";
+/// The mark of an operation that is complete except for publishing its final state.
+const CONCLUDED_MARK: &str = "concluded";
+/// The number of finished operations whose journals are kept.
+const MAX_JOURNALS: usize = 50;
 
-/// One operation.
+/// The persistent record of one operation.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct Journal {
-    /// Form of this file.
+    /// The version of the file format.
     pub version: u32,
-    /// Name of this file without its ending.
+    /// The operation ID, which is also the file name without its extension.
     pub id: String,
-    /// Which one of this node it is: what came last is asked for, and no clock shows that which may be set back.
+    /// The sequence number on this node. It determines which operation is the latest, because the clock may be set
+    /// back.
     pub number: u64,
-    /// What is done: [`super::Operation::KIND`], which may be of another version of this program.
+    /// The kind of operation, [`super::Operation::KIND`]. It may come from another version of this program.
     pub kind: String,
-    /// To which node or cluster, in words that are the same whenever the same is asked for.
+    /// The node or cluster that the operation affects. The same request always yields the same text.
     pub target: String,
-    /// Version of the program that runs it.
+    /// The version of the program that runs the operation.
     pub program: String,
-    /// Seconds since 1970.
+    /// The start time, as a Unix timestamp.
     pub started: u64,
-    /// Seconds since 1970 after which it gives up.
+    /// The time at which the operation times out, as a Unix timestamp.
     pub deadline: u64,
-    /// How it stands.
+    /// The current state of the operation.
     pub state: State,
-    /// What was done so far; the last one is under way while the state is running.
+    /// The steps so far. While the operation is running, the last one is in progress.
     pub steps: Vec<Step>,
-    /// What undoing must know, such as the id of the snapshot.
+    /// Data needed for a rollback, such as the snapshot ID.
     pub marks: BTreeMap<String, String>,
-    /// What came of it.
+    /// The value that the operation returned.
     pub result: Value,
-    /// Why it failed.
+    /// The error message, if the operation failed.
     pub error: Option<String>,
-    /// What else whoever asked for it should know.
+    /// Warnings for the caller.
     pub warnings: Vec<String>,
 }
 
-/// How an operation stands.
+/// The state of an operation.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Under way, or its process was killed.
+    /// The operation is in progress, or its process was killed.
     Running,
-    /// Done.
+    /// The operation finished successfully.
     Succeeded,
-    /// Ended with an error and nothing undone.
+    /// The operation failed and was not rolled back.
     Failed,
-    /// Ended with an error, and the node is as it was before.
+    /// The operation failed, and the node was restored to its previous state.
     RolledBack,
-    /// Of another version of this program.
+    /// A state written by another version of this program.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
 impl State {
-    /// Its word in the file and in the audit log.
-    pub fn word(self) -> &'static str {
+    /// Returns the name used in the journal file and the audit log.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Running => "running",
             Self::Succeeded => "succeeded",
@@ -91,54 +93,55 @@ impl State {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct Step {
-    /// What is done, in words.
+    /// The name of the step.
     pub name: String,
     /// `running`, `ok` or `failed`.
     pub status: String,
-    /// Seconds.
+    /// The duration, in seconds.
     pub elapsed: f64,
-    /// What was seen.
+    /// What the step observed, or its error.
     pub detail: String,
 }
 
 impl Journal {
-    /// Writes it to its file.
+    /// Writes the journal to its file.
     pub fn save(&self, node: &Node) -> anyhow::Result<()> {
         node.create_private_dir(DIR)?;
-        let text = serde_json::to_vec(self).context("a journal can't be written as JSON")?;
+        let text = serde_json::to_vec(self).context("cannot serialise the journal as JSON")?;
         node.write(&path(&self.id), &text, FileMode::Private).map(|_| ())
     }
 
-    /// Writes down how it ends before the audit trail has that, and whoever waits for it may know.
+    /// Saves the final state as a mark, while the journal still says "running". Waiting callers must not see the final
+    /// state until it is in the audit log.
     pub(super) fn save_conclusion(&mut self, node: &Node) -> anyhow::Result<()> {
-        let ended = std::mem::replace(&mut self.state, State::Running);
-        self.marks.insert(CONCLUDED.to_owned(), ended.word().to_owned());
+        let final_state = std::mem::replace(&mut self.state, State::Running);
+        self.marks.insert(CONCLUDED_MARK.to_owned(), final_state.as_str().to_owned());
         let saved = self.save(node);
-        self.state = ended;
-        self.marks.remove(CONCLUDED);
+        self.state = final_state;
+        self.marks.remove(CONCLUDED_MARK);
         saved
     }
 
-    /// How it ended, where only that could not be said any more.
+    /// Returns the final state of an operation that was interrupted just before publishing it.
     pub(super) fn concluded(&self) -> Option<State> {
-        let word = self.marks.get(CONCLUDED)?;
-        [State::Succeeded, State::Failed, State::RolledBack].into_iter().find(|state| state.word() == word)
+        let name = self.marks.get(CONCLUDED_MARK)?;
+        [State::Succeeded, State::Failed, State::RolledBack].into_iter().find(|state| state.as_str() == name)
     }
 
-    /// The journal of an id, `None` when there is none or it can't be read.
+    /// Loads the journal with the given ID. Returns `None` if it does not exist or cannot be parsed.
     pub fn load(node: &Node, id: &str) -> anyhow::Result<Option<Self>> {
         let text = node.read(&path(id))?;
         Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
     }
 
-    /// The journal of an operation that was begun.
-    pub(super) fn of_begun(node: &Node, id: &str) -> anyhow::Result<Self> {
+    /// Loads the journal of an operation that is known to have started, and fails if it is missing.
+    pub(super) fn load_existing(node: &Node, id: &str) -> anyhow::Result<Self> {
         Self::load(node, id)?.with_context(|| {
-            format!("the journal of operation {id} is gone from {DIR}: run again, to check the result")
+            format!("the journal of operation {id} is missing from {DIR}: run again to check the result")
         })
     }
 
-    /// All journals, the oldest first.
+    /// Returns all journals, oldest first.
     pub fn all(node: &Node) -> anyhow::Result<Vec<Self>> {
         let names = node.list(DIR)?;
         let ids = names.iter().filter_map(|name| name.strip_suffix(".json"));
@@ -150,34 +153,34 @@ impl Journal {
         Ok(journals)
     }
 
-    /// Whether it could not be undone when it failed, and this was not tried again yet.
-    pub(super) fn is_half_undone(&self) -> bool {
-        self.marks.get(UNDO).is_some_and(|tried| tried == HALF)
+    /// Whether the rollback failed and has not been retried yet.
+    pub(super) fn is_rollback_incomplete(&self) -> bool {
+        self.marks.get(ROLLBACK_MARK).is_some_and(|tried| tried == ROLLBACK_FAILED_ONCE)
     }
 
-    /// What is left of it on other nodes, and what helps.
-    pub fn left(&self) -> Option<&str> {
-        self.marks.get(LEFT).map(String::as_str)
+    /// Returns what the operation left on other nodes, and how to clean it up.
+    pub fn remote_leftovers(&self) -> Option<&str> {
+        self.marks.get(LEFTOVERS_MARK).map(String::as_str)
     }
 
-    /// What an operation is called in messages.
+    /// Returns the description of the operation for use in messages.
     pub fn title(&self) -> String {
         format!("{} of {} (operation {})", self.kind, self.target, self.id)
     }
 }
 
-/// Forgets the oldest ended operations.
+/// Removes the journals of the oldest finished operations.
 pub fn prune(node: &Node) -> anyhow::Result<()> {
-    let ended: Vec<Journal> =
+    let finished: Vec<Journal> =
         Journal::all(node)?.into_iter().filter(|journal| journal.state != State::Running).collect();
-    for journal in &ended[..ended.len().saturating_sub(KEPT)] {
-        // With what a process that was killed had begun to write of it.
-        node.remove_wholly(&path(&journal.id))?;
+    for journal in &finished[..finished.len().saturating_sub(MAX_JOURNALS)] {
+        // Also remove any temporary file left by a process that was killed while writing the journal.
+        node.remove_with_temp_files(&path(&journal.id))?;
     }
     Ok(())
 }
 
-/// Seconds since 1970 on the node's clock.
+/// Returns the node's current time as a Unix timestamp.
 pub fn unix_seconds(node: &Node) -> u64 {
     node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
@@ -193,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_journal_of_a_later_version_still_reports_what_is_known() {
+    fn known_fields_are_read_from_a_journal_of_a_later_version() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let text = r#"{"version": 9, "id": "1-merge", "kind": "merge", "state": "paused", "new": [1], "target": "x"}"#;
         fake.write(&path("1-merge"), text);
@@ -205,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_journal_is_skipped_and_hides_no_other() {
+    fn a_truncated_journal_is_skipped_without_hiding_others() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         Journal { id: "2-join".into(), ..Journal::default() }.save(&node).unwrap();
@@ -215,22 +218,22 @@ mod tests {
     }
 
     #[test]
-    fn only_the_oldest_ended_ones_are_forgotten() {
+    fn only_the_oldest_finished_journals_are_pruned() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         for number in 0..60 {
             let state = if number == 0 { State::Running } else { State::Succeeded };
-            // The clock was set back before the last one.
+            // The clock was set back before the last operation.
             let started = if number == 59 { 1 } else { 100 + number };
             Journal { id: format!("{number:02}"), number, started, state, ..Journal::default() }
                 .save(&node)
                 .unwrap();
         }
-        let draft = format!("{DIR}/.05.json.sddc.7");
-        fake.write(&draft, "{\"id\"");
+        let temp_file = format!("{DIR}/.05.json.sddc.7");
+        fake.write(&temp_file, "{\"id\"");
         prune(&node).unwrap();
-        assert!(!node.exists(&draft), "what was begun of a forgotten one stays");
-        let left: Vec<String> = Journal::all(&node).unwrap().into_iter().map(|journal| journal.id).collect();
-        assert_eq!((left.len(), [&*left[0], &*left[1], &*left[50]]), (51, ["00", "10", "59"]));
+        assert!(!node.exists(&temp_file), "the temporary file of a pruned journal was not removed");
+        let remaining: Vec<String> = Journal::all(&node).unwrap().into_iter().map(|journal| journal.id).collect();
+        assert_eq!((remaining.len(), [&*remaining[0], &*remaining[1], &*remaining[50]]), (51, ["00", "10", "59"]));
     }
 }

@@ -1,5 +1,5 @@
-//! The kinds of operation. Each area brings its own: a request that implements [`Operation`], and [`register!`](crate::register)
-//! beside it, by which the program finds the kind of a journal.
+//! The registry of operation kinds. Each area defines its own as a request type that implements [`Operation`], next to
+//! a [`register!`](crate::register) call. The registration lets the program find the implementation for a journal.
 
 use host::Node;
 use serde::de::DeserializeOwned;
@@ -9,68 +9,72 @@ use serde_json::Value;
 use super::{Journal, Run, unit};
 use crate::audit::{Entry, Origin};
 
-/// One kind of operation, implemented by its request, which may hold secrets. What a crash has left is known by its journal alone.
+/// A kind of operation, implemented by its request type. The request may hold secrets, so after a crash only the
+/// journal is available.
 pub trait Operation: DeserializeOwned + Serialize {
-    /// Its name in journals, messages and the audit trail. Stored, so it never changes.
+    /// The name of the kind in journals, messages and the audit log. It is stored on disk, so it must never change.
     const KIND: &'static str;
 
-    /// Whether one that was interrupted continues, and is not undone.
-    const GOES_ON_AFTER_A_CRASH: bool = false;
+    /// Whether an interrupted operation is resumed instead of rolled back.
+    const RESUMES_AFTER_CRASH: bool = false;
 
-    /// Whether it may wait for operations of other nodes beside its own time: [`Run::wait_for_turn`].
+    /// Whether the operation may wait for operations on other nodes in addition to its own timeout. See
+    /// [`Run::wait_for_other_nodes`].
     const MAY_WAIT: bool = false;
 
-    /// What it is about: the same words whenever the same is asked for.
+    /// Describes what the operation affects. The same request must always yield the same text.
     fn target(&self) -> String;
 
-    /// What the audit trail says of it.
+    /// Returns the operation's entry for the audit log.
     fn audit_entry(&self) -> Entry;
 
-    /// Stops what is in its way, before it begins.
-    fn make_way(_node: &Node) -> anyhow::Result<()> {
+    /// Stops anything that conflicts with the operation, before it starts.
+    fn stop_conflicting(_node: &Node) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// What is to be undone on other nodes once it is undone on this one.
-    fn elsewhere(&self) -> Option<Elsewhere> {
+    /// Returns the rollback to perform on other nodes after the operation has been rolled back on this one.
+    fn remote_rollback(&self) -> Option<RemoteRollback> {
         None
     }
 
-    /// Does it.
+    /// Performs the operation and returns its result.
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
 
-    /// Refuses to settle one that was cut off where that would take from the node what cannot be had again. `kind` and `target` are
-    /// those of the operation that is asked for now.
-    fn may_settle(_node: &Node, _journal: &Journal, _kind: &str, _target: &str) -> anyhow::Result<()> {
+    /// Fails if recovering an interrupted operation would irreversibly destroy something on the node. `kind` and
+    /// `target` describe the newly requested operation.
+    fn ensure_recoverable(_node: &Node, _journal: &Journal, _kind: &str, _target: &str) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// Finishes one whose process was killed; `None` when it is not that far, and has to be undone.
+    /// Finishes an operation whose process was killed. Returns `None` if it had not progressed far enough and must be
+    /// rolled back.
     fn finish(_run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         Ok(None)
     }
 
-    /// Undoes one, and returns whether the node is now as it was; `false` when nothing can be undone on this node.
-    fn undo(_run: &mut Run<'_>) -> anyhow::Result<bool> {
+    /// Rolls the operation back. Returns true if the node is in its previous state, or false if there is nothing that
+    /// can be rolled back on this node.
+    fn roll_back(_run: &mut Run<'_>) -> anyhow::Result<bool> {
         Ok(false)
     }
 }
 
-/// Undoes an operation on other nodes; returns what came of it.
-pub type Elsewhere = Box<dyn FnOnce(&mut Run<'_>) -> Option<String>>;
+/// A function that rolls back an operation on other nodes and returns a message about the result.
+pub type RemoteRollback = Box<dyn FnOnce(&mut Run<'_>) -> Option<String>>;
 
-/// An [`Operation`] as a program knows it that has only its journal.
+/// A type-erased [`Operation`], for code that has only the operation's journal.
 pub struct Kind {
     name: &'static str,
-    pub(crate) goes_on_after_a_crash: bool,
-    pub(crate) may_settle: fn(&Node, &Journal, &str, &str) -> anyhow::Result<()>,
+    pub(crate) resumes_after_crash: bool,
+    pub(crate) ensure_recoverable: fn(&Node, &Journal, &str, &str) -> anyhow::Result<()>,
     pub(crate) run_assigned: fn(&Node, Journal) -> anyhow::Result<()>,
     pub(crate) recover: fn(Run<'_>, &Origin) -> anyhow::Result<()>,
 }
 
 inventory::collect!(Kind);
 
-/// Makes an [`Operation`] known to every program that has it.
+/// Registers an [`Operation`] in every binary that links it.
 #[macro_export]
 macro_rules! register {
     ($request:ty) => {
@@ -79,33 +83,34 @@ macro_rules! register {
 }
 
 impl Kind {
-    /// The kind of a request.
+    /// Returns the kind for a request type.
     pub const fn of<T: Operation>() -> Self {
         Self {
             name: T::KIND,
-            goes_on_after_a_crash: T::GOES_ON_AFTER_A_CRASH,
-            may_settle: T::may_settle,
+            resumes_after_crash: T::RESUMES_AFTER_CRASH,
+            ensure_recoverable: T::ensure_recoverable,
             run_assigned: unit::run_assigned::<T>,
             recover: |run, origin| run.recover::<T>(origin),
         }
     }
 
-    /// The names of all that this program has.
+    /// Returns the names of all kinds registered in this binary.
     pub fn names() -> impl Iterator<Item = &'static str> {
         inventory::iter::<Self>().map(|kind| kind.name)
     }
 
-    pub(crate) fn named(name: &str) -> &'static Self {
-        static FOREIGN: Kind = Kind::of::<Foreign>();
-        inventory::iter::<Self>().find(|kind| kind.name == name).unwrap_or(&FOREIGN)
+    pub(crate) fn by_name(name: &str) -> &'static Self {
+        static UNKNOWN: Kind = Kind::of::<UnknownKind>();
+        inventory::iter::<Self>().find(|kind| kind.name == name).unwrap_or(&UNKNOWN)
     }
 }
 
-/// Another version's kind: it is neither finished nor undone.
+/// A placeholder for a kind from another version of this program. Such an operation is neither finished nor rolled
+/// back.
 #[derive(Deserialize, Serialize)]
-enum Foreign {}
+enum UnknownKind {}
 
-impl Operation for Foreign {
+impl Operation for UnknownKind {
     const KIND: &'static str = "";
 
     fn target(&self) -> String {

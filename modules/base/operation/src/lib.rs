@@ -1,12 +1,12 @@
-//! Operations: what changes a node in several steps. Each runs apart from who asked for it, with a journal and
-//! a deadline of its own, so that a lost connection stops nothing; who asks again attaches to it, and what a
-//! crash left behind is undone before anything else is begun.
+//! Operations, which change a node in several steps. Each runs detached from its caller, with its own journal and
+//! deadline, so a lost connection does not stop it. A repeated request attaches to the running operation. An operation
+//! interrupted by a crash is finished or rolled back before another one starts.
 //!
-//! Each kind implements [`Operation`]; where they run is `unit`.
+//! Each kind of operation implements [`Operation`]. The `unit` module determines where it runs.
 
 pub mod audit;
 pub mod cluster_lock;
-pub mod copies;
+pub mod safety_copy;
 mod deferred;
 pub mod journal;
 mod kind;
@@ -28,62 +28,62 @@ pub use deferred::Deferred;
 #[doc(hidden)]
 pub use inventory::submit;
 pub use journal::{Journal, State, Step};
-pub use kind::{Elsewhere, Kind, Operation};
+pub use kind::{RemoteRollback, Kind, Operation};
 pub use run::Run;
 pub use unit::{
-    COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer, program, run_unit, until_gone,
+    COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer_path, program_path, run_unit, wait_until_unloaded,
 };
 
 const LOCK: &str = "/run/sddc-pve/operation.lock";
-/// What undoing, or finishing, may take after the deadline: services stop and start, the API comes back, and a lock of the
-/// cluster whose holder was killed is anybody's after 120 s.
-const UNDO_TIME: Duration = Duration::from_secs(180);
-/// How often the journal of a running operation is looked at: an operation has a step every second or so.
-const LOOK: Duration = Duration::from_millis(25);
+/// Time allowed after the deadline for rolling back or finishing. Services must stop and start, the API must come back,
+/// and a cluster lock whose holder was killed takes 120 s to expire.
+const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(180);
+/// Poll interval for the journal of a running operation, which starts a new step about once a second.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// What came of an operation that succeeded.
+/// The result of a successful operation.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
-    /// Id of its journal.
+    /// The ID of the operation's journal.
     pub id: String,
-    /// What was done.
+    /// The steps that were run.
     pub steps: Vec<Step>,
-    /// What it found in the end.
+    /// The value that the operation returned.
     pub result: Value,
-    /// What else is to be known of it.
+    /// The warnings that the operation issued.
     pub warnings: Vec<String>,
-    /// It was under way already.
+    /// Whether the operation was already in progress when it was requested.
     pub attached: bool,
 }
 
-/// An operation that ended without success.
+/// The error of an operation that did not succeed.
 #[derive(Debug)]
 pub struct Failed {
-    /// Its journal at the end.
+    /// The final state of the operation's journal.
     pub journal: Journal,
 }
 
 impl Failed {
-    /// What went wrong, and what became of this node.
+    /// Describes what went wrong and the state in which this node was left.
     pub fn cause(&self) -> String {
-        let error = self.journal.error.as_deref().unwrap_or("it ended without saying why");
+        let error = self.journal.error.as_deref().unwrap_or("the operation failed without an error message");
         let step =
             self.journal.steps.iter().find(|step| step.status == "failed" && error.contains(&step.detail));
         let step = step.or_else(|| self.journal.steps.iter().rev().find(|step| step.status == "failed"));
         let what = step.map_or(&self.journal.kind, |step| &step.name);
-        let end = match (self.journal.state, self.journal.left()) {
-            (State::RolledBack, None) => "; everything was undone, and this node is as it was before",
-            (State::RolledBack, Some(_)) => "; this node is as it was before",
+        let node_state = match (self.journal.state, self.journal.remote_leftovers()) {
+            (State::RolledBack, None) => "; all changes were rolled back, and this node is in its previous state",
+            (State::RolledBack, Some(_)) => "; this node is in its previous state",
             _ => "",
         };
-        format!("{what}: {error}{end}")
+        format!("{what}: {error}{node_state}")
     }
 }
 
 impl fmt::Display for Failed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.journal.left().filter(|_| self.journal.state == State::RolledBack) {
-            Some(left) => write!(f, "{}, but {left}", self.cause()),
+        match self.journal.remote_leftovers().filter(|_| self.journal.state == State::RolledBack) {
+            Some(leftovers) => write!(f, "{}, but {leftovers}", self.cause()),
             None => f.write_str(&self.cause()),
         }
     }
@@ -91,111 +91,112 @@ impl fmt::Display for Failed {
 
 impl std::error::Error for Failed {}
 
-/// What an earlier operation means for one that is about to begin.
+/// What happened to an earlier, unfinished operation before a new one starts.
 #[derive(Debug)]
-pub enum Standing {
-    /// Nothing is in the way.
+pub enum PreviousOperation {
+    /// There is no unfinished operation.
     Clear,
-    /// The same was under way and has now ended well.
+    /// The same operation was in progress and has now succeeded.
     Attached(Report),
-    /// What a crash left behind was finished; the text says what.
+    /// An interrupted operation was finished. The text describes it.
     Finished(Report, String),
-    /// What a crash left behind was undone; the text says what.
+    /// An interrupted operation was rolled back, or closed with its changes left in place. The text describes it.
     Recovered(String),
-    /// In check mode: what has not ended and would be settled first.
-    Unsettled(String),
+    /// In check mode, an unfinished operation that a real run would handle first. The text describes it.
+    Unfinished(String),
 }
 
-/// Looks for an operation that has not ended: waits for the same one, refuses beside another one, undoes one
-/// whose process is gone. With `is_check` nothing is waited for and nothing undone, only said.
-pub fn settle_earlier(
+/// Handles an unfinished operation, if there is one. It waits for a running operation of the same kind and target,
+/// fails if a different one is running, and finishes or rolls back one whose process has died. With `is_check`, it only
+/// reports what it would do.
+pub fn recover_previous(
     node: &Node,
     kind: &str,
     target: &str,
     timeout: Duration,
     is_check: bool,
-) -> anyhow::Result<Standing> {
-    let Some(journal) = unended(node)? else { return Ok(Standing::Clear) };
+) -> anyhow::Result<PreviousOperation> {
+    let Some(journal) = unfinished(node)? else { return Ok(PreviousOperation::Clear) };
     let is_same = journal.kind == kind && journal.target == target;
     if unit::is_alive(node)? {
         ensure!(
             is_same,
-            "{} is in progress on this node: wait for it, or see \"systemctl status {}\"",
+            "{} is in progress on this node: wait for it to finish, or see \"systemctl status {}\"",
             journal.title(),
             unit::NAME
         );
         if is_check {
-            return Ok(Standing::Unsettled(format!(
+            return Ok(PreviousOperation::Unfinished(format!(
                 "{} is in progress: a real run would wait for it to finish",
                 journal.title()
             )));
         }
-        let mut report = wait_for_end(node, &journal.id, timeout + UNDO_TIME)?;
+        let mut report = wait_for_completion(node, &journal.id, timeout + ROLLBACK_TIMEOUT)?;
         report.attached = true;
-        return Ok(Standing::Attached(report));
+        return Ok(PreviousOperation::Attached(report));
     }
     if is_check {
-        return Ok(Standing::Unsettled(format!(
-            "{} was interrupted: a real run would first finish or undo it",
+        return Ok(PreviousOperation::Unfinished(format!(
+            "{} was interrupted: a real run would first finish it or roll it back",
             journal.title()
         )));
     }
-    // The state may have changed between the two looks: it is read again under the lock. After a loss of
-    // power the directory of the lock is gone.
+    // The state may have changed between the two checks, so read it again under the lock. The lock's directory does not
+    // survive a power failure.
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
-    let Some(mut journal) = unended(node)?.filter(|current| current.id == journal.id) else {
-        return settle_earlier(node, kind, target, timeout, is_check);
+    let Some(mut journal) = unfinished(node)?.filter(|current| current.id == journal.id) else {
+        return recover_previous(node, kind, target, timeout, is_check);
     };
-    let earlier = Kind::named(&journal.kind);
-    if !journal.is_half_undone() {
-        (earlier.may_settle)(node, &journal, kind, target)?;
+    let earlier = Kind::by_name(&journal.kind);
+    if !journal.is_rollback_incomplete() {
+        (earlier.ensure_recoverable)(node, &journal, kind, target)?;
     }
-    // Of one that is half undone, too, the end is waited for.
+    // Mark a partially rolled-back operation as running too, so that the wait below covers it.
     journal.state = State::Running;
     journal.save(node)?;
     let title = journal.title();
-    // What goes on gets as much time as it had: packages and guests may need it.
-    let given = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
-    // It was cut off while its time did not count.
-    let given = if given >= run::LONGEST_WORK { timeout } else { given };
-    let limit = if earlier.goes_on_after_a_crash { UNDO_TIME.max(given) } else { UNDO_TIME };
+    // A resumed operation gets its original timeout again, because packages and guests may need it.
+    let original_timeout = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
+    // Such a long timeout means that the operation was interrupted while its deadline was suspended.
+    let original_timeout = if original_timeout >= run::MAX_WORK_DURATION { timeout } else { original_timeout };
+    let limit = if earlier.resumes_after_crash { ROLLBACK_TIMEOUT.max(original_timeout) } else { ROLLBACK_TIMEOUT };
     unit::start_recovery(node, &journal, &Origin::of(node), limit)?;
     drop(lock);
-    // Finishing has its time, and undoing another, should it fail.
-    match wait_for_end(node, &journal.id, limit + UNDO_TIME) {
+    // Allow time for finishing the operation, and then for a rollback if that fails.
+    match wait_for_completion(node, &journal.id, limit + ROLLBACK_TIMEOUT) {
         Ok(report) => {
-            Ok(Standing::Finished(report, format!("{title} was interrupted: it was finished first")))
+            Ok(PreviousOperation::Finished(report, format!("{title} was interrupted: it was finished first")))
         }
-        Err(error) => match error.downcast_ref::<Failed>().map(|end| &end.journal) {
-            Some(end) if end.state == State::RolledBack => {
-                let done =
-                    if end.left().is_some() { "this node was restored first" } else { "it was undone first" };
-                let warnings = [&[done.to_owned()][..], &end.warnings].concat().join("; ");
-                Ok(Standing::Recovered(format!("{title} was interrupted: {warnings}")))
+        Err(error) => match error.downcast_ref::<Failed>().map(|closed| &closed.journal) {
+            Some(closed) if closed.state == State::RolledBack => {
+                let action =
+                    if closed.remote_leftovers().is_some() { "this node was restored first" } else { "it was rolled back first" };
+                let warnings = [&[action.to_owned()][..], &closed.warnings].concat().join("; ");
+                Ok(PreviousOperation::Recovered(format!("{title} was interrupted: {warnings}")))
             }
-            // What it had done by then is seen in the cluster's configuration, and taken into account.
-            Some(end) if !end.marks.contains_key(journal::UNDO) => Ok(Standing::Recovered(format!(
-                "{title} was interrupted. What it had changed stays: run it again to finish it"
+            // The changes made so far are visible in the cluster configuration, and are taken into account.
+            Some(closed) if !closed.marks.contains_key(journal::ROLLBACK_MARK) => Ok(PreviousOperation::Recovered(format!(
+                "{title} was interrupted, and its changes so far remain in place: run it again to finish it"
             ))),
-            _ => Err(error.context(format!("{title} was interrupted and can't be undone"))),
+            _ => Err(error.context(format!("{title} was interrupted and cannot be rolled back"))),
         },
     }
 }
 
-/// Runs an operation to its end, apart from this process where the host can.
+/// Runs an operation to completion, detached from this process if the host supports that.
 pub fn perform<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::Result<Report> {
-    wait_for_end(node, &begin(node, work, timeout)?, timeout + UNDO_TIME)
+    wait_for_completion(node, &begin(node, work, timeout)?, timeout + ROLLBACK_TIMEOUT)
 }
 
-/// Begins an operation, and returns its id.
+/// Starts an operation and returns its ID.
 pub fn begin<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::Result<String> {
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
-    if let Some(other) = unended(node)? {
-        bail!("{} began at the same moment: run again, which waits for it if it is the same", other.title());
+    if let Some(other) = unfinished(node)? {
+        bail!("{} started at the same time: run again, which will wait for it if it is the same operation", other.title());
     }
-    T::make_way(node)?;
+    T::stop_conflicting(node)?;
     let started = journal::unix_seconds(node);
     let millis = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().subsec_millis();
     let journal = Journal {
@@ -216,71 +217,73 @@ pub fn begin<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::R
     Ok(journal.id)
 }
 
-/// Waits for the end of an operation for a while; else returns the step that it is at.
-pub fn follow(node: &Node, id: &str, patience: Duration) -> anyhow::Result<Progress<Report>> {
-    let (mut journal, deadline) = (Journal::of_begun(node, id)?, Deadline::after(node, patience));
+/// Waits up to `timeout` for an operation to finish. If it is still running, returns its current step.
+pub fn follow(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Progress<Report>> {
+    let (mut journal, deadline) = (Journal::load_existing(node, id)?, Deadline::after(node, timeout));
     while journal.state == State::Running {
-        let own =
-            Duration::from_secs(journal.deadline.saturating_sub(journal::unix_seconds(node))) + UNDO_TIME;
-        let is_late = journal::unix_seconds(node) > journal.deadline + UNDO_TIME.as_secs();
-        journal = match wait_for_news(node, &journal, own.min(deadline.left(node))) {
-            Err(error) if deadline.is_over(node) && !is_late => {
+        let operation_timeout =
+            Duration::from_secs(journal.deadline.saturating_sub(journal::unix_seconds(node))) + ROLLBACK_TIMEOUT;
+        let is_late = journal::unix_seconds(node) > journal.deadline + ROLLBACK_TIMEOUT.as_secs();
+        journal = match wait_for_update(node, &journal, operation_timeout.min(deadline.remaining(node))) {
+            Err(error) if deadline.is_expired(node) && !is_late => {
                 return error.downcast::<Expired>().map(|expired| Progress::Pending(expired.last));
             }
-            news => news?,
+            update => update?,
         };
     }
-    wait_for_end(node, id, Duration::ZERO).map(Progress::Done)
+    wait_for_completion(node, id, Duration::ZERO).map(Progress::Done)
 }
 
-/// The operation whose journal says that it has not ended; or the last one, where it failed and was undone half.
-pub fn unended(node: &Node) -> anyhow::Result<Option<Journal>> {
+/// Returns the journal of the operation that is marked as running or, failing that, of the latest operation if its
+/// rollback is incomplete.
+pub fn unfinished(node: &Node) -> anyhow::Result<Option<Journal>> {
     let mut journals = Journal::all(node)?;
     if let Some(running) = journals.iter().rposition(|journal| journal.state == State::Running) {
         return Ok(Some(journals.swap_remove(running)));
     }
-    Ok(journals.pop().filter(Journal::is_half_undone))
+    Ok(journals.pop().filter(Journal::is_rollback_incomplete))
 }
 
-fn wait_for_end(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Report> {
-    let (mut ended, mut left) = (Journal::of_begun(node, id)?, timeout);
-    while ended.state == State::Running {
-        ended = wait_for_news(node, &ended, left)?;
-        left = Duration::from_secs(ended.deadline.saturating_sub(journal::unix_seconds(node))) + UNDO_TIME;
+fn wait_for_completion(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Report> {
+    let (mut current, mut remaining) = (Journal::load_existing(node, id)?, timeout);
+    while current.state == State::Running {
+        current = wait_for_update(node, &current, remaining)?;
+        remaining = Duration::from_secs(current.deadline.saturating_sub(journal::unix_seconds(node))) + ROLLBACK_TIMEOUT;
     }
-    match ended.state {
+    match current.state {
         State::Succeeded => {
-            let Journal { id, steps, result, warnings, .. } = ended;
+            let Journal { id, steps, result, warnings, .. } = current;
             Ok(Report { id, steps, result, warnings, attached: false })
         }
-        _ => Err(Failed { journal: ended }.into()),
+        _ => Err(Failed { journal: current }.into()),
     }
 }
 
-/// Until an operation has ended, or has put its deadline off.
-fn wait_for_news(node: &Node, known: &Journal, timeout: Duration) -> anyhow::Result<Journal> {
-    let (id, mut looks_without_unit) = (&known.id, 0);
-    Deadline::after(node, timeout).wait(node, &format!("operation {id} to end"), LOOK, || {
-        let journal = Journal::of_begun(node, id)?;
+/// Waits until an operation finishes or changes its deadline.
+fn wait_for_update(node: &Node, known: &Journal, timeout: Duration) -> anyhow::Result<Journal> {
+    let (id, mut polls) = (&known.id, 0);
+    Deadline::after(node, timeout).wait(node, &format!("operation {id} to finish"), POLL_INTERVAL, || {
+        let journal = Journal::load_existing(node, id)?;
         if journal.state != State::Running || journal.deadline != known.deadline {
             return Ok(Progress::Done(journal));
         }
-        // A unit that is gone while its journal still says running was killed. It may also have ended just
-        // between the two looks, so one look is not enough; asking systemd each time would cost more than it is worth.
-        looks_without_unit += 1;
-        if looks_without_unit % 80 == 0 && unit::is_known_to_be_gone(node)? {
-            let journal = Journal::of_begun(node, id)?;
+        // If the unit is gone while the journal still says "running", the operation was killed. It may also have just
+        // finished between the two checks, so the journal is read again. Querying systemd on every poll would be too
+        // expensive.
+        polls += 1;
+        if polls % 80 == 0 && unit::is_confirmed_stopped(node)? {
+            let journal = Journal::load_existing(node, id)?;
             ensure!(
                 journal.state != State::Running,
-                "{} ended in the middle: it was killed, or could not record its progress{}; run again to finish or undo it; \
-                 its journal is {}/{id}.json",
+                "{} stopped unexpectedly: it was killed, or could not record its progress{}; run again to finish it \
+                 or roll it back; its journal is {}/{id}.json",
                 journal.title(),
-                run::tail(node, unit::NAME, "2").map(|last| format!(" (last output: {last})")).unwrap_or_default(),
+                run::unit_log_tail(node, unit::NAME, "2").map(|last| format!(" (last output: {last})")).unwrap_or_default(),
                 journal::DIR
             );
             return Ok(Progress::Done(journal));
         }
-        let last = journal.steps.last().map_or("it has not begun", |step| step.name.as_str());
+        let last = journal.steps.last().map_or("not started yet", |step| step.name.as_str());
         Ok(Progress::Pending(format!("step {last:?}")))
     })
 }

@@ -1,4 +1,5 @@
-//! One operation while it runs: its steps go to the journal as they begin and end. Knows no kind of operation.
+//! The execution of one operation. Each step is written to the journal when it starts and when it finishes. This code
+//! is independent of the kind of operation.
 
 use std::time::Duration;
 
@@ -7,186 +8,190 @@ use host::deadline::Expired;
 use host::{Cmd, Deadline, Node, Progress, RunError};
 use serde_json::Value;
 
-use super::journal::{self, Journal, LEFT, State, Step, UNDO};
-use super::{Elsewhere, Operation};
+use super::journal::{self, Journal, LEFTOVERS_MARK, State, Step, ROLLBACK_MARK};
+use super::{RemoteRollback, Operation};
 use crate::audit::{self, Entry, Origin};
 use crate::cluster_lock;
 
 const TERMINATING: &str = "it was stopped (SIGTERM)";
-/// How long an operation may wait for others in all.
-pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(3600);
-/// Against hangs of work that takes as long as it makes progress.
-pub(super) const LONGEST_WORK: Duration = Duration::from_secs(48 * 3600);
-const TURN_LOOK: Duration = Duration::from_secs(1);
+/// Maximum total time that an operation may wait for other operations.
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(3600);
+/// Upper limit for work that may continue as long as it makes progress. It protects against hangs.
+pub(super) const MAX_WORK_DURATION: Duration = Duration::from_secs(48 * 3600);
+const WAIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An operation that runs now.
+/// A running operation.
 pub struct Run<'a> {
-    /// The node it changes.
+    /// The node that the operation changes.
     pub node: &'a Node,
-    /// When it must have ended.
+    /// The time by which the operation must finish.
     pub deadline: Deadline,
     journal: Journal,
-    /// What is undone is undone whether or not it can be written down: the journal on the disk says that it is not ended.
-    is_undoing: bool,
+    /// Whether a rollback is in progress. A rollback continues even if the journal cannot be written, because the
+    /// journal on disk already marks the operation as unfinished.
+    is_rolling_back: bool,
 }
 
 impl<'a> Run<'a> {
-    /// Takes up the operation of a journal.
+    /// Creates the run for the operation that a journal describes.
     pub(super) fn new(node: &'a Node, journal: Journal, timeout: Duration) -> Self {
-        Self { node, deadline: Deadline::after(node, timeout), journal, is_undoing: false }
+        Self { node, deadline: Deadline::after(node, timeout), journal, is_rolling_back: false }
     }
 
-    /// Does one step; its detail text is what was seen.
+    /// Runs and records one step. `work` returns its value and a description of what it observed.
     pub fn step<T>(
         &mut self,
         name: &str,
         work: impl FnOnce(&mut Self) -> anyhow::Result<(T, String)>,
     ) -> anyhow::Result<T> {
-        let begun = self.begin(name)?;
+        let begun = self.begin_step(name)?;
         match work(self) {
-            Ok((value, detail)) => self.end(&begun, "ok", detail).map(|()| value),
+            Ok((value, detail)) => self.end_step(&begun, "ok", detail).map(|()| value),
             Err(error) => {
-                // Why it failed counts, not that this can't be written down for the same reason.
-                let _ = self.end(&begun, "failed", format!("{error:#}"));
+                // Report the step's error, not a journal write error with the same cause.
+                let _ = self.end_step(&begun, "failed", format!("{error:#}"));
                 Err(error)
             }
         }
     }
 
-    fn note(&self) -> anyhow::Result<()> {
+    fn save_journal(&self) -> anyhow::Result<()> {
         match self.journal.save(self.node) {
-            Err(_) if self.is_undoing => Ok(()),
+            Err(_) if self.is_rolling_back => Ok(()),
             saved => saved,
         }
     }
 
-    fn begin(&mut self, name: &str) -> anyhow::Result<(usize, Duration)> {
-        ensure!(!self.node.is_terminating(), "step {name:?} was not begun");
+    fn begin_step(&mut self, name: &str) -> anyhow::Result<(usize, Duration)> {
+        ensure!(!self.node.is_terminating(), "step {name:?} was not started");
         let begun = (self.journal.steps.len(), self.node.monotonic());
         let step = Step { name: name.to_owned(), status: "running".to_owned(), ..Step::default() };
         self.journal.steps.push(step);
-        self.note()?;
+        self.save_journal()?;
         Ok(begun)
     }
 
-    fn end(&mut self, begun: &(usize, Duration), status: &str, detail: String) -> anyhow::Result<()> {
+    fn end_step(&mut self, begun: &(usize, Duration), status: &str, detail: String) -> anyhow::Result<()> {
         let elapsed = self.node.monotonic().saturating_sub(begun.1).as_secs_f64();
         let step = &mut self.journal.steps[begun.0];
         step.elapsed = (elapsed * 1000.0).round() / 1000.0;
         status.clone_into(&mut step.status);
         step.detail = detail;
-        self.note()
+        self.save_journal()
     }
 
-    /// Waits for operations of other nodes, which `look` names. That time does not count: each of them may take as long as this one
-    /// has left, and a third more to be undone. Only for a kind that has [`super::Operation::MAY_WAIT`].
-    pub fn wait_for_turn<T>(
+    /// Waits for the operations on other nodes that `poll` reports. The wait does not count towards this operation's
+    /// timeout. Each of those operations may take as long as this one has left, plus a third for a rollback. Only for
+    /// kinds that set [`super::Operation::MAY_WAIT`].
+    pub fn wait_for_other_nodes<T>(
         &mut self,
-        mut look: impl FnMut(&mut Self) -> anyhow::Result<Progress<T>>,
+        mut poll: impl FnMut(&mut Self) -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
         let node = self.node;
-        let (own, longest) = (self.deadline.left(node), Deadline::after(node, LONGEST_WAIT));
+        let (own_timeout, wait_deadline) = (self.deadline.remaining(node), Deadline::after(node, MAX_WAIT));
         let (mut ahead, mut has_waited) = (String::new(), false);
-        let waited = longest.wait(node, "this node's turn", TURN_LOOK, || {
-            let progress = look(self)?;
+        let waited = wait_deadline.wait(node, "this node's turn", WAIT_POLL_INTERVAL, || {
+            let progress = poll(self)?;
             match &progress {
                 Progress::Pending(now) if *now != ahead => {
                     (ahead, has_waited) = (now.clone(), true);
-                    self.prolong(own + own / 3)?;
+                    self.reset_deadline(own_timeout + own_timeout / 3)?;
                 }
                 Progress::Pending(_) => ensure!(
-                    !self.deadline.is_over(node),
-                    "gave up waiting for this node's turn: {ahead}. Run this again when that is over"
+                    !self.deadline.is_expired(node),
+                    "gave up waiting for this node's turn: {ahead}. Run this again when that has finished"
                 ),
                 Progress::Done(_) => {}
             }
             Ok(progress)
         })?;
         if has_waited {
-            self.prolong(own)?;
+            self.reset_deadline(own_timeout)?;
         }
         Ok(waited)
     }
 
-    /// Does work whose time does not count, since it has a measure of its own; it is told what the operation has left. Only for a kind that
-    /// has [`super::Operation::GOES_ON_AFTER_A_CRASH`].
-    pub fn unhurried<T>(
+    /// Runs work that has its own time limit and does not count towards the operation's timeout. `work` receives the
+    /// operation's remaining time. Only for kinds that set [`super::Operation::RESUMES_AFTER_CRASH`].
+    pub fn with_deadline_suspended<T>(
         &mut self,
         work: impl FnOnce(&mut Self, Duration) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
-        let left = self.deadline.left(self.node);
-        self.prolong(LONGEST_WORK)?;
-        let done = work(self, left);
-        let restored = self.prolong(left);
-        done.and_then(|value| restored.map(|()| value))
+        let remaining = self.deadline.remaining(self.node);
+        self.reset_deadline(MAX_WORK_DURATION)?;
+        let result = work(self, remaining);
+        let restored = self.reset_deadline(remaining);
+        result.and_then(|value| restored.map(|()| value))
     }
 
-    /// Whoever waits for the operation follows the journal.
-    fn prolong(&mut self, left: Duration) -> anyhow::Result<()> {
-        self.deadline = Deadline::after(self.node, left);
-        self.journal.deadline = journal::unix_seconds(self.node) + left.as_secs();
-        self.note()
+    /// Moves the deadline and saves it in the journal, from which waiting callers read it.
+    fn reset_deadline(&mut self, remaining: Duration) -> anyhow::Result<()> {
+        self.deadline = Deadline::after(self.node, remaining);
+        self.journal.deadline = journal::unix_seconds(self.node) + remaining.as_secs();
+        self.save_journal()
     }
 
-    /// Says what would be left on other nodes if this one were restored now. It is written down with the next step or mark.
-    pub fn leave(&mut self, text: Option<&str>) {
+    /// Describes what would remain on other nodes if this node were rolled back now. The text is saved with the next
+    /// step or mark.
+    pub fn set_remote_leftovers(&mut self, text: Option<&str>) {
         match text {
-            Some(text) => self.journal.marks.insert(LEFT.to_owned(), text.to_owned()),
-            None => self.journal.marks.remove(LEFT),
+            Some(text) => self.journal.marks.insert(LEFTOVERS_MARK.to_owned(), text.to_owned()),
+            None => self.journal.marks.remove(LEFTOVERS_MARK),
         };
     }
 
-    /// Whether anything would be left.
-    pub fn has_left_something(&self) -> bool {
-        self.journal.left().is_some()
+    /// Whether a rollback would leave anything on other nodes.
+    pub fn has_remote_leftovers(&self) -> bool {
+        self.journal.remote_leftovers().is_some()
     }
 
-    /// Id of the operation.
+    /// Returns the ID of the operation.
     pub fn id(&self) -> &str {
         &self.journal.id
     }
 
-    /// When it was begun, in seconds since 1970.
+    /// Returns the start time as a Unix timestamp.
     pub fn started(&self) -> u64 {
         self.journal.started
     }
 
-    /// Notes what undoing must know, before the change that would have to be undone.
+    /// Saves data needed for a rollback in the journal. Call this before making the change that would have to be rolled
+    /// back.
     pub fn mark(&mut self, name: &str, value: &str) -> anyhow::Result<()> {
         self.journal.marks.insert(name.to_owned(), value.to_owned());
         self.journal.save(self.node)
     }
 
-    /// What whoever asked for the operation should know, whatever comes of it.
+    /// Adds a warning that the caller receives whether the operation succeeds or fails.
     pub fn warn(&mut self, text: String) {
         self.journal.warnings.push(text);
     }
 
-    /// A note made earlier.
-    pub fn marked(&self, name: &str) -> Option<&str> {
+    /// Returns the value of a mark that was set earlier.
+    pub fn mark_value(&self, name: &str) -> Option<&str> {
         self.journal.marks.get(name).map(String::as_str)
     }
 
-    /// Runs the work to its end, undoes it if it fails, and closes the journal and the audit entry.
+    /// Runs the work, rolls it back if it fails, then closes the journal and writes the audit entry.
     pub(super) fn execute<T: Operation>(mut self, work: T, origin: &Origin) -> anyhow::Result<()> {
         let began = self.node.monotonic();
         let entry = work.audit_entry();
-        let elsewhere = work.elsewhere();
+        let remote_rollback = work.remote_rollback();
         match work.run(&mut self) {
             Ok(result) => self.conclude(State::Succeeded, result, None),
             Err(error) if self.node.is_terminating() => {
                 let error = error.context(TERMINATING);
-                if T::GOES_ON_AFTER_A_CRASH || is_shutting_down(self.node) {
+                if T::RESUMES_AFTER_CRASH || is_shutting_down(self.node) {
                     return Err(error);
                 }
-                self.fail::<T>(&error, elsewhere)?;
+                self.fail::<T>(&error, remote_rollback)?;
             }
-            Err(error) => self.fail::<T>(&error, elsewhere)?,
+            Err(error) => self.fail::<T>(&error, remote_rollback)?,
         }
         self.close(entry, origin, began)
     }
 
-    /// Finishes or undoes what an operation left behind whose process is gone.
+    /// Finishes or rolls back an operation whose process has died.
     pub(super) fn recover<T: Operation>(mut self, origin: &Origin) -> anyhow::Result<()> {
         let began = self.node.monotonic();
         let entry = Entry { subjects: vec![self.journal.target.clone()], ..Entry::default() };
@@ -196,63 +201,64 @@ impl<'a> Run<'a> {
         }
         if let Some(step) = self.journal.steps.last_mut().filter(|step| step.status == "running") {
             "failed".clone_into(&mut step.status);
-            "cut off".clone_into(&mut step.detail);
+            "interrupted".clone_into(&mut step.detail);
         }
-        for mark in cluster_lock::MARKS.iter().filter_map(|mark| self.marked(mark)) {
+        for mark in cluster_lock::MARKS.iter().filter_map(|mark| self.mark_value(mark)) {
             cluster_lock::release(self.node, mark);
         }
-        let finished = match self.journal.is_half_undone() {
+        let finished = match self.journal.is_rollback_incomplete() {
             true => Ok(None),
             false => T::finish(&mut self),
         };
         match finished {
             Ok(Some(result)) => self.conclude(State::Succeeded, result, None),
-            // Its waits have ended early, so nothing follows from them: the next run takes it up once more.
+            // SIGTERM ended the waits early, so their results are meaningless. The next run will retry the recovery.
             Ok(None) if self.node.is_terminating() => return Err(anyhow::anyhow!(TERMINATING)),
             Err(error) if self.node.is_terminating() => return Err(error.context(TERMINATING)),
-            Ok(None) => self.fail::<T>(&anyhow::anyhow!("its process was killed before it ended"), None)?,
+            Ok(None) => self.fail::<T>(&anyhow::anyhow!("its process was killed before it finished"), None)?,
             Err(error) => {
-                let text = "its process was killed before it ended, and it could not be finished";
+                let text = "its process was killed, and the operation could not be finished afterwards";
                 self.fail::<T>(&error.context(text), None)?;
             }
         }
         self.close(entry, origin, began)
     }
 
-    /// Undoes. An error: that was not possible now, and the journal says still that it was cut off.
+    /// Rolls back a failed operation. An error means that a rollback is not possible at the moment, and the journal
+    /// still marks the operation as interrupted.
     fn fail<T: Operation>(
         &mut self,
         error: &anyhow::Error,
-        elsewhere: Option<Elsewhere>,
+        remote_rollback: Option<RemoteRollback>,
     ) -> anyhow::Result<()> {
-        // Whoever tells it to end wants just this.
-        self.node.hear_end();
+        // A rollback is exactly what SIGTERM asks for, so the signal must not cut it short.
+        self.node.acknowledge_termination();
         let mut text = format!("{error:#}");
-        if is_time_out_of_corosync(error)
-            && let Some(tail) = corosync_tail(self.node)
+        if is_corosync_timeout(error)
+            && let Some(tail) = corosync_log_tail(self.node)
         {
             text.push_str(&format!("; last log lines of corosync: {tail}"));
         }
         self.journal.error = Some(text.clone());
-        // Undoing has its own time: the deadline of the work is what has often just passed.
-        self.deadline = Deadline::after(self.node, super::UNDO_TIME);
-        self.is_undoing = true;
-        match T::undo(self) {
+        // The rollback gets its own deadline, because the operation has often failed by exceeding the original one.
+        self.deadline = Deadline::after(self.node, super::ROLLBACK_TIMEOUT);
+        self.is_rolling_back = true;
+        match T::roll_back(self) {
             Ok(true) => {
-                if let Some(message) = elsewhere.and_then(|undo| undo(self)) {
+                if let Some(message) = remote_rollback.and_then(|rollback| rollback(self)) {
                     text.push_str(&format!("; {message}"));
                 }
                 self.conclude(State::RolledBack, Value::Null, Some(text));
             }
             Ok(false) => self.conclude(State::Failed, Value::Null, Some(text)),
-            // Nothing can be started any more.
-            Err(undo) if is_shutting_down(self.node) => return Err(undo.context("this node goes down")),
-            Err(undo) => {
-                let kept = format!("{}/{}", crate::snapshot::DIR, self.journal.id);
-                let text = format!("{text}. Undoing failed too: {undo:#}. The original files are in {kept}");
-                // Tried once more by the next run, and then never again.
-                let tried = if self.journal.is_half_undone() { "failed again" } else { journal::HALF };
-                self.journal.marks.insert(UNDO.to_owned(), tried.to_owned());
+            // Nothing can be started during a shutdown.
+            Err(rollback) if is_shutting_down(self.node) => return Err(rollback.context("this node is shutting down")),
+            Err(rollback) => {
+                let snapshot_dir = format!("{}/{}", crate::snapshot::DIR, self.journal.id);
+                let text = format!("{text}. The rollback failed too: {rollback:#}. The original files are in {snapshot_dir}");
+                // The next run retries the rollback once. There are no further attempts.
+                let tried = if self.journal.is_rollback_incomplete() { "failed again" } else { journal::ROLLBACK_FAILED_ONCE };
+                self.journal.marks.insert(ROLLBACK_MARK.to_owned(), tried.to_owned());
                 self.conclude(State::Failed, Value::Null, Some(text));
             }
         }
@@ -261,47 +267,49 @@ impl<'a> Run<'a> {
 
     fn conclude(&mut self, state: State, result: Value, error: Option<String>) {
         if state == State::Succeeded {
-            self.leave(None);
+            self.set_remote_leftovers(None);
         }
         if state != State::Failed {
-            self.journal.marks.remove(UNDO);
+            self.journal.marks.remove(ROLLBACK_MARK);
         }
         self.journal.state = state;
         self.journal.result = result;
         self.journal.error = error;
-        // A lock that could not be given back, as without quorum, is given back by the next operation.
+        // Keep the mark of a lock that could not be released, for example without quorum, so that the next operation
+        // releases it.
         for mark in cluster_lock::MARKS {
-            if !self.marked(mark).is_some_and(|noted| cluster_lock::is_held(self.node, noted)) {
+            if !self.mark_value(mark).is_some_and(|recorded| cluster_lock::is_held(self.node, recorded)) {
                 self.journal.marks.remove(mark);
             }
         }
     }
 
-    /// Writes down what came of it: in the audit trail first, since whoever waits for the journal's end goes on with it.
-    /// Cut off in between, it is closed once more, as what it is.
+    /// Records the result. The audit log is written first, because waiting callers continue as soon as the journal
+    /// shows the final state. If the process is interrupted in between, recovery closes the operation again with the
+    /// same state.
     fn close(mut self, entry: Entry, origin: &Origin, began: Duration) -> anyhow::Result<()> {
         if let Err(error) = self.journal.save_conclusion(self.node) {
-            self.warn(format!("the end is not in the journal of the operation: {error:#}"));
+            self.warn(format!("the result could not be saved in the operation's journal: {error:#}"));
         }
         let entry = Entry {
             node: tools::names::own_name(self.node).unwrap_or_default(),
             operation: self.journal.kind.clone(),
             who: origin.clone(),
-            result: self.journal.state.word().to_owned(),
+            result: self.journal.state.as_str().to_owned(),
             duration: self.node.monotonic().saturating_sub(began).as_secs_f64(),
             id: Some(self.journal.id.clone()),
             ..entry
         };
         if let Err(error) = audit::append(self.node, entry) {
-            self.warn(audit::not_audited(&error));
+            self.warn(audit::not_audited_message(&error));
         }
         self.journal.save(self.node)?;
         journal::prune(self.node)
     }
 }
 
-/// Whether corosync's log may say why time ran out: guests and Ceph's monitors have their own.
-fn is_time_out_of_corosync(error: &anyhow::Error) -> bool {
+/// Whether an error is a timeout that corosync's log may explain. Guests and Ceph monitors have their own logs.
+fn is_corosync_timeout(error: &anyhow::Error) -> bool {
     let awaited =
         error.chain().find_map(|cause| match (cause.downcast_ref::<Expired>(), cause.downcast_ref()) {
             (Some(expired), _) => Some(expired.what.to_lowercase()),
@@ -319,13 +327,13 @@ fn is_shutting_down(node: &Node) -> bool {
     state.is_ok_and(|output| output.stdout.trim() == "stopping")
 }
 
-/// The last lines of corosync's journal, on one line.
-pub fn corosync_tail(node: &Node) -> Option<String> {
-    tail(node, "corosync", "12")
+/// Returns the last lines of corosync's systemd journal, joined into one line.
+pub fn corosync_log_tail(node: &Node) -> Option<String> {
+    unit_log_tail(node, "corosync", "12")
 }
 
-/// The last lines of a unit's journal, on one line.
-pub(super) fn tail(node: &Node, unit: &str, lines: &str) -> Option<String> {
+/// Returns the last lines of a unit's systemd journal, joined into one line.
+pub(super) fn unit_log_tail(node: &Node, unit: &str, lines: &str) -> Option<String> {
     let args = ["-u", unit, "-n", lines, "-o", "cat", "--no-pager", "-q"];
     let output = node.run(&Cmd::new("journalctl", args, Duration::from_secs(5))).ok()?;
     let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
@@ -337,11 +345,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_wait_for_corosync_gets_its_log() {
+    fn only_a_corosync_timeout_includes_the_corosync_log() {
         let waited = |what: &str| {
             let expired =
                 Expired { what: what.to_owned(), last: "no quorum".to_owned(), waited: Duration::ZERO };
-            is_time_out_of_corosync(&anyhow::Error::new(expired).context("a step"))
+            is_corosync_timeout(&anyhow::Error::new(expired).context("a step"))
         };
         assert!(waited("this node to have quorum"));
         assert!(!waited("guest 100 to stop") && !waited("the monitor of pve1 to be in quorum"));

@@ -1,5 +1,5 @@
-//! Copies of files and directories that an operation is about to change, and their return: content, mode and
-//! owner, and that what was not there is gone again. Knows nothing of what the files mean.
+//! Snapshots of the files and directories that an operation is about to change. Restoring a snapshot brings back
+//! content, mode and owner, and removes anything that did not exist before. This module does not interpret the files.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
@@ -9,10 +9,10 @@ use anyhow::{Context, bail};
 use host::{FileMode, Node, replace};
 use serde::{Deserialize, Serialize};
 
-/// Where snapshots are.
+/// The directory that holds the snapshots.
 pub const DIR: &str = "/var/lib/sddc-pve/snapshots";
 
-/// A snapshot of some paths.
+/// A restorable copy of a set of paths.
 pub struct Snapshot<'a> {
     node: &'a Node,
     dir: String,
@@ -21,7 +21,7 @@ pub struct Snapshot<'a> {
 
 #[derive(Default, Deserialize, Serialize)]
 struct Manifest {
-    /// Paths that were asked for; what is below them and not in `entries` was not there.
+    /// The requested paths. Anything below them that is not in `entries` did not exist.
     roots: Vec<String>,
     entries: Vec<Entry>,
 }
@@ -39,14 +39,14 @@ struct Entry {
 #[serde(rename_all = "snake_case")]
 enum Content {
     Directory,
-    /// Name of the copy in the snapshot.
+    /// A regular file, with the name of its copy in the snapshot.
     File(String),
-    /// Target.
+    /// A symbolic link, with its target.
     Link(PathBuf),
 }
 
 impl<'a> Snapshot<'a> {
-    /// Begins an empty snapshot of a name, replacing one of the same name.
+    /// Creates an empty snapshot, replacing any snapshot with the same name.
     pub fn begin(node: &'a Node, name: &str) -> anyhow::Result<Self> {
         let dir = format!("{DIR}/{name}");
         discard(node, name)?;
@@ -56,28 +56,29 @@ impl<'a> Snapshot<'a> {
         Ok(snapshot)
     }
 
-    /// Opens a snapshot; `None` when there is none, so nothing had been changed yet, or everything is undone.
+    /// Opens a snapshot. Returns `None` if it does not exist, which means that nothing was changed yet or everything
+    /// has been rolled back.
     pub fn open(node: &'a Node, name: &str) -> anyhow::Result<Option<Self>> {
         if name.is_empty() {
             return Ok(None);
         }
         let dir = format!("{DIR}/{name}");
         let Some(text) = node.read(&format!("{dir}/manifest.json"))? else {
-            // Cut off while it was removed, it still holds keys.
+            // A snapshot whose removal was interrupted may still contain keys.
             discard(node, name)?;
             return Ok(None);
         };
         let manifest =
-            serde_json::from_str(&text).with_context(|| format!("snapshot {dir:?} can't be read"))?;
+            serde_json::from_str(&text).with_context(|| format!("cannot read snapshot {dir:?}"))?;
         Ok(Some(Self { node, dir, manifest }))
     }
 
-    /// Whether a path was taken into it.
-    pub fn holds(&self, path: &str) -> bool {
+    /// Whether `path` was added to the snapshot.
+    pub fn contains(&self, path: &str) -> bool {
         self.manifest.roots.iter().any(|root| root == path)
     }
 
-    /// What a file held that was taken into it.
+    /// Returns the saved content of a file in the snapshot.
     pub fn content(&self, path: &str) -> anyhow::Result<Option<zeroize::Zeroizing<Vec<u8>>>> {
         match self.manifest.entries.iter().find(|entry| entry.path == path).map(|entry| &entry.content) {
             Some(Content::File(name)) => {
@@ -87,19 +88,19 @@ impl<'a> Snapshot<'a> {
         }
     }
 
-    /// Adds paths, with everything below them; one that does not exist is remembered as absent.
+    /// Adds paths to the snapshot, recursively. A path that does not exist is recorded as absent.
     pub fn take(&mut self, paths: &[&str]) -> anyhow::Result<()> {
         for path in paths {
-            self.take_tree(path).with_context(|| format!("cannot take a copy of {path:?}"))?;
+            self.take_tree(path).with_context(|| format!("cannot take a snapshot of {path:?}"))?;
             self.manifest.roots.push((*path).to_owned());
         }
-        // The manifest comes last: what it names is there.
+        // Write the manifest last, so that everything it lists exists.
         self.save()
     }
 
-    /// Brings paths back to what they were.
+    /// Restores paths to their saved state.
     pub fn restore(&self, paths: &[&str]) -> anyhow::Result<()> {
-        for root in paths.iter().filter(|path| self.holds(path)) {
+        for root in paths.iter().filter(|path| self.contains(path)) {
             self.restore_tree(root)
                 .with_context(|| format!("cannot restore {root:?} from {:?}", self.dir))?;
         }
@@ -107,7 +108,7 @@ impl<'a> Snapshot<'a> {
     }
 
     fn save(&self) -> anyhow::Result<()> {
-        let text = serde_json::to_vec(&self.manifest).context("a snapshot's list can't be written")?;
+        let text = serde_json::to_vec(&self.manifest).context("cannot serialise the snapshot manifest")?;
         self.node.write(&format!("{}/manifest.json", self.dir), &text, FileMode::Private).map(|_| ())
     }
 
@@ -123,7 +124,7 @@ impl<'a> Snapshot<'a> {
             self.node.write(&format!("{}/{name}", self.dir), &bytes, FileMode::Private)?;
             Content::File(name)
         } else {
-            // A socket or a pipe is its program's to make again.
+            // Skip sockets and pipes. The programs that own them recreate them.
             return Ok(());
         };
         let is_directory = content == Content::Directory;
@@ -145,14 +146,14 @@ impl<'a> Snapshot<'a> {
             .iter()
             .filter(|entry| entry.path == root || entry.path.starts_with(&below))
             .collect();
-        self.remove_others(root, &entries)?;
+        self.remove_new_entries(root, &entries)?;
         for entry in entries {
             self.restore_entry(entry).with_context(|| format!("cannot restore {:?}", entry.path))?;
         }
         Ok(())
     }
 
-    fn remove_others(&self, path: &str, entries: &[&Entry]) -> anyhow::Result<()> {
+    fn remove_new_entries(&self, path: &str, entries: &[&Entry]) -> anyhow::Result<()> {
         let target = self.node.path(path);
         let Ok(meta) = fs::symlink_metadata(&target) else { return Ok(()) };
         let known = entries.iter().find(|entry| entry.path == path);
@@ -166,7 +167,7 @@ impl<'a> Snapshot<'a> {
                 .node
                 .list(path)?
                 .iter()
-                .try_for_each(|name| self.remove_others(&format!("{path}/{name}"), entries)),
+                .try_for_each(|name| self.remove_new_entries(&format!("{path}/{name}"), entries)),
             (true, false) => Ok(fs::remove_dir_all(target)?),
             (false, false) => Ok(fs::remove_file(target)?),
             (false, true) => Ok(()),
@@ -185,10 +186,10 @@ impl<'a> Snapshot<'a> {
             }
             Content::File(name) => {
                 let copy = format!("{}/{name}", self.dir);
-                let Some(bytes) = self.node.read_bytes(&copy)? else { bail!("its copy {copy:?} is gone") };
+                let Some(bytes) = self.node.read_bytes(&copy)? else { bail!("its copy {copy:?} is missing") };
                 let bytes = zeroize::Zeroizing::new(bytes);
                 if fs::read(&target).ok().as_deref() != Some(bytes.as_slice()) {
-                    // Root only until it has its owner and mode.
+                    // Only root may access the file until its owner and mode are restored.
                     replace(&target, &bytes, 0o600, |_| Ok(()))?;
                 }
             }
@@ -197,7 +198,7 @@ impl<'a> Snapshot<'a> {
     }
 }
 
-/// Removes a snapshot: it holds keys, and its time is over.
+/// Removes a snapshot that is no longer needed, since it contains keys.
 pub fn discard(node: &Node, name: &str) -> anyhow::Result<()> {
     let dir = format!("{DIR}/{name}");
     node.remove_tree(&dir).map(drop).with_context(|| format!("cannot remove snapshot {dir:?}"))
@@ -208,7 +209,7 @@ fn set_owner_and_mode(target: &Path, entry: &Entry) -> anyhow::Result<()> {
     if (meta.uid(), meta.gid()) != (entry.uid, entry.gid) {
         lchown(target, Some(entry.uid), Some(entry.gid))?;
     }
-    // A link has no mode of its own; chown takes setuid bits away, so the mode comes after it.
+    // A symbolic link has no mode of its own. Set the mode after the owner, because chown clears the setuid bits.
     if !meta.is_symlink() && fs::metadata(target)?.mode() & 0o7777 != entry.mode {
         fs::set_permissions(target, fs::Permissions::from_mode(entry.mode))?;
     }
@@ -223,15 +224,15 @@ mod tests {
 
     fn listing(root: &Path) -> Vec<String> {
         let mut lines = Vec::new();
-        let mut open = vec![root.to_owned()];
-        while let Some(path) = open.pop() {
+        let mut pending = vec![root.to_owned()];
+        while let Some(path) = pending.pop() {
             let meta = fs::symlink_metadata(&path).unwrap();
             let content = if meta.is_symlink() {
                 format!("-> {}", fs::read_link(&path).unwrap().display())
             } else if meta.is_file() {
                 fs::read_to_string(&path).unwrap()
             } else {
-                open.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+                pending.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
                 String::new()
             };
             let name = path.strip_prefix(root).unwrap().display().to_string();
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_comes_back_bit_for_bit_and_nothing_else_stays() {
+    fn restore_reproduces_the_files_exactly_and_removes_new_ones() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let node = fake.node();
         fake.write("/root/.ssh/id_rsa", "private");
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_removal_that_was_cut_off_left_goes_and_no_other_does() {
+    fn a_partly_removed_snapshot_is_discarded_and_others_are_kept() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let node = fake.node();
         fake.write(&format!("{DIR}/1-join/0003"), "a key");

@@ -1,6 +1,6 @@
-//! Where an operation runs: a transient systemd unit that executes a lasting copy of this program, or this
-//! process where the host can start nothing apart. Secrets reach the unit in a file that only root reads and
-//! that the unit removes before it begins.
+//! Runs an operation in a transient systemd unit that executes an installed copy of this program, or in this process if
+//! the host cannot start detached processes. Secrets are passed to the unit in a file that only root can read, and that
+//! the unit deletes before it starts the operation.
 
 use std::time::Duration;
 
@@ -10,28 +10,30 @@ use host::{Cmd, Deadline, FileMode, Node, Progress, RunError};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{Journal, Kind, Operation, Run, UNDO_TIME};
+use super::{Journal, Kind, Operation, Run, ROLLBACK_TIMEOUT};
 use crate::audit::Origin;
 
-/// Name of the unit: one operation at a time.
+/// The name of the unit. It is fixed, so only one operation can run at a time.
 pub const NAME: &str = "sddc-pve-operation.service";
-/// The program's word for running an operation, followed by its id.
+/// The subcommand that runs an operation. It is followed by the operation ID.
 pub const COMMAND: &str = "__operation";
-/// The same in every release: units, keys and sudo rules name it, and so run the newest program.
+/// The installation directory. It is the same in every release, so the units, keys and sudo rules that refer to it
+/// always run the newest binary.
 const PROGRAM_DIR: &str = "/usr/local/lib/sddc-pve/0.1.0";
-/// The program for hosts that install others.
+/// The name of the binary for hosts that install other hosts.
 pub const INSTALLER: &str = "pve-provision";
 
-/// The unit's request.
+/// The request that is passed to the unit.
 #[derive(Deserialize, Serialize)]
 struct Assignment<T> {
-    /// What to do; nothing: undo what the journal says.
+    /// The operation to run, or `None` to recover the operation in the journal.
     work: Option<T>,
     origin: Origin,
     timeout: u64,
 }
 
-/// Begins the operation of a journal; returns when its process has begun, or, in this process, has ended.
+/// Starts the operation that a journal describes. Returns once the unit has started or, if the operation runs in this
+/// process, once it has finished.
 pub(super) fn start<T: Operation>(
     node: &Node,
     journal: &Journal,
@@ -39,73 +41,74 @@ pub(super) fn start<T: Operation>(
     origin: &Origin,
     timeout: Duration,
 ) -> anyhow::Result<()> {
-    let waiting = if T::MAY_WAIT { super::run::LONGEST_WAIT } else { Duration::ZERO };
-    match node.own_program() {
-        Some(_) => assign(node, journal, Some(work), origin, timeout, waiting),
+    let extra_time = if T::MAY_WAIT { super::run::MAX_WAIT } else { Duration::ZERO };
+    match node.current_exe() {
+        Some(_) => start_unit(node, journal, Some(work), origin, timeout, extra_time),
         None => Run::new(node, journal.clone(), timeout).execute(work, origin),
     }
 }
 
-/// The same to finish or undo what a journal says.
+/// Like [`start`], but finishes or rolls back an interrupted operation.
 pub(super) fn start_recovery(
     node: &Node,
     journal: &Journal,
     origin: &Origin,
     timeout: Duration,
 ) -> anyhow::Result<()> {
-    match node.own_program() {
-        Some(_) => assign(node, journal, None::<()>, origin, timeout, Duration::ZERO),
-        None => (Kind::named(&journal.kind).recover)(Run::new(node, journal.clone(), timeout), origin),
+    match node.current_exe() {
+        Some(_) => start_unit(node, journal, None::<()>, origin, timeout, Duration::ZERO),
+        None => (Kind::by_name(&journal.kind).recover)(Run::new(node, journal.clone(), timeout), origin),
     }
 }
 
-fn assign(
+fn start_unit(
     node: &Node,
     journal: &Journal,
     work: Option<impl Serialize>,
     origin: &Origin,
     timeout: Duration,
-    waiting: Duration,
+    extra_time: Duration,
 ) -> anyhow::Result<()> {
     let program = install(node)?;
     let assignment = Assignment { work, origin: origin.clone(), timeout: timeout.as_secs() };
-    let text = Zeroizing::new(serde_json::to_vec(&assignment).context("an operation can't be saved")?);
+    let text = Zeroizing::new(serde_json::to_vec(&assignment).context("cannot serialise the operation")?);
     node.create_private_dir(RUNTIME_DIR)?;
     node.write(&assignment_path(&journal.id), &text, FileMode::Private)?;
-    let is_long = Kind::named(&journal.kind).goes_on_after_a_crash;
-    let waiting = if is_long { super::run::LONGEST_WORK } else { waiting };
-    let limit = (waiting + timeout + UNDO_TIME + Duration::from_secs(30)).as_secs();
+    let is_long = Kind::by_name(&journal.kind).resumes_after_crash;
+    let extra_time = if is_long { super::run::MAX_WORK_DURATION } else { extra_time };
+    let limit = (extra_time + timeout + ROLLBACK_TIMEOUT + Duration::from_secs(30)).as_secs();
     let args = [
         format!("--unit={NAME}"),
         format!("--description=sddc.pve: {}", journal.title()),
         "--collect".to_owned(),
         "--quiet".to_owned(),
         "--service-type=exec".to_owned(),
-        // A backstop only: the operation keeps its own deadline.
+        // This is only a safety net, since the operation enforces its own deadline.
         format!("--property=RuntimeMaxSec={limit}"),
-        // Told to end, it lets what it has started come to its end, and undoes what it has done.
+        // Send SIGTERM only to the main process, which lets its children finish and then rolls back.
         "--property=KillMode=mixed".to_owned(),
-        format!("--property=TimeoutStopSec={}", UNDO_TIME.as_secs() + 30),
-        // As in a shell, for Proxmox VE's tools. Our own files name their modes.
+        format!("--property=TimeoutStopSec={}", ROLLBACK_TIMEOUT.as_secs() + 30),
+        // Give Proxmox VE's tools the same umask as in a shell. Our own files have explicit modes.
         "--property=UMask=0022".to_owned(),
         "--".to_owned(),
         program,
         COMMAND.to_owned(),
         journal.id.clone(),
     ];
-    // One that has closed its journal may take a moment to end.
-    let started = until_gone(node, NAME, Deadline::after(node, Duration::from_secs(30)))
+    // The previous unit may take a moment to exit after closing its journal.
+    let started = wait_until_unloaded(node, NAME, Deadline::after(node, Duration::from_secs(30)))
         .and_then(|()| node.run_ok(&Cmd::new("systemd-run", args, Duration::from_secs(30))));
     if let Err(error) = started {
         node.remove(&assignment_path(&journal.id))?;
-        close_if_not_begun(node, journal.clone(), &error)?;
+        close_if_not_started(node, journal.clone(), &error)?;
         return Err(error.context("cannot start the operation as a transient systemd unit"));
     }
     Ok(())
 }
 
-/// Where nothing was begun nothing is left to be undone; one that was cut off is the next run's to settle still.
-fn close_if_not_begun(node: &Node, mut journal: Journal, error: &anyhow::Error) -> anyhow::Result<()> {
+/// Marks an operation as failed if it never started, since there is nothing to roll back. An interrupted operation is
+/// left for the next run to recover.
+fn close_if_not_started(node: &Node, mut journal: Journal, error: &anyhow::Error) -> anyhow::Result<()> {
     if journal.steps.is_empty() && journal.marks.is_empty() {
         journal.state = super::State::Failed;
         journal.error = Some(format!("{error:#}"));
@@ -114,22 +117,22 @@ fn close_if_not_begun(node: &Node, mut journal: Journal, error: &anyhow::Error) 
     Ok(())
 }
 
-/// Waits until systemd has cleared a transient unit away: it takes no second one of the name.
-pub fn until_gone(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
-    let path = transient(name);
-    deadline.wait(node, "the unit before this one to end", Duration::from_millis(5), || {
+/// Waits until systemd has unloaded a transient unit, because it refuses a second unit with the same name.
+pub fn wait_until_unloaded(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
+    let path = transient_unit_path(name);
+    deadline.wait(node, "the previous unit to exit", Duration::from_millis(5), || {
         Ok(match node.exists(&path) {
-            true => Progress::Pending(format!("systemd still has {name}")),
+            true => Progress::Pending(format!("{name} is still loaded in systemd")),
             false => Progress::Done(()),
         })
     })
 }
 
-/// The entry of the lasting copy: runs the operation of an id to its end. Success means that the journal was
-/// closed, whatever it says.
+/// The entry point of the installed binary, which runs the operation with the given ID to completion. `Ok` means that
+/// the journal was closed, even if the operation failed.
 pub fn run_unit(node: &Node, id: &str) -> anyhow::Result<()> {
     let journal = Journal::load(node, id)?.with_context(|| format!("operation {id:?} has no journal"))?;
-    (Kind::named(&journal.kind).run_assigned)(node, journal)
+    (Kind::by_name(&journal.kind).run_assigned)(node, journal)
 }
 
 pub(super) fn run_assigned<T: Operation>(node: &Node, journal: Journal) -> anyhow::Result<()> {
@@ -142,46 +145,47 @@ pub(super) fn run_assigned<T: Operation>(node: &Node, journal: Journal) -> anyho
             }
         }
         Err(error) => {
-            close_if_not_begun(node, journal, &error)?;
+            close_if_not_started(node, journal, &error)?;
             Err(error)
         }
     }
 }
 
-/// Reads the unit's request, once: the file is gone before the work begins.
+/// Reads the unit's request and deletes its file before the work starts.
 fn read_assignment<T: Operation>(node: &Node, id: &str) -> anyhow::Result<Assignment<T>> {
     let path = assignment_path(id);
     let text = node.read_bytes(&path)?.map(Zeroizing::new);
     node.remove(&path)?;
-    let text = text.with_context(|| format!("no operation {id:?} waits in {RUNTIME_DIR:?}"))?;
-    let text = std::str::from_utf8(&text).with_context(|| format!("operation {id:?} is not text"))?;
+    let text = text.with_context(|| format!("there is no request for operation {id:?} in {RUNTIME_DIR:?}"))?;
+    let text = std::str::from_utf8(&text).with_context(|| format!("the request for operation {id:?} is not valid UTF-8"))?;
     serde_json::from_str(text).map_err(|error| {
         let kind = error.classify();
-        anyhow::anyhow!("operation {id:?} has a format that this program does not know ({kind:?} error)")
+        anyhow::anyhow!("operation {id:?} has a format that this program does not support ({kind:?} error)")
     })
 }
 
-/// Whether the unit exists and has not ended.
+/// Whether the unit exists and has not exited.
 pub(super) fn is_alive(node: &Node) -> anyhow::Result<bool> {
-    if node.own_program().is_none() {
+    if node.current_exe().is_none() {
         return Ok(false);
     }
     let output = node.run(&Cmd::new("systemctl", ["is-active", NAME], Duration::from_secs(10)))?;
     Ok(match output.stdout.trim() {
-        // systemd is starting anew, as after each update of itself or of libc. Its file of the unit stays meanwhile.
-        "" => node.exists(&transient(NAME)),
+        // systemd is re-executing, as it does after every update of systemd or libc. The unit file remains during that
+        // time.
+        "" => node.exists(&transient_unit_path(NAME)),
         state => matches!(state, "active" | "activating" | "deactivating" | "reloading"),
     })
 }
 
-/// systemd's file of a transient unit, which goes with the unit.
-fn transient(name: &str) -> String {
+/// Returns the path of a transient unit's file, which systemd removes together with the unit.
+fn transient_unit_path(name: &str) -> String {
     format!("/run/systemd/transient/{name}")
 }
 
-/// Whether the unit has ended, as far as systemd reports: on a node that is short of processor time it may not answer for a while, which
-/// says nothing of the unit.
-pub(super) fn is_known_to_be_gone(node: &Node) -> anyhow::Result<bool> {
+/// Whether systemd confirms that the unit has exited. On a node that is short of CPU time, systemd may not respond for
+/// a while, which says nothing about the unit.
+pub(super) fn is_confirmed_stopped(node: &Node) -> anyhow::Result<bool> {
     match is_alive(node) {
         Ok(is_alive) => Ok(!is_alive),
         Err(error) if matches!(error.downcast_ref(), Some(RunError::TimedOut { .. })) => Ok(false),
@@ -189,45 +193,46 @@ pub(super) fn is_known_to_be_gone(node: &Node) -> anyhow::Result<bool> {
     }
 }
 
-/// Where this program stays.
-pub fn program() -> String {
+/// Returns the path at which the `pve` binary is installed.
+pub fn program_path() -> String {
     format!("{PROGRAM_DIR}/pve")
 }
 
-/// Puts this program where it stays, for what must run it later; returns its path.
+/// Installs the running binary so that it can be run later, and returns its path.
 pub fn install(node: &Node) -> anyhow::Result<String> {
     install_as(node, "pve")
 }
 
-/// The same for a program that has another name there.
+/// Like [`install`], but with the given file name.
 pub fn install_as(node: &Node, name: &str) -> anyhow::Result<String> {
     let path = format!("{PROGRAM_DIR}/{name}");
-    if let Some(source) = node.own_program() {
-        let bytes = std::fs::read(&source).with_context(|| format!("cannot read own program {source:?}"))?;
-        ensure!(bytes.starts_with(b"\x7fELF"), "own program {source:?} is not a program");
+    if let Some(source) = node.current_exe() {
+        let bytes = std::fs::read(&source).with_context(|| format!("cannot read the running executable {source:?}"))?;
+        ensure!(bytes.starts_with(b"\x7fELF"), "the running executable {source:?} is not an ELF binary");
         node.create_public_dir(PROGRAM_DIR)?;
-        if path == program() {
-            keep_installer(node)?;
+        if path == program_path() {
+            preserve_legacy_installer(node)?;
         }
-        // A running older copy keeps its own file.
-        node.write(&path, &bytes, FileMode::Program)?;
+        // The file is replaced atomically, so an older copy that is still running is not affected.
+        node.write(&path, &bytes, FileMode::Executable)?;
     }
     Ok(path)
 }
 
-/// The program that answers installers, where it stays.
-pub fn installer() -> String {
+/// Returns the path at which the binary that serves the Proxmox VE installer is installed.
+pub fn installer_path() -> String {
     format!("{PROGRAM_DIR}/{INSTALLER}")
 }
 
-/// In b4dcb61 the program of the nodes answered installers, too, and a unit of that time still starts it.
-fn keep_installer(node: &Node) -> anyhow::Result<()> {
+/// Preserves the installed `pve` binary as `pve-provision` if a unit from commit b4dcb61 still uses it. In that
+/// version, `pve` also served installers.
+fn preserve_legacy_installer(node: &Node) -> anyhow::Result<()> {
     let unit = node.read("/etc/systemd/system/sddc-pve-provision.service")?.unwrap_or_default();
-    if unit.contains(&format!("{} __provision", program()))
-        && !node.exists(&installer())
-        && let Some(bytes) = node.read_bytes(&program())?
+    if unit.contains(&format!("{} __provision", program_path()))
+        && !node.exists(&installer_path())
+        && let Some(bytes) = node.read_bytes(&program_path())?
     {
-        node.write(&installer(), &bytes, FileMode::Program)?;
+        node.write(&installer_path(), &bytes, FileMode::Executable)?;
     }
     Ok(())
 }
@@ -243,15 +248,15 @@ mod tests {
 
     use super::*;
 
-    /// `qm` and `pct` write the node's list of tasks anew, which pveproxy reads as www-data.
+    /// `qm` and `pct` rewrite the node's task list, which pveproxy reads as www-data.
     #[test]
-    fn what_proxmox_ves_tools_write_in_the_unit_can_be_read_by_others() {
+    fn files_written_by_proxmox_ve_tools_in_the_unit_are_world_readable() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.on(|_, cmd| {
             (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
         });
         let (node, journal) = (fake.node(), Journal { id: "1-maintenance".into(), ..Journal::default() });
-        assign(&node, &journal, None::<()>, &Origin::of(&node), Duration::ZERO, Duration::ZERO).unwrap();
+        start_unit(&node, &journal, None::<()>, &Origin::of(&node), Duration::ZERO, Duration::ZERO).unwrap();
         let calls = fake.calls();
         assert!(calls.iter().any(|line| line.contains(" --property=UMask=0022 ")), "{calls:?}");
     }

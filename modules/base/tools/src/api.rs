@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use formats::corosync_conf::ConfNode;
 use formats::join_turn::JoinTurn;
-use host::https::{Ask, Exchange, Fingerprint, HttpsError, Reply, Request, percent_encode};
+use host::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request, percent_encode};
 use host::{Deadline, Node, Progress};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
@@ -88,7 +88,7 @@ impl<'a> Peer<'a> {
             form: Some(form),
             ..Request::default()
         };
-        let exchange = Exchange { address, ask: Ask::Request { pin, request }, timeout: TIMEOUT };
+        let exchange = Exchange { address, purpose: Purpose::Request { pin, request }, timeout: TIMEOUT };
         let reply = insist(
             node,
             || node.https(&exchange),
@@ -229,7 +229,7 @@ impl<'a> Peer<'a> {
         let reply =
             soon.wait(self.node, "the peer to answer", PAUSE, || match self.send("GET", path, None) {
                 Ok(reply) => Ok(Progress::Done(reply)),
-                Err(error @ HttpsError::OtherCertificate { .. }) => Err(explain(error, self.address)),
+                Err(error @ HttpsError::CertificateMismatch { .. }) => Err(explain(error, self.address)),
                 Err(error) => Ok(Progress::Pending(explain(error, self.address).to_string())),
             });
         // No time-out of the join, whose error would quote corosync's log.
@@ -249,8 +249,8 @@ impl<'a> Peer<'a> {
             csrf: (method != "GET").then(|| self.csrf.clone()),
             form: form.map(SecretString::from),
         };
-        let ask = Ask::Request { pin: self.pin, request };
-        self.node.https(&Exchange { address: self.address, ask, timeout: TIMEOUT })
+        let ask = Purpose::Request { pin: self.pin, request };
+        self.node.https(&Exchange { address: self.address, purpose: ask, timeout: TIMEOUT })
     }
 }
 
@@ -282,7 +282,7 @@ pub fn served_certificate(
     timeout: Duration,
 ) -> Result<Fingerprint, HttpsError> {
     let address = SocketAddr::new(address, PORT);
-    node.https(&Exchange { address, ask: Ask::Certificate, timeout }).map(|reply| reply.certificate)
+    node.https(&Exchange { address, purpose: Purpose::Certificate, timeout }).map(|reply| reply.certificate)
 }
 
 /// Whether a local resource manager holds its watchdog: `NODE (STATE, WATCHDOG, TIME)` in the API, before pve-ha-manager 5.1.3
@@ -322,7 +322,7 @@ fn data_of(reply: &Reply, path: &str, address: SocketAddr) -> anyhow::Result<Val
 
 fn explain(error: HttpsError, address: SocketAddr) -> anyhow::Error {
     let remedy = match &error {
-        HttpsError::OtherCertificate { .. } => {
+        HttpsError::CertificateMismatch { .. } => {
             "compare with \"pvenode cert info\" on the peer and correct the fingerprint, or find out who \
              answers in its place"
         }

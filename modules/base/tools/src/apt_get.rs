@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_secs(2);
 pub fn run(node: &Node, args: &[&str], limit: Duration) -> anyhow::Result<Output> {
     let begun = Deadline::after(node, limit);
     let once = || {
-        alone(node, begun.left(node), |left| {
+        alone(node, begun.remaining(node), |left| {
             let args = SILENT.iter().chain(&["apt-get", "--quiet"]).chain(args).copied();
             Ok(node.run(&Cmd::new("env", args, left))?)
         })
@@ -23,7 +23,7 @@ pub fn run(node: &Node, args: &[&str], limit: Duration) -> anyhow::Result<Output
     if output.is_success() || !output.stderr.contains("dpkg was interrupted") {
         return Ok(output);
     }
-    configure(node, begun.left(node))?;
+    configure(node, begun.remaining(node))?;
     once()
 }
 
@@ -62,7 +62,7 @@ pub fn alone(
     let deadline = Deadline::after(node, limit.max(Duration::from_secs(1)));
     let what = "another program to release apt's locks";
     deadline.within(node, PATIENCE).wait(node, what, LOOK, || {
-        let output = run(deadline.left(node).max(Duration::from_secs(1)))?;
+        let output = run(deadline.remaining(node).max(Duration::from_secs(1)))?;
         Ok(match holder(node, &output)? {
             Some(holder) => Progress::Pending(holder),
             None => Progress::Done(output),

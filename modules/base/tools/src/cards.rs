@@ -71,7 +71,7 @@ pub fn pin(node: &Node) -> anyhow::Result<Vec<String>> {
     node.create_public_dir("/etc/systemd/network")?;
     for card in &cards {
         let (path, text) = card.pin();
-        node.remove_drafts(&path)?;
+        node.remove_temp_files(&path)?;
         node.write(&path, text.as_bytes(), FileMode::Public)?;
     }
     Ok(cards.into_iter().map(|card| card.name).collect())

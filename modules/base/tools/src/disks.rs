@@ -235,7 +235,7 @@ fn names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
         for name in node.list(folder)? {
             let path = format!("{folder}/{name}");
             // That of LVM goes with what LVM has on the disk.
-            if !name.starts_with("lvm-pv-uuid-") && node.resolved(&path).as_deref() == Some(device) {
+            if !name.starts_with("lvm-pv-uuid-") && node.canonicalize(&path).as_deref() == Some(device) {
                 of_folder.push(path);
             }
         }
@@ -260,7 +260,7 @@ fn named_by_guests(node: &Node, own: &str) -> anyhow::Result<Vec<(String, String
                 let words = text.split(|letter: char| letter.is_whitespace() || [',', '='].contains(&letter));
                 let devices = words.filter(|word| word.starts_with("/dev/"));
                 for device in devices.filter(|device| host == own || device.starts_with(FOLDERS[0])) {
-                    if let Some(device) = node.resolved(device) {
+                    if let Some(device) = node.canonicalize(device) {
                         found.push((device, format!("guest {}", file.trim_end_matches(".conf"))));
                     }
                 }

@@ -114,7 +114,7 @@ pub fn disk_fault(node: &Node) -> anyhow::Result<Option<String>> {
     let Ok(shown) = node.run(&Cmd::new("debconf-show", ["grub-pc"], TIMEOUT)) else { return Ok(None) };
     let value = |key: &str| shown.stdout.lines().find_map(|line| Some(line.split_once(key)?.1.trim()));
     let Some(disks) = value("grub-pc/install_devices:") else { return Ok(None) };
-    let why = match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.resolved(disk).is_none()) {
+    let why = match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.canonicalize(disk).is_none()) {
         _ if value("grub-pc/cloud_style_installation:") == Some("true") => return Ok(None),
         Some(disk) => format!("{disk} is gone"),
         None if disks.is_empty() && value("grub-pc/install_devices_empty:") != Some("true") => {

@@ -165,7 +165,7 @@ pub fn migrate(
         args.extend(with.local_disks.then_some("--with-local-disks"));
         args.extend(with.connections.then_some("--with-conntrack-state"));
     }
-    Ok(node.run(&Cmd::new(kind.program(), args, silence).while_it_prints().grace(TIDYING))?)
+    Ok(node.run(&Cmd::new(kind.program(), args, silence).with_idle_timeout().grace(TIDYING))?)
 }
 
 /// The state of a guest on another member: `stopped`, `running`, or another of QEMU's.

@@ -80,7 +80,7 @@ pub fn apply(
 ) -> anyhow::Result<()> {
     for change in plan()? {
         let line = &change.line;
-        ensure!(!deadline.is_over(node), "there was no time left to {line}: run this again to continue");
+        ensure!(!deadline.is_expired(node), "there was no time left to {line}: run this again to continue");
         let output = change.run(node)?;
         let is_left = plan()?.iter().any(|left| left.line == *line);
         ensure!(!is_left, "Proxmox VE failed to {line}: {}", reason(&output));

@@ -266,7 +266,7 @@ fn resolve_links(node: &Node, path: &str) -> String {
         }
         path = resolved.to_string_lossy().into_owned();
     }
-    node.resolved(&path).unwrap_or(path)
+    node.canonicalize(&path).unwrap_or(path)
 }
 
 #[cfg(test)]

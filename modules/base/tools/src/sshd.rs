@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use formats::root_keys;
-use host::{Cmd, FileMode, Node, Replaced};
+use host::{Cmd, FileMode, Node, WriteOutcome};
 
 use crate::{names, root_access};
 
@@ -221,7 +221,7 @@ fn let_sshd_read(node: &Node, settings: &Settings) -> anyhow::Result<&'static st
             files.join(" ")
         );
     }
-    if replaced == Replaced::Changed {
+    if replaced == WriteOutcome::Changed {
         reload(node)?;
     }
     Ok(", which sshd now reads")

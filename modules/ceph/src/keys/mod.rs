@@ -177,7 +177,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     if !due.lines.is_empty() {
         did.step(run, due.lines.join(", "), |run| {
             let args = ["--apply", "--assume-yes"].into_iter().chain(due.options.iter().copied());
-            let output = run.node.run(&Cmd::new(PROGRAM, args, run.deadline.left(run.node)).grace(GRACE))?;
+            let output = run.node.run(&Cmd::new(PROGRAM, args, run.deadline.remaining(run.node)).grace(GRACE))?;
             ensure!(
                 output.is_success(),
                 "Proxmox's program stops: {}. Settle that, and run this again",

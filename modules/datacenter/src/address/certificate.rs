@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use formats::certificate::{digest, first_of_pem};
 use host::{Cmd, Deadline, FileMode, Node};
-use observe::node_certificate::AUTHORITY;
+use observe::node_certificate::CA_CERTIFICATE;
 use tools::{names, services};
 
 use super::LIMIT;
@@ -84,7 +84,7 @@ fn unit(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
 
 fn signed(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
     let [own, authority, key] =
-        [OWN, AUTHORITY, AUTHORITY_KEY].map(|path| node.path(path).to_string_lossy().into_owned());
+        [OWN, CA_CERTIFICATE, AUTHORITY_KEY].map(|path| node.path(path).to_string_lossy().into_owned());
     let listed = node
         .run_ok(&Cmd::new("openssl", ["x509", "-in", &own, "-noout", "-ext", "subjectAltName"], LIMIT))?
         .stdout;

@@ -66,7 +66,7 @@ fn edit(node: &Node, deadline: Deadline, change: impl Fn(&str) -> String) -> any
     if change(&text) == text {
         return Ok(());
     }
-    let _lock = ClusterLock::take(node, pve_firewall::LOCK, deadline)?;
+    let _lock = ClusterLock::acquire(node, pve_firewall::LOCK, deadline)?;
     pve_firewall::edit(node, change)
 }
 

@@ -35,7 +35,7 @@ pub fn paths() -> [String; 4] {
 
 /// The files of a node, each with its text.
 pub fn files(cluster: &str, instance: &Instance) -> Vec<(String, String)> {
-    let program = operation::program();
+    let program = operation::program_path();
     let texts = [
         format!(
             "[Unit]\nDescription=One address for the cluster's API (sddc.pve)\nWants=network-online.target\n\

@@ -80,7 +80,7 @@ fn units(program: &str, interval: u64) -> [(&'static str, String); 2] {
 
 /// Whether the node does it, by this version of the program.
 pub fn is_set_up(node: &Node, interval: u64) -> anyhow::Result<bool> {
-    for (kind, text) in units(&operation::program(), interval) {
+    for (kind, text) in units(&operation::program_path(), interval) {
         if node.read(&unit(kind))?.as_deref() != Some(text.as_str()) {
             return Ok(false);
         }

@@ -23,7 +23,7 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !without.is_empty() {
         return Finding::failed(format!("no certificate of {}", without.join(", ")), hint);
     }
-    let inspected = node_certificate::inspect(subject.node, &subject.facts.node, subject.timeout)?;
+    let inspected = node_certificate::check(subject.node, &subject.facts.node, subject.timeout)?;
     if inspected.is_fatal() {
         return Ok(inspected);
     }

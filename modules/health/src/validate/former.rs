@@ -56,7 +56,7 @@ pub(super) fn root_keys_linked(subject: &Subject<'_>) -> anyhow::Result<Finding>
     let node = subject.node;
     let state = match std::fs::read_link(node.path(AUTHORIZED_KEYS)) {
         Ok(target)
-            if target.as_os_str() == SHARED || node.resolved(AUTHORIZED_KEYS).as_deref() == Some(SHARED) =>
+            if target.as_os_str() == SHARED || node.canonicalize(AUTHORIZED_KEYS).as_deref() == Some(SHARED) =>
         {
             return Finding::passed(format!("a link to {SHARED}"));
         }

@@ -226,7 +226,7 @@ pub fn wait_until_good(
     let (shortest, longest) = (Duration::from_secs(5), Duration::from_secs(10));
     let (mut last, mut looks, mut good_since) = (None::<Look>, 0, None);
     let waited = deadline.wait(node, "the cluster to be healthy", LOOK, || {
-        let limit = deadline.left(node).clamp(shortest, longest);
+        let limit = deadline.remaining(node).clamp(shortest, longest);
         // What was written in worse times may not have come to the others.
         let earlier = last.take().filter(Look::is_good).and_then(|look| look.view?.nonce);
         let observed = look_again(node, expected, limit, earlier);
@@ -244,7 +244,7 @@ pub fn wait_until_good(
                     node,
                     members,
                     stable_for,
-                    LOOK.min(deadline.left(node)),
+                    LOOK.min(deadline.remaining(node)),
                     limit,
                 )
         };

@@ -17,7 +17,7 @@ pub(super) const CHECK: Check = Check::error(
 
 /// Nothing where no guest of this node has a job.
 pub(super) fn look(node: &Node, own: &str) -> Option<anyhow::Result<Finding>> {
-    match replicas::here(node, own) {
+    match replicas::local(node, own) {
         Ok(here) if here.is_empty() => None,
         here => Some(here.and_then(|here| judge(node, &here))),
     }

@@ -19,10 +19,10 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     }
     let limit = Deadline::after(subject.node, Duration::from_secs(2));
     let name = format!("sddc-pve-validate-{}", subject.facts.node);
-    match ClusterLock::take(subject.node, &name, limit) {
+    match ClusterLock::acquire(subject.node, &name, limit) {
         Ok(_lock) => {
             // It may be writable again only now.
-            cluster_lock::release_ended(subject.node)?;
+            cluster_lock::release_stale(subject.node)?;
             Finding::passed("a lock can be made and removed")
         }
         Err(error) => Finding::failed(

@@ -24,11 +24,11 @@ const UNSEEN: &str = "/run/sddc-pve/debian-packages";
 const UNDO: Deferred = Deferred {
     unit: "sddc-pve-undo-boot",
     command: COMMAND,
-    does: "Go back to what booted before, unless somebody gets in",
-    ends: "Reminder of a reboot on trial",
+    service_description: "Go back to what booted before, unless somebody gets in",
+    timer_description: "Reminder of a reboot on trial",
     // A boot that can't mount a file system ends in the emergency shell, and starts no unit that has the default dependencies.
-    order: "DefaultDependencies=no\nAfter=local-fs.target\nConflicts=shutdown.target\nBefore=shutdown.target\n",
-    service: "RestartSec=15\n",
+    unit_lines: "DefaultDependencies=no\nAfter=local-fs.target\nConflicts=shutdown.target\nBefore=shutdown.target\n",
+    service_lines: "RestartSec=15\n",
 };
 /// No timer begins a trial: the end of the packages does, or a boot, however late they come.
 const NEVER: u64 = 365 * 86400;
@@ -40,7 +40,7 @@ pub(super) fn watch(node: &Node, record: &mut Record) -> anyhow::Result<()> {
     node.write(DUE, b"", FileMode::Private)?;
     record.is_installing = true;
     record.save(node)?;
-    UNDO.set(node, unix_seconds(node) + NEVER, NEVER)?;
+    UNDO.schedule(node, unix_seconds(node) + NEVER, NEVER)?;
     node.write(UNSEEN, b"", FileMode::Private)?;
     UNDO.start(node)
 }

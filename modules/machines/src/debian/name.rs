@@ -33,7 +33,7 @@ impl Name {
         let domain = request.domain.as_deref().or(domain);
         let full = domain.map_or(short.to_owned(), |domain| format!("{short}.{domain}"));
         ensure!(full.split('.').all(is_node_name), "{full:?} is not a valid host name");
-        let connection = audit::connection(node).unwrap_or_default();
+        let connection = audit::ssh_connection(node).unwrap_or_default();
         let preferred = request.address.as_deref().into_iter().chain(connection.split(' ').nth(2));
         let own: Vec<IpAddr> =
             links::links(node)?.iter().flat_map(|link| &link.addresses).map(|one| one.addr()).collect();

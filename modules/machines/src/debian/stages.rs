@@ -45,7 +45,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "debian";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         TARGET.to_owned()
@@ -61,7 +61,7 @@ impl Operation for Request {
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let request = run.marked(MARK).map(serde_json::from_str::<Self>).transpose()?;
+        let request = run.mark_value(MARK).map(serde_json::from_str::<Self>).transpose()?;
         request.map(|request| request.next_stage(run)).transpose()
     }
 }
@@ -94,7 +94,7 @@ impl Request {
         if !packages::unfinished(run.node)?.is_empty() {
             // It fails for packages that wait for others which were not unpacked yet. apt takes those up, or fails in turn.
             run.step("finish what dpkg had begun", |run| {
-                let ended = apt_get::configure(run.node, run.deadline.left(run.node) + GRACE);
+                let ended = apt_get::configure(run.node, run.deadline.remaining(run.node) + GRACE);
                 Ok(((), ended.err().map(|error| format!("{error:#}")).unwrap_or_default()))
             })?;
         }
@@ -209,5 +209,5 @@ fn step(
     name: &str,
     work: impl FnOnce(&Node, Duration) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    run.step(name, |run| work(run.node, run.deadline.left(run.node) + GRACE).map(|()| ((), String::new())))
+    run.step(name, |run| work(run.node, run.deadline.remaining(run.node) + GRACE).map(|()| ((), String::new())))
 }

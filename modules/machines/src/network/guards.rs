@@ -210,7 +210,7 @@ fn keeps_addresses(node: &Node, own: &str, change: &Change) -> anyhow::Result<()
 
 /// The far and the near address of the ssh connection that asks for the change.
 fn ends(node: &Node) -> Option<(IpAddr, IpAddr)> {
-    let connection = audit::connection(node)?;
+    let connection = audit::ssh_connection(node)?;
     let mut addresses = connection.split(' ').step_by(2).map(|word| word.split('%').next()?.parse().ok());
     addresses.next()?.zip(addresses.next()?)
 }

@@ -17,7 +17,7 @@ mod wanted;
 use anyhow::Context;
 use formats::interfaces::{FILE, Interface, Interfaces, STAGED, edit};
 use host::Node;
-use operation::audit::trail;
+use operation::audit::log;
 use tools::{links, names};
 
 use trial::Trial;
@@ -87,7 +87,7 @@ fn claim_routes(node: &Node, file: &mut Interfaces) {
         return;
     }
     // Without a trail they stay, and nothing is lost.
-    let entries = trail::read(node).unwrap_or_default().entries;
+    let entries = log::read(node).unwrap_or_default().entries;
     for name in names {
         let last = entries.iter().rfind(|entry| {
             let is_about =

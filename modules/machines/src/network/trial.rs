@@ -20,10 +20,10 @@ const STATE: &str = "/var/lib/sddc-pve/network-trial.json";
 const UNDO: Deferred = Deferred {
     unit: "sddc-pve-undo-network",
     command: COMMAND,
-    does: "Load the former network configuration again",
-    ends: "End of the trial of a new network configuration",
-    order: "After=networking.service\n",
-    service: "Type=oneshot\nRestartSec=15\n",
+    service_description: "Load the former network configuration again",
+    timer_description: "End of the trial of a new network configuration",
+    unit_lines: "After=networking.service\n",
+    service_lines: "Type=oneshot\nRestartSec=15\n",
 };
 /// knet needs some seconds to trust a link again.
 const LINKS: Duration = Duration::from_secs(20);
@@ -82,7 +82,7 @@ pub fn settle(node: &Node, attempt: &str) -> anyhow::Result<Standing> {
     if trial.undone.is_none() {
         match &trial.connection {
             None => trial.undo(node, "the change was interrupted")?,
-            Some(then) if audit::connection(node).as_ref() == Some(then) => return Ok(Standing::OnTrial),
+            Some(then) if audit::ssh_connection(node).as_ref() == Some(then) => return Ok(Standing::OnTrial),
             Some(_) => return trial.confirm(node).map(|()| Standing::Confirmed),
         }
     }
@@ -129,7 +129,7 @@ impl Trial {
             ..Self::default()
         };
         trial.save(node)?;
-        UNDO.set(node, unix_seconds(node) + seconds, seconds)?;
+        UNDO.schedule(node, unix_seconds(node) + seconds, seconds)?;
         Ok(trial)
     }
 
@@ -140,7 +140,7 @@ impl Trial {
 
     /// The new file is loaded.
     pub(super) fn await_connection(&mut self, node: &Node) -> anyhow::Result<()> {
-        self.connection = audit::connection(node);
+        self.connection = audit::ssh_connection(node);
         self.save(node)
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use formats::host_key::HostKey;
 use host::Node;
-use host::https::{Ask, Exchange};
-use host::web::{Call, Response};
+use host::https::{Purpose, Exchange};
+use host::web::{HttpRequest, Response};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ struct Card {
 }
 
 /// Answers a request; says in the journal who got or was refused what.
-pub fn answer(node: &Node, terms: &Terms, call: &Call) -> Response {
+pub fn answer(node: &Node, terms: &Terms, call: &HttpRequest) -> Response {
     let response = route(node, terms, call).unwrap_or_else(|error| {
         eprintln!("{error:#}");
         Response::text(500, "the service can't read or write its orders: see its journal")
@@ -77,7 +77,7 @@ pub fn answer(node: &Node, terms: &Terms, call: &Call) -> Response {
     response
 }
 
-fn route(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Response> {
+fn route(node: &Node, terms: &Terms, call: &HttpRequest) -> anyhow::Result<Response> {
     let words: Vec<&str> = call.path.trim_matches('/').split('/').collect();
     let (method, is_secret) = match words.as_slice() {
         ["answer"] | ["installed", _] | ["installed", _, _] => ("POST", true),
@@ -92,7 +92,7 @@ fn route(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Response> {
     if call.method != method {
         return Ok(Response::text(405, format!("this page takes {method} only")));
     }
-    if is_secret && !call.is_private {
+    if is_secret && !call.is_tls {
         return Ok(Response::text(403, "this page is served over HTTPS only"));
     }
     match words.as_slice() {
@@ -103,7 +103,7 @@ fn route(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Response> {
     }
 }
 
-fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Response> {
+fn give_answer(node: &Node, terms: &Terms, call: &HttpRequest) -> anyhow::Result<Response> {
     let Ok(machine) = serde_json::from_slice::<Machine>(&call.body) else {
         return Ok(Response::text(
             400,
@@ -200,7 +200,7 @@ fn give_answer(node: &Node, terms: &Terms, call: &Call) -> anyhow::Result<Respon
     order.note(now, &format!("{} took the answer", call.peer));
     // First of all: whatever becomes of the connection, nobody gets it twice.
     order.save(node)?;
-    Ok(Response { status: 200, kind: "application/toml", body: text })
+    Ok(Response { status: 200, content_type: "application/toml", body: text })
 }
 
 /// A machine that is installed starts the installer once more, and stays there: nothing of it is lost.
@@ -238,7 +238,7 @@ fn miss(node: &Node, mut order: Order, now: u64, peer: IpAddr) -> anyhow::Result
     ))
 }
 
-fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &Call) -> anyhow::Result<Response> {
+fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &HttpRequest) -> anyhow::Result<Response> {
     let Ok(report) = serde_json::from_slice::<Value>(&call.body) else {
         return Ok(Response::text(400, "the report is not valid JSON"));
     };
@@ -312,7 +312,7 @@ fn status(node: &Node) -> anyhow::Result<Response> {
     let nodes =
         order::all(node)?.into_iter().map(|order| json!({"name": order.name, "status": order.phase(now)}));
     let body = json!({"nodes": nodes.collect::<Vec<_>>()}).to_string() + "\n";
-    Ok(Response { status: 200, kind: "application/json", body: body.into() })
+    Ok(Response { status: 200, content_type: "application/json", body: body.into() })
 }
 
 /// Notes that somebody did not trust the service's certificate: the installer does so whose medium was prepared for an earlier one.
@@ -341,7 +341,7 @@ pub fn look_for_nodes(node: &Node) -> anyhow::Result<()> {
         let Ok(address) = awaited.address.parse::<IpAddr>() else { continue };
         let exchange = Exchange {
             address: SocketAddr::new(address, API),
-            ask: Ask::Date,
+            purpose: Purpose::Date,
             timeout: Duration::from_secs(2),
         };
         if node.https(&exchange).is_err() {

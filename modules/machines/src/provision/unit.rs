@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
-use host::web::{self, Answer, Distrust, Identity};
-use host::{Deadline, FileMode, Node, Progress, Replaced};
+use host::web::{self, RequestHandler, RejectionHandler, Identity};
+use host::{Deadline, FileMode, Node, Progress, WriteOutcome};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -94,8 +94,8 @@ pub fn ensure_running(node: &Node, mut settings: Settings) -> anyhow::Result<boo
          ReadWritePaths={DIR}\nProtectHome=yes\nPrivateTmp=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n[Install]\n\
          WantedBy=multi-user.target\n"
     );
-    let is_new = node.write(SETTINGS, &text, FileMode::Private)? == Replaced::Changed;
-    let is_other = node.write(UNIT, unit.as_bytes(), FileMode::Public)? == Replaced::Changed;
+    let is_new = node.write(SETTINGS, &text, FileMode::Private)? == WriteOutcome::Changed;
+    let is_other = node.write(UNIT, unit.as_bytes(), FileMode::Public)? == WriteOutcome::Changed;
     let before = query(node, &[NAME], TIMEOUT)?;
     let is_running = before.get(NAME).is_some_and(|unit| unit.is_active() && unit.is_enabled());
     if is_running && !is_new && !is_other {
@@ -148,8 +148,8 @@ pub fn run(node: Node) -> anyhow::Result<()> {
     let terms = Terms { medium: settings.medium, token };
     let node = Arc::new(node);
     let (of_chore, of_distrust) = (node.clone(), node.clone());
-    let answer: Answer = Arc::new(move |call| service::answer(&node, &terms, call));
-    let distrust: Distrust = Arc::new(move |peer| {
+    let answer: RequestHandler = Arc::new(move |call| service::answer(&node, &terms, call));
+    let distrust: RejectionHandler = Arc::new(move |peer| {
         if let Err(error) = service::note_distrust(&of_distrust, peer) {
             eprintln!("{error:#}");
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{AUTHKEY, ConfNode, CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
-use operation::cluster_lock::{ClusterLock, OF_PVE};
+use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 use operation::{Journal, Run};
 use serde_json::{Value, json};
 
-use super::{LOCK, Newcomer, RELOAD_TIME, Request, Standing, decide, newcomer_faults, outgrown, turn};
+use super::{LOCK, Newcomer, RELOAD_TIME, Request, MembershipState, decide, newcomer_faults, outgrown, turn};
 use crate::credential::is_same_secret;
 use crate::credential::seal::{AuthKey, JoinData};
 use crate::reload;
@@ -30,7 +30,7 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             return Ok((None, "not needed in a cluster of one".to_owned()));
         }
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
-        Ok((Some(ClusterLock::take_for(run, LOCK, deadline)?), LOCK.to_owned()))
+        Ok((Some(ClusterLock::acquire_for(run, LOCK, deadline)?), LOCK.to_owned()))
     })?;
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     ensure!(
@@ -39,7 +39,7 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         conf.cluster_name().unwrap_or_default(),
         request.cluster_name
     );
-    let standing = Standing::of(run.node, &conf)?;
+    let standing = MembershipState::query(run.node, &conf)?;
     let decision = decide(&standing, &request.nodes).map_err(|faults| anyhow::anyhow!(faults.join("; ")))?;
     let before = standing.nodes.len();
     run.mark("nodes_before", &before.to_string())?;
@@ -94,7 +94,7 @@ fn add_to_nodelist(run: &mut Run<'_>, newcomers: &[Newcomer]) -> anyhow::Result<
     // In a cluster of one nobody else writes, and a lock could not be given back without quorum.
     let is_alone = shared()?.nodes().len() == 1;
     let deadline = run.deadline;
-    let _shared = (!is_alone).then(|| ClusterLock::take_for(run, OF_PVE, deadline)).transpose()?;
+    let _shared = (!is_alone).then(|| ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)).transpose()?;
     let mut conf = shared()?;
     let known = conf.findings();
     let before = conf.nodes();

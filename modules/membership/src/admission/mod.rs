@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use formats::corosync_conf::ConfNode;
 use formats::network;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
@@ -95,7 +95,7 @@ impl Operation for Request {
 }
 
 /// Decides for each node; the error names every reason against the request.
-pub fn decide(standing: &Standing, newcomers: &[Newcomer]) -> Result<Decision, Vec<String>> {
+pub fn decide(standing: &MembershipState, newcomers: &[Newcomer]) -> Result<Decision, Vec<String>> {
     let mut decision = Decision::default();
     let mut faults = Vec::new();
     for newcomer in newcomers {
@@ -136,7 +136,7 @@ pub fn decide(standing: &Standing, newcomers: &[Newcomer]) -> Result<Decision, V
         });
         let wanted: Vec<ConfNode> = standing.nodes.iter().cloned().chain(wanted).collect();
         decision.outgrown = standing.options.outgrown(&wanted);
-        decision.absent = standing.absent();
+        decision.absent = standing.offline_members();
         faults.extend(gate_faults(standing, &decision));
         if !standing.has_qdevice {
             faults.extend(standing.options.without(&decision.outgrown).faults(&wanted));
@@ -188,7 +188,7 @@ pub fn newcomer_faults(taken: &[ConfNode], cluster: &[ConfNode], newcomer: &Newc
 }
 
 /// Whether the cluster keeps quorum while the new nodes are listed and not up yet.
-fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
+fn gate_faults(standing: &MembershipState, decision: &Decision) -> Vec<String> {
     let mut faults = Vec::new();
     if !standing.is_quorate {
         faults.push(NO_QUORUM.to_owned());
@@ -198,7 +198,7 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
              -e pve_qdevice_state=absent)"
                 .to_owned());
     }
-    for line in &standing.unread {
+    for line in &standing.unparsable {
         faults.push(format!("corosync.conf, {line}"));
     }
     let names =
@@ -222,7 +222,7 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
     let admitted: u32 = decision.admit.iter().map(|node| node.votes.unwrap_or(1)).sum();
     // Beside a single vote a heavier node would decide alone, whenever it is off.
     let is_heavy = decision.admit.iter().any(|node| node.votes.is_some_and(|votes| votes > 1));
-    let room = if is_heavy { standing.majority_room() } else { standing.room() };
+    let room = if is_heavy { standing.majority_margin() } else { standing.admissible_votes() };
     if i64::from(admitted) > room {
         let remedy = match absent.as_str() {
             "" => "admit fewer at a time".to_owned(),
@@ -237,7 +237,7 @@ fn gate_faults(standing: &Standing, decision: &Decision) -> Vec<String> {
 }
 
 /// Why the first admission beside this node must not be while high availability is active here.
-pub fn ha_fault(is_ha_active: bool, standing: &Standing) -> Option<String> {
+pub fn ha_fault(is_ha_active: bool, standing: &MembershipState) -> Option<String> {
     (is_ha_active && standing.nodes.len() == 1).then(|| {
         "high availability is active on this node, which could be fenced when it loses quorum during the join: \
          disarm it first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"

@@ -2,7 +2,7 @@
 //! that node is listed, and come back where it does not stay.
 
 use anyhow::Context;
-use operation::cluster_lock::{ClusterLock, OF_PVE};
+use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 use operation::{Journal, Operation, Run};
 
 use super::RELOAD_TIME;
@@ -13,7 +13,7 @@ const MARK: &str = "outgrown";
 
 /// Takes options out, whose lines it returns. Who calls it holds the lock on the list of nodes.
 pub(super) fn take_out(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<String>> {
-    let lock = ClusterLock::take_for(run, OF_PVE, run.deadline)?;
+    let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let lines = conf.drop_quorum_options(keys);
     run.mark(MARK, &lines.join("\n"))?;
@@ -28,7 +28,7 @@ pub(crate) fn put_back(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
     let last = Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == super::Request::KIND);
     let Some(lines) = last.and_then(|last| last.marks.get(MARK).cloned()) else { return Ok(None) };
     let lines: Vec<String> = lines.lines().map(str::to_owned).collect();
-    let lock = ClusterLock::take_for(run, OF_PVE, run.deadline)?;
+    let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let before = conf.quorum_options();
     conf.put_quorum_options(&lines);

@@ -20,12 +20,12 @@ fn newcomer(number: u8) -> Newcomer {
 }
 
 /// A cluster of so many nodes, so many of them online.
-fn standing(nodes: u8, online: u8) -> Standing {
-    Standing {
+fn standing(nodes: u8, online: u8) -> MembershipState {
+    MembershipState {
         nodes: (1..=nodes).map(node).collect(),
         online: (1..=online).map(|number| node(number).name).collect(),
         is_quorate: online > nodes / 2,
-        ..Standing::default()
+        ..MembershipState::default()
     }
 }
 
@@ -66,16 +66,16 @@ fn a_member_may_be_off_where_the_votes_of_the_others_suffice() {
 
 #[test]
 fn nobody_is_admitted_beside_an_admission_that_has_not_ended_or_a_device() {
-    let joining = Standing { pending: ["pve4".to_owned()].into(), ..standing(4, 3) };
+    let joining = MembershipState { pending: ["pve4".to_owned()].into(), ..standing(4, 3) };
     let faults = decide(&joining, &[newcomer(5)]).unwrap_err();
     assert!(faults[0].starts_with("pve4 listed and never online: finish that join"), "{faults:?}");
-    let device = Standing { has_qdevice: true, ..standing(3, 3) };
+    let device = MembershipState { has_qdevice: true, ..standing(3, 3) };
     assert!(decide(&device, &[newcomer(4)]).unwrap_err().join("\n").contains("quorum device"));
 }
 
 #[test]
 fn a_third_node_ends_two_node_and_nobody_may_come_back_with_it() {
-    let with = |options: Options, of: Standing| Standing { options, ..of };
+    let with = |options: Options, of: MembershipState| MembershipState { options, ..of };
     let two_node = || Options { two_node: true, ..Options::default() };
     assert_eq!(decide(&with(two_node(), standing(2, 2)), &[newcomer(3)]).unwrap().outgrown, ["two_node"]);
     assert!(decide(&with(two_node(), standing(1, 1)), &[newcomer(2)]).unwrap().outgrown.is_empty());
@@ -93,7 +93,7 @@ fn a_third_node_ends_two_node_and_nobody_may_come_back_with_it() {
 
 #[test]
 fn what_stops_pve_in_corosync_conf_stops_an_admission_before_it() {
-    let unread = Standing { unread: vec!["line 7, \"node{\"".to_owned()], ..standing(3, 3) };
+    let unread = MembershipState { unparsable: vec!["line 7, \"node{\"".to_owned()], ..standing(3, 3) };
     assert_eq!(decide(&unread, &[newcomer(4)]).unwrap_err(), ["corosync.conf, line 7, \"node{\""]);
 }
 

@@ -10,7 +10,7 @@ use formats::pmxcfs::certificate;
 use host::{Cmd, Deadline, Node};
 use operation::journal::unix_seconds;
 
-use super::{NO_QUORUM, Standing};
+use super::{NO_QUORUM, MembershipState};
 
 /// A node that has no certificate this long after the last admission is not joining any more: a join with the default time-out
 /// has been undone by then.
@@ -27,7 +27,7 @@ pub(crate) fn once_settled<T>(node: &Node, attempt: impl Fn() -> anyhow::Result<
     };
     loop {
         match attempt() {
-            Err(error) if error.chain().any(is_unsettled) && !deadline.is_over(node) => {
+            Err(error) if error.chain().any(is_unsettled) && !deadline.is_expired(node) => {
                 node.sleep(Duration::from_secs(1));
             }
             outcome => return outcome,
@@ -36,7 +36,7 @@ pub(crate) fn once_settled<T>(node: &Node, attempt: impl Fn() -> anyhow::Result<
 }
 
 /// Nodes other than this one that are joining now.
-pub fn ahead_of(node: &Node, standing: &Standing, name: &str) -> anyhow::Result<Vec<String>> {
+pub fn ahead_of(node: &Node, standing: &MembershipState, name: &str) -> anyhow::Result<Vec<String>> {
     let mut ahead = over_the_api(node, name)?;
     if has_changed_lately(node) {
         let listed = standing.nodes.iter().map(|listed| &listed.name);
@@ -62,7 +62,7 @@ pub(crate) fn is_taken_by(node: &Node, name: &str) -> anyhow::Result<bool> {
 pub(crate) fn end(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
     for turn in turns(node)?.iter().filter(|turn| turn.node == name) {
         let path = format!("/access/groups/{}", turn.group());
-        node.run_ok(&Cmd::new("pvesh", ["delete", &path], deadline.left(node)))?;
+        node.run_ok(&Cmd::new("pvesh", ["delete", &path], deadline.remaining(node)))?;
     }
     Ok(())
 }

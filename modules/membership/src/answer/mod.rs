@@ -199,10 +199,10 @@ fn newcomer(question: &Question) -> Newcomer {
 /// Whether the cluster can take the node now; with how many nodes it has.
 fn decide(node: &Node, newcomer: &Newcomer) -> anyhow::Result<(Decision, usize)> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let standing = observe::standing::Standing::of(node, &conf)?;
+    let standing = observe::membership_state::MembershipState::query(node, &conf)?;
     let ahead = admission::turn::ahead_of(node, &standing, &newcomer.name)?;
     // What no waiting would help is refused at once.
-    let decision = admission::decide(&standing.once_joined(&ahead), std::slice::from_ref(newcomer))
+    let decision = admission::decide(&standing.after_joining(&ahead), std::slice::from_ref(newcomer))
         .map_err(|faults| anyhow::anyhow!(faults.join("; ")))?;
     ensure!(ahead.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", ahead.join(", "))));
     if !decision.admit.is_empty()
@@ -257,7 +257,7 @@ fn admit_alone(
         asked_by: Some(asked_by.to_owned()),
         for_pvecm: false,
     };
-    operation::settle_earlier(node, admission::Request::KIND, &request.target(), ADMISSION_TIME, false)
+    operation::recover_previous(node, admission::Request::KIND, &request.target(), ADMISSION_TIME, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
     // Before the token is spent, so that a join which can't be is no loss.
     let (decision, nodes) = decide(node, &newcomer)?;
@@ -291,7 +291,7 @@ fn admit_alone(
         _ => Ok(()),
     };
     // It is done: the node learns that the trail does not have it.
-    admitted.warnings.extend(recorded.err().map(|error| audit::not_audited(&error)));
+    admitted.warnings.extend(recorded.err().map(|error| audit::not_audited_message(&error)));
     if !decision.admit.is_empty() {
         admitted.warnings.extend(perform(node, request)?.warnings);
     }
@@ -341,7 +341,7 @@ fn withdraw(
         also_stopped: Vec::new(),
         nodes_before: None,
     };
-    operation::settle_earlier(node, withdrawal::Request::KIND, &request.target(), ADMISSION_TIME, false)
+    operation::recover_previous(node, withdrawal::Request::KIND, &request.target(), ADMISSION_TIME, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
     let warnings = match withdrawal::decide(node, &request)? {
         withdrawal::Verdict::NotListed => Vec::new(),

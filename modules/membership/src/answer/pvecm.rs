@@ -37,7 +37,7 @@ enum Demand {
 
 /// Serves what came in with a key for pvecm; nothing when it is a question, or another key's.
 pub fn serve(node: &Node, id: &str) -> Option<anyhow::Result<Served>> {
-    let asked = node.variable(ASKED).filter(|asked| asked != QUESTION)?;
+    let asked = node.env_var(ASKED).filter(|asked| asked != QUESTION)?;
     match registry::find(node, id) {
         Ok(Some(token)) if token.for_pvecm => Some(serve_line(node, id, &asked)),
         _ => None,
@@ -67,7 +67,7 @@ fn serve_line(node: &Node, id: &str, asked: &str) -> anyhow::Result<Served> {
                 "node {bound:?} was not admitted with this key"
             );
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
-            let standing = observe::standing::Standing::of(node, &conf)?;
+            let standing = observe::membership_state::MembershipState::query(node, &conf)?;
             ensure!(conf.node(bound).is_some(), "node {bound:?} is not listed");
             ensure!(!standing.online.contains(bound), "node {bound:?} is a member already");
             let args = ["--server", "--sender", &flags, ".", AUTHKEY, SHARED_CONF];

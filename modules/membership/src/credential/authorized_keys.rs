@@ -54,9 +54,9 @@ pub fn remove_in(run: &mut Run<'_>, ids: &[String]) -> anyhow::Result<()> {
     if !token_ids(run.node)?.iter().any(|id| ids.contains(id)) {
         return Ok(());
     }
-    let left = run.deadline.left(run.node).saturating_sub(RESERVED_TIME);
+    let left = run.deadline.remaining(run.node).saturating_sub(RESERVED_TIME);
     let deadline = Deadline::after(run.node, LOCK_TIMEOUT.min(left));
-    let lock = ClusterLock::take_for(run, LOCK, deadline)?;
+    let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
     edit_and_verify(run.node, lock, |lines| drop_tokens(lines, ids))
 }
 
@@ -86,15 +86,15 @@ pub fn shadows(node: &Node) -> anyhow::Result<Vec<Shadow>> {
 /// Removes the lines with which cloud-init refuses root login for the given keys. Proxmox VE shares these lines with
 /// nodes that allow root login with the same key and do not have the user that the lines refer to.
 pub fn drop_refusals(node: &Node, keys: &[String], deadline: Deadline) -> anyhow::Result<()> {
-    let lock = ClusterLock::take(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
+    let lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
     edit_and_verify(node, lock, |lines| lines.retain(|line| !is_refusal(&text(line), keys)))
 }
 
 /// Like [`drop_refusals`], but within an operation.
 pub fn drop_refusals_in(run: &mut Run<'_>, keys: &[String]) -> anyhow::Result<()> {
-    let left = run.deadline.left(run.node).saturating_sub(RESERVED_TIME);
+    let left = run.deadline.remaining(run.node).saturating_sub(RESERVED_TIME);
     let deadline = Deadline::after(run.node, LOCK_TIMEOUT.min(left));
-    let lock = ClusterLock::take_for(run, LOCK, deadline)?;
+    let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
     edit_and_verify(run.node, lock, |lines| lines.retain(|line| !is_refusal(&text(line), keys)))
 }
 
@@ -115,7 +115,7 @@ fn text(line: &[u8]) -> Cow<'_, str> {
 }
 
 fn lock(node: &Node) -> anyhow::Result<ClusterLock<'_>> {
-    ClusterLock::take(node, LOCK, Deadline::after(node, LOCK_TIMEOUT))
+    ClusterLock::acquire(node, LOCK, Deadline::after(node, LOCK_TIMEOUT))
 }
 
 /// Returns the IDs of the tokens that have an entry.
@@ -147,7 +147,7 @@ pub fn revoke(
 
 /// Removes all lines that match the predicate.
 pub fn remove_matching(node: &Node, is_match: impl Fn(&str) -> bool, deadline: Deadline) -> anyhow::Result<()> {
-    let lock = ClusterLock::take(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
+    let lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
     edit_and_verify(node, lock, |lines| lines.retain(|line| !is_match(&text(line))))
 }
 

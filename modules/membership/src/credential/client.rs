@@ -158,7 +158,7 @@ fn send_to_member(
     args.extend(member.port.into_iter().flat_map(|port| ["-p".to_owned(), port.to_string()]));
     args.extend(files.options().into_iter().flat_map(|option| ["-o".to_owned(), option]));
     args.extend(["--".to_owned(), format!("{}@{}", access.account, member.address), access.command.clone()]);
-    let timeout = deadline.left(node).max(Duration::from_secs(1));
+    let timeout = deadline.remaining(node).max(Duration::from_secs(1));
     let output = node.run(&Cmd::new("ssh", args, timeout).stdin(question.to_owned().into()))?;
     if let Some(reply) = output.stdout.lines().find_map(|line| serde_json::from_str(line).ok()) {
         return Ok(reply);

@@ -282,9 +282,9 @@ pub fn parse_public_key(text: &str) -> anyhow::Result<PublicKey> {
 
 /// Removes all of this node's join keys.
 pub fn remove_keys(node: &Node) -> anyhow::Result<()> {
-    node.remove_wholly(TOKEN_KEY_PATH)?;
-    node.remove_wholly(USER_KEY_PATH)?;
-    node.remove_wholly(KEY_PATH).map(|_| ())
+    node.remove_with_temp_files(TOKEN_KEY_PATH)?;
+    node.remove_with_temp_files(USER_KEY_PATH)?;
+    node.remove_with_temp_files(KEY_PATH).map(|_| ())
 }
 
 fn read_keys(node: &Node) -> anyhow::Result<Vec<KeyFile>> {

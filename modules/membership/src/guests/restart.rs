@@ -55,7 +55,7 @@ pub(super) fn record_reboot(
 /// Starts the recorded guests that have `onboot` set, in their startup order, and reports those that remain stopped. A
 /// failure here does not fail the join.
 pub(crate) fn after_reboot(run: &mut Run<'_>) {
-    let Some(recorded) = run.marked(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok()) else {
+    let Some(recorded) = run.mark_value(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok()) else {
         return;
     };
     let started = run.step("start the guests", |run| {
@@ -87,14 +87,14 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let mut delay = Deadline::after(node, Duration::ZERO);
     for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.is_on_boot) {
         // Leave enough time to report the remaining guests.
-        if run.deadline.left(node) < delay.left(node) + LIST_TIMEOUT {
+        if run.deadline.remaining(node) < delay.remaining(node) + LIST_TIMEOUT {
             break;
         }
         delay.wait(node, "the startup delay of the previous guest", Duration::from_secs(1), || {
-            Ok(if delay.is_over(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
+            Ok(if delay.is_expired(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
         })?;
         // A failed start is detected when the running guests are listed below.
-        let _ = guests::start(node, guest.kind, guest.vmid, run.deadline.left(node));
+        let _ = guests::start(node, guest.kind, guest.vmid, run.deadline.remaining(node));
         delay = Deadline::after(node, Duration::from_secs(config.startup.up));
     }
     let after = list()?;

@@ -116,7 +116,7 @@ pub(crate) fn guests(node: &Node) -> anyhow::Result<Vec<u32>> {
 
 /// Removes the staged import, which contains storage passwords.
 pub(crate) fn discard(node: &Node) -> anyhow::Result<()> {
-    node.remove_wholly(PATH)?;
+    node.remove_with_temp_files(PATH)?;
     node.remove(BOOT_MARKER).map(drop)
 }
 
@@ -164,10 +164,10 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         let (node, deadline, name) = (run.node, run.deadline, staged.import.node.clone());
         observe::wait_until_writable(node, deadline)?;
         // This lock also serialises the imports of nodes that join in the same batch.
-        let _lock = ClusterLock::take_for(run, "file-storage_cfg", deadline)?;
+        let _lock = ClusterLock::acquire_for(run, "file-storage_cfg", deadline)?;
         let has_leases = !staged.import.leases.is_empty() || !staged.import.cached_macs.is_empty();
         let locks = LOCKS.iter().filter(|lock| has_leases || !lock.contains("sdn"));
-        let _locks = locks.map(|lock| ClusterLock::take(node, lock, deadline)).collect::<anyhow::Result<Vec<_>>>()?;
+        let _locks = locks.map(|lock| ClusterLock::acquire(node, lock, deadline)).collect::<anyhow::Result<Vec<_>>>()?;
         let before = ClusterResources::read(node, Scope::Local)?;
         let after = staged.merge(run, &before)?;
 

@@ -46,8 +46,8 @@ pub fn may_settle(node: &Node, journal: &Journal, is_to_leave: bool) -> anyhow::
 /// Finishes a join whose process was killed, when corosync has made the node a quorate member meanwhile: the others
 /// count on it already.
 pub(super) fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-    let Some(cluster_name) = run.marked("cluster_name").map(str::to_owned) else { return Ok(None) };
-    if run.marked("pvecm").is_some() {
+    let Some(cluster_name) = run.mark_value("cluster_name").map(str::to_owned) else { return Ok(None) };
+    if run.mark_value("pvecm").is_some() {
         api::stop_what_runs(run.node);
     }
     let soon = run.deadline.within(run.node, SETTLING);

@@ -52,7 +52,7 @@ pub(super) fn run(
     let (name, links) = (request.node.clone(), by_number(&request.links));
     let peer = options.login(run.node, password)?;
     turn::take(run, request, &peer, &Newcomer { name, links, nodeid: options.nodeid, votes: options.votes })?;
-    run.leave(Some(MAY_BE_LISTED));
+    run.set_remote_leftovers(Some(MAY_BE_LISTED));
     add(run, request, api, &mut |run, has_exited| call_join(run, request, options, password, has_exited))?;
     run.step("end this node's turn", |_| {
         // As a member it can do that itself, only more slowly.
@@ -124,14 +124,14 @@ fn call_join(
         _ => vec!["--fingerprint".to_owned(), options.fingerprint.to_string()],
     };
     let args = command(request, options.peer, &pin, options.nodeid, options.votes);
-    let cmd = Cmd::new("pvecm", args, run.deadline.left(run.node)).cancelled_by(has_exited);
+    let cmd = Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited);
     if options.secret != ApiSecret::Dialogue {
         let line = SecretString::from(format!("{}\n", password.expose_secret()));
         return Ok(run.node.run(&cmd.stdin(line))?);
     }
     let peer = options.peer.to_string();
     let mut dialogue = Dialogue::new(&peer, options.fingerprint, password);
-    let output = run.node.converse(&cmd, &mut |shown, is_silent| dialogue.turn(shown, is_silent))?;
+    let output = run.node.run_interactive(&cmd, &mut |shown, is_silent| dialogue.turn(shown, is_silent))?;
     match dialogue.refusal() {
         Some(why) => anyhow::bail!("{why}"),
         None => Ok(output),

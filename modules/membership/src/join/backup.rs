@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use host::{Cmd, FileMode, Node};
-use operation::{copies, journal};
+use operation::{safety_copy, journal};
 
 use super::DATABASE;
 use crate::belongings::COPIES as DIR;
@@ -62,7 +62,7 @@ fn new(node: &Node) -> anyhow::Result<String> {
 }
 
 fn forget_old(node: &Node) -> anyhow::Result<()> {
-    [DUMP, FILES[0], FILES[1]].iter().try_for_each(|ending| copies::forget_old(node, DIR, BEGINNING, ending))
+    [DUMP, FILES[0], FILES[1]].iter().try_for_each(|ending| safety_copy::prune(node, DIR, BEGINNING, ending))
 }
 
 #[cfg(test)]
@@ -95,7 +95,7 @@ mod tests {
         }
         of_database(&node).unwrap();
         let kept = node.list(DIR).unwrap();
-        assert_eq!(kept.iter().filter(|name| name.ends_with(".db")).count(), copies::KEPT, "{kept:?}");
+        assert_eq!(kept.iter().filter(|name| name.ends_with(".db")).count(), safety_copy::MAX_COPIES, "{kept:?}");
         assert!(contents(&node).contains(&"everything that this node had".to_owned()), "{kept:?}");
     }
 

@@ -35,12 +35,12 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, sealed: &str, api: Api) 
     // seconds later (pmxcfs: loop.c).
     run.step("start corosync", |run| {
         let node = run.node;
-        services::systemctl(node, &["start", "corosync"], run.deadline.left(node))
+        services::systemctl(node, &["start", "corosync"], run.deadline.remaining(node))
             .map_err(|error| watch::exited(node).context(format!("{error:#}")))?;
         Ok(((), String::new()))
     })?;
     run.step("start pve-cluster", |run| {
-        services::systemctl(run.node, &["start", "pve-cluster"], run.deadline.left(run.node))?;
+        services::systemctl(run.node, &["start", "pve-cluster"], run.deadline.remaining(run.node))?;
         Ok(((), String::new()))
     })?;
     finish::wait_for_membership(run, &request.cluster_name, &request.node)?;

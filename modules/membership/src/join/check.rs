@@ -10,7 +10,7 @@ use formats::corosync_conf::{self, CorosyncConf, LinkAddress};
 use formats::facts::{Address, FORMER_NAME, NodeFacts};
 use formats::network::{self, Network};
 use host::{Deadline, Node, Progress};
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::api::{Peer, PeerCluster};
 
 use crate::admission::{self, Newcomer};
@@ -132,7 +132,7 @@ pub fn settled_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<Pe
         let cluster = peer.cluster()?;
         let is_unsettled =
             cluster.as_ref().is_some_and(|cluster| !cluster.is_quorate && !cluster.has_pending);
-        Ok(match is_unsettled && !deadline.is_over(node) {
+        Ok(match is_unsettled && !deadline.is_expired(node) {
             true => Progress::Pending("there is none".to_owned()),
             false => Progress::Done(cluster),
         })
@@ -160,7 +160,7 @@ pub fn opening(
          disarm it there first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
     );
     let offline = cluster.nodes.iter().map(|node| &node.name).filter(|name| !cluster.online.contains(name));
-    let standing = Standing {
+    let standing = MembershipState {
         pending: match &cluster.uncertified {
             Some(name) => [name.clone()].into(),
             None => offline.filter(|_| cluster.has_pending).cloned().collect(),
@@ -169,10 +169,10 @@ pub fn opening(
         online: cluster.online.iter().cloned().collect(),
         is_quorate: cluster.is_quorate,
         has_qdevice: cluster.has_qdevice,
-        ..Standing::default()
+        ..MembershipState::default()
     };
     let name = &newcomer.name;
-    let decide = |standing: &Standing| {
+    let decide = |standing: &MembershipState| {
         admission::decide(standing, std::slice::from_ref(newcomer))
             .map_err(|faults| anyhow::anyhow!(faults.join("; ")))
     };
@@ -189,7 +189,7 @@ pub fn opening(
     if ahead.is_empty() {
         ahead.extend(standing.pending.iter().filter(|pending| *pending != name).cloned());
     }
-    decide(&standing.once_joined(&ahead))?;
+    decide(&standing.after_joining(&ahead))?;
     Ok(match (ahead.is_empty(), cluster.lists(name)) {
         (false, _) => Opening::Behind(ahead),
         (true, true) => Opening::ListedBefore,

@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use anyhow::bail;
-use host::Turn;
+use host::PromptAction;
 use host::https::Fingerprint;
 use regex::Regex;
 use secrecy::{ExposeSecret, SecretString};
@@ -36,16 +36,16 @@ impl<'a> Dialogue<'a> {
     }
 
     /// What is done about what was shown since the last answer.
-    pub fn turn(&mut self, shown: &str, is_silent: bool) -> Turn {
+    pub fn turn(&mut self, shown: &str, is_silent: bool) -> PromptAction {
         let last = shown.rsplit('\n').next().unwrap_or_default();
         let asks_for_password = PASSWORD.captures(last).is_some_and(|prompt| &prompt[1] == self.peer);
         if asks_for_password && !self.has_typed_password {
             self.has_typed_password = true;
-            return Turn::Say(self.password.expose_secret().into());
+            return PromptAction::Answer(self.password.expose_secret().into());
         }
         if YES_OR_NO.is_match(last) {
             return match self.judge(shown) {
-                Ok(()) => Turn::Say("yes".into()),
+                Ok(()) => PromptAction::Answer("yes".into()),
                 Err(error) => self.hang_up(format!("{error:#}")),
             };
         }
@@ -54,7 +54,7 @@ impl<'a> Dialogue<'a> {
             let question = last.trim().to_owned();
             return self.hang_up(format!("pvecm add asks {question:?}, which is an unexpected question"));
         }
-        Turn::Wait
+        PromptAction::Wait
     }
 
     /// Why it was hung up on.
@@ -77,9 +77,9 @@ impl<'a> Dialogue<'a> {
         }
     }
 
-    fn hang_up(&mut self, why: String) -> Turn {
+    fn hang_up(&mut self, why: String) -> PromptAction {
         self.refusal = Some(why);
-        Turn::HangUp
+        PromptAction::Kill
     }
 }
 
@@ -95,9 +95,9 @@ mod tests {
                          established.\nX509 SHA256 key fingerprint is ";
     const ASKED: &str = ".\nAre you sure you want to continue connecting (yes/no)? ";
 
-    fn typed(turn: &Turn) -> Option<&str> {
+    fn typed(turn: &PromptAction) -> Option<&str> {
         match turn {
-            Turn::Say(text) => Some(text.expose_secret()),
+            PromptAction::Answer(text) => Some(text.expose_secret()),
             _ => None,
         }
     }
@@ -106,14 +106,14 @@ mod tests {
     fn the_prompts_of_pvecm_add_are_answered_in_their_order() {
         let (pin, password) = (Fingerprint([7; 32]), SecretString::from("geheim"));
         let mut dialogue = Dialogue::new("10.88.0.11", pin, &password);
-        assert!(matches!(dialogue.turn("", true), Turn::Wait));
+        assert!(matches!(dialogue.turn("", true), PromptAction::Wait));
         let prompt = "Please enter superuser (root) password for '10.88.0.11': ";
         assert_eq!(typed(&dialogue.turn(prompt, false)), Some("geheim"));
-        assert!(matches!(dialogue.turn("******\n", false), Turn::Wait));
+        assert!(matches!(dialogue.turn("******\n", false), PromptAction::Wait));
         assert_eq!(typed(&dialogue.turn(&format!("******\n{SHOWN}{pin}{ASKED}"), false)), Some("yes"));
-        assert!(matches!(dialogue.turn("Login succeeded.\nwaiting for quorum...", true), Turn::Wait));
+        assert!(matches!(dialogue.turn("Login succeeded.\nwaiting for quorum...", true), PromptAction::Wait));
         // Asked once more, as after a mistake: what was wrong once stays wrong.
-        assert!(matches!(dialogue.turn(prompt, true), Turn::HangUp));
+        assert!(matches!(dialogue.turn(prompt, true), PromptAction::Kill));
     }
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
             ("Please enter superuser (root) password for '10.66.6.6': ".to_owned(), "10.66.6.6"),
         ] {
             let mut dialogue = Dialogue::new("10.88.0.11", pin, &password);
-            assert!(matches!(dialogue.turn(&shown, true), Turn::HangUp), "{shown}");
+            assert!(matches!(dialogue.turn(&shown, true), PromptAction::Kill), "{shown}");
             assert!(dialogue.refusal().unwrap().contains(reason), "{:?}", dialogue.refusal());
         }
     }

@@ -68,7 +68,7 @@ pub(super) fn wait_until_quorate(
     node: &Node,
     cluster_name: &str,
     deadline: Deadline,
-) -> anyhow::Result<observe::View> {
+) -> anyhow::Result<observe::ClusterView> {
     watch::while_running(node, deadline, |soon| observe::wait_until_quorate(node, cluster_name, &[], soon))
 }
 
@@ -99,7 +99,7 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Resul
         let mut last = String::new();
         for attempt in 1..=CERTIFICATE_TRIES {
             observe::wait_until_writable(run.node, run.deadline)?;
-            let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.left(run.node));
+            let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
             let output = run.node.run(&cmd)?;
             last = output.tail().replace('\n', " | ");
             if is_complete(run.node, name) && output.is_success() {
@@ -185,7 +185,7 @@ pub(super) fn restart_api(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<(
     let complaint = run.step("restart the API", |run| {
         run.mark("api", "restarted")?;
         let args = std::iter::once("reload-or-restart").chain(units.iter().copied());
-        let output = run.node.run(&Cmd::new("systemctl", args, run.deadline.left(run.node)))?;
+        let output = run.node.run(&Cmd::new("systemctl", args, run.deadline.remaining(run.node)))?;
         // What counts is which certificate is served in the end, and a failed reload may be over by then.
         let complaint = (!output.is_success()).then(|| output.tail().replace('\n', " | "));
         Ok((complaint.clone(), complaint.unwrap_or_else(|| units.join(", "))))

@@ -24,7 +24,7 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::{LOCAL_CONF, LinkAddress};
 use host::Node;
 use host::https::Fingerprint;
-use operation::Elsewhere;
+use operation::RemoteRollback;
 use operation::audit::Entry;
 use operation::snapshot::{self, Snapshot};
 use operation::{Journal, Operation, Run};
@@ -188,16 +188,16 @@ impl Operation for Request {
         Entry { method: Some(self.method().to_owned()), credential: self.credential(), ..entry }
     }
 
-    fn make_way(node: &Node) -> anyhow::Result<()> {
+    fn stop_conflicting(node: &Node) -> anyhow::Result<()> {
         preparation::link_probe::unit::release_ports(node)
     }
 
-    fn elsewhere(&self) -> Option<Elsewhere> {
+    fn remote_rollback(&self) -> Option<RemoteRollback> {
         let withdrawal = withdraw::Withdrawal::of(self)?;
         Some(Box::new(move |run| withdrawal.run(run)))
     }
 
-    fn may_settle(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {
+    fn ensure_recoverable(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {
         let cluster = journal.marks.get("cluster_name").map(String::as_str).unwrap_or_default();
         let is_to_leave =
             kind == reset::Request::KIND && target == reset::target(&tools::names::own_name(node)?, cluster);
@@ -206,7 +206,7 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         if matches!(self.how, How::Brokered { .. }) {
-            run.leave(Some(withdraw::IS_LISTED));
+            run.set_remote_leftovers(Some(withdraw::IS_LISTED));
         }
         run.mark("nodes_before", &self.nodes_before.to_string())?;
         run.mark("cluster_name", &self.cluster_name)?;
@@ -253,7 +253,7 @@ impl Operation for Request {
         after_crash::finish(run)
     }
 
-    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+    fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         let is_undone = rollback::undo(run)?;
         restart::after_reboot(run);
         Ok(is_undone)

@@ -18,12 +18,12 @@ const SERVICE_TIME: Duration = Duration::from_secs(60);
 
 /// Undoes the join of this operation; `true`: the node is as it was.
 pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
-    let id = run.marked("snapshot").unwrap_or_default().to_owned();
+    let id = run.mark_value("snapshot").unwrap_or_default().to_owned();
     if id.is_empty() {
         // A node that was to be finished is a member still.
-        return Ok(run.marked("api").is_none() && !staging::is_pending(run.node));
+        return Ok(run.mark_value("api").is_none() && !staging::is_pending(run.node));
     }
-    if run.marked(staging::IMPORT_STARTED).is_some() {
+    if run.mark_value(staging::IMPORT_STARTED).is_some() {
         run.warn("the node stays a member, since the cluster may have its guests: run this again to finish the join".to_owned());
         snapshot::discard(run.node, &id)?;
         return Ok(false);
@@ -37,10 +37,10 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let is_alone = !run.node.exists(SHARED_CONF);
     let has_own_database = is_alone && staging::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
     // Before they are packed, nothing of pmxcfs has changed.
-    let is_before_packing = run.marked("with_guests").is_some() && run.marked("pmxcfs").is_none();
+    let is_before_packing = run.mark_value("with_guests").is_some() && run.mark_value("pmxcfs").is_none();
     if !guests.is_empty() && is_alone && !has_own_database && !is_before_packing {
         // Its corosync began before its database went, and would go on giving the cluster a vote.
-        if run.marked("pmxcfs").is_some() {
+        if run.mark_value("pmxcfs").is_some() {
             services::systemctl(run.node, &["stop", "corosync"], SERVICE_TIME)?;
             snapshot.restore(&COROSYNC_FILES)?;
         }
@@ -50,14 +50,14 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
         ));
         return Ok(false);
     }
-    if run.marked("pvecm").is_some() {
+    if run.mark_value("pvecm").is_some() {
         api::stop_what_runs(run.node);
     }
     // A killed process has left its key below /run, and its section, which goes with root's files.
     ssh::forget_files(run.node)?;
     let has_left_traces = [AUTHKEY, LOCAL_CONF].iter().any(|path| run.node.exists(path));
     let is_pmxcfs_touched =
-        run.marked("pmxcfs").is_some() || (run.marked("pvecm").is_some() && has_left_traces);
+        run.mark_value("pmxcfs").is_some() || (run.mark_value("pvecm").is_some() && has_left_traces);
     if is_pmxcfs_touched && !has_own_database {
         // Cut off in its turn, this leaves pve-cluster stopped and none of those traces.
         run.mark("pmxcfs", "restored")?;
@@ -79,7 +79,7 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
     // They hold keys, and have served: what is left can be had without them.
     snapshot::discard(run.node, &id)?;
     staging::discard(run.node)?;
-    if is_pmxcfs_touched && run.marked("api").is_some() {
+    if is_pmxcfs_touched && run.mark_value("api").is_some() {
         finish::restart_api(run, &finish::UNITS)
             .context("everything is restored, but the API does not come back: restart pveproxy")?;
     }
@@ -99,7 +99,7 @@ fn restore_pmxcfs(run: &mut Run<'_>, snapshot: &Snapshot<'_>) -> anyhow::Result<
         Ok(((), String::new()))
     })?;
     run.step("restore the database and corosync's files", |run| {
-        if snapshot.holds(DATABASE[0]) {
+        if snapshot.contains(DATABASE[0]) {
             // It may be the last copy of what has changed since: in the cluster, or here, where this was cut off long ago.
             backup::move_database(run.node)?;
             // Whatever lies beside the restored database belongs to another one.

@@ -122,7 +122,7 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> 
         let extra = ["--use_ssh".to_owned(), "1".to_owned()];
         let args = api::command(request, how.peer, &extra, how.nodeid, how.votes);
         let output =
-            run.node.run(&Cmd::new("pvecm", args, run.deadline.left(run.node)).cancelled_by(has_exited));
+            run.node.run(&Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited));
         section.remove()?;
         Ok(output?)
     })?;

@@ -75,10 +75,10 @@ pub(super) fn admission(
     question: &Question,
     id: &str,
 ) -> anyhow::Result<Reply> {
-    run.leave(Some(MAY_BE_LISTED));
+    run.set_remote_leftovers(Some(MAY_BE_LISTED));
     run.mark(ASKED, id)?;
     let mut asking = PendingRequest::begin(run.node, door, question)?;
-    let mut reply = run.wait_for_turn(|run| {
+    let mut reply = run.wait_for_other_nodes(|run| {
         ensure_no_guests(run.node, &question.node)?;
         asking.try_members(run.deadline)
     })?;
@@ -89,7 +89,7 @@ pub(super) fn admission(
 
 /// Takes the token that this join spent off the cluster, if it was one by token.
 pub(super) fn forget(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(id) = run.marked(ASKED).filter(|id| !id.is_empty()).map(str::to_owned) else { return Ok(()) };
+    let Some(id) = run.mark_value(ASKED).filter(|id| !id.is_empty()).map(str::to_owned) else { return Ok(()) };
     run.step("forget the spent token", |run| {
         let forgotten = issue::revoke_in(run, std::slice::from_ref(&id));
         // It is of no more use to anybody but this node, and pruning removes it later.

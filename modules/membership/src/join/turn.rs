@@ -45,11 +45,11 @@ pub(super) fn take(
     newcomer: &Newcomer,
 ) -> anyhow::Result<()> {
     let (opening, nodes) = run.step("wait for this node's turn", |run| {
-        let (cluster_name, time) = (request.cluster_name.as_str(), run.deadline.left(run.node));
+        let (cluster_name, time) = (request.cluster_name.as_str(), run.deadline.remaining(run.node));
         let looked_closer = run.node.monotonic();
         let mut queue =
             Queue { peer, cluster_name, newcomer, time, looked_closer, stalled: None, refused: 0 };
-        let (opening, nodes) = run.wait_for_turn(|run| queue.look(run))?;
+        let (opening, nodes) = run.wait_for_other_nodes(|run| queue.look(run))?;
         Ok(((opening, nodes), format!("the cluster lists {nodes} nodes")))
     })?;
     let is_listed = opening == Opening::ListedBefore;

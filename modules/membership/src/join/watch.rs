@@ -46,7 +46,7 @@ pub(super) fn beside<T>(
             }
         }
     };
-    let (outcome, ()) = node.watched(LOOK, watch, || program(&has_exited));
+    let (outcome, ()) = node.run_with_watcher(LOOK, watch, || program(&has_exited));
     if has_exited.load(Ordering::SeqCst) { Err(exited(node)) } else { outcome }
 }
 

@@ -49,7 +49,7 @@ impl Withdrawal {
 
     /// Undoes the admission, if a member was asked for one; says so when the cluster does not list this node afterwards.
     pub(crate) fn run(&self, run: &mut Run<'_>) -> Option<String> {
-        run.marked(token::ASKED).or(run.marked(turn::TAKEN))?;
+        run.mark_value(token::ASKED).or(run.mark_value(turn::TAKEN))?;
         let withdrawn = run.step("undo the admission", |run| {
             let (node, name) = (run.node, self.node.as_str());
             let deadline = run.deadline.within(node, TIME);
@@ -75,13 +75,13 @@ impl Withdrawal {
         });
         match withdrawn {
             Ok(()) => {
-                run.leave(None);
+                run.set_remote_leftovers(None);
                 Some("the cluster does not list this node".to_owned())
             }
             // Nobody was asked to list it.
-            Err(_) if !run.has_left_something() => None,
+            Err(_) if !run.has_remote_leftovers() => None,
             Err(error) => {
-                run.leave(Some(&format!("the cluster may still list it: {error:#}")));
+                run.set_remote_leftovers(Some(&format!("the cluster may still list it: {error:#}")));
                 None
             }
         }
@@ -89,7 +89,7 @@ impl Withdrawal {
 
     fn over_the_api(&self, run: &mut Run<'_>, peer: &Peer<'_>, deadline: Deadline) -> anyhow::Result<()> {
         // Where the entry stays, so does the turn: nobody else may join beside it.
-        if run.has_left_something() {
+        if run.has_remote_leftovers() {
             self.remove(run, peer, deadline)?;
         }
         if let Err(error) = turn::end(peer, &self.node) {

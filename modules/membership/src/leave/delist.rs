@@ -4,7 +4,7 @@
 use anyhow::Context;
 use host::Cmd;
 use operation::Run;
-use operation::cluster_lock::{ClusterLock, OF_PVE};
+use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 
 /// Takes a node off the list; returns what was said, which proves nothing.
 ///
@@ -15,7 +15,7 @@ pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
     let shared = || observe::shared_conf(node)?.context("this node is not in a cluster");
     if shared()?.shares_id(name) {
-        let _lock = ClusterLock::take_for(run, OF_PVE, run.deadline)?;
+        let _lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
         let mut conf = shared()?;
         let known = conf.findings();
         conf.remove_node(name);
@@ -24,7 +24,7 @@ pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
             "removed from corosync.conf directly, because another node has the same node id".to_owned()
         );
     }
-    let output = node.run(&Cmd::new("pvecm", ["delnode", name], run.deadline.left(node)))?;
+    let output = node.run(&Cmd::new("pvecm", ["delnode", name], run.deadline.remaining(node)))?;
     // "Could not kill node (error = CS_ERR_NOT_EXIST)" is what it says of every node that is off.
     Ok(output.tail().replace('\n', " | "))
 }

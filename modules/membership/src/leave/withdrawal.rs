@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::ConfNode;
 use formats::pmxcfs::certificate;
 use host::{Cmd, Node, Progress};
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use operation::audit::Entry;
 use operation::cluster_lock::ClusterLock;
 use operation::{Journal, Operation, Run, State};
@@ -64,7 +64,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
     if conf.node(name).is_none() {
         return Ok(Verdict::NotListed);
     }
-    let standing = Standing::of(node, &conf)?;
+    let standing = MembershipState::query(node, &conf)?;
     ensure!(
         !standing.online.contains(name),
         "node {name:?} is online: removing it now would stop its corosync and leave it to come back"
@@ -101,7 +101,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
         return Ok(Verdict::Quorate);
     }
     // All others are known to be stopped, as was looked at above.
-    let is_first_wave = standing.online.len() == 1 && standing.absent().is_empty();
+    let is_first_wave = standing.online.len() == 1 && standing.offline_members().is_empty();
     let commands = format!("\"pvecm expected 1\" and \"pvecm delnode {name}\"");
     ensure!(
         is_first_wave,
@@ -185,7 +185,7 @@ impl Operation for Request {
             run.step("expect one vote", |run| expect_one(run, &self))?;
         }
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
-        let lock = ClusterLock::take_for(run, LOCK, deadline)?;
+        let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
         // It may have come up, or have gone, while the lock was waited for.
         if decide(run.node, &self)? == Verdict::NotListed {
             if has_traces(run.node, &name)? {
@@ -210,7 +210,7 @@ impl Operation for Request {
         })?;
         // With the new list corosync counts its nodes again, of which more may be stopped.
         let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
-        if verdict == Verdict::Alone && !Standing::of(run.node, &conf)?.is_quorate {
+        if verdict == Verdict::Alone && !MembershipState::query(run.node, &conf)?.is_quorate {
             run.step("expect one vote once more", |run| expect_one(run, &self))?;
         }
         clear_traces(run, &name)?;
@@ -243,7 +243,7 @@ mod tests {
             perform(&fake.node(), request, Duration::from_secs(60)).unwrap();
             let conf = observe::shared_conf(&fake.node()).unwrap().unwrap();
             assert!(conf.node(name).is_none());
-            assert!(Standing::of(&fake.node(), &conf).unwrap().is_quorate, "without {name}");
+            assert!(MembershipState::query(&fake.node(), &conf).unwrap().is_quorate, "without {name}");
         }
     }
 }

@@ -8,7 +8,7 @@ use formats::corosync_conf::{ConfNode, CorosyncConf, Links};
 use formats::facts::Link;
 use formats::network::is_same;
 use host::Node;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::{cfgtool, cmapctl, member_ssh, names};
 
 use super::order::Running;
@@ -41,7 +41,7 @@ pub fn look(node: &Node, cluster_name: &str) -> anyhow::Result<Seen> {
         transport == "knet",
         "corosync's transport is {transport}, and only the links of knet change while it runs"
     );
-    let Standing { nodes, online, is_quorate, .. } = Standing::of(node, &conf)?;
+    let MembershipState { nodes, online, is_quorate, .. } = MembershipState::query(node, &conf)?;
     let offline = Vec::from_iter(
         nodes.iter().map(|listed| listed.name.as_str()).filter(|name| !online.contains(*name)),
     );

@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::{CorosyncConf, Links};
 use host::{Node, Progress};
 use operation::audit::Entry;
-use operation::cluster_lock::{ClusterLock, OF_PVE};
+use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -78,8 +78,8 @@ impl Operation for Request {
         Self::still_ours(run)?.map(|request| request.walk(run, Way::Forward)).transpose()
     }
 
-    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        if run.marked(VERSION).is_none() {
+    fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
+        if run.mark_value(VERSION).is_none() {
             return Ok(true);
         }
         let undone = Self::still_ours(run)
@@ -106,7 +106,7 @@ enum Way {
 impl Request {
     /// The request of an operation, if it may go on: it may have been cut off long ago.
     fn still_ours(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
-        let (Some(text), Some(conf)) = (run.marked(REQUEST), observe::shared_conf(run.node)?) else {
+        let (Some(text), Some(conf)) = (run.mark_value(REQUEST), observe::shared_conf(run.node)?) else {
             return Ok(None);
         };
         let request: Self = serde_json::from_str(text).context("the journal has no links")?;
@@ -116,7 +116,7 @@ impl Request {
     /// Whether nobody else has changed corosync.conf. A version is noted before it is written.
     fn is_unchanged(&self, run: &Run<'_>, conf: &CorosyncConf) -> bool {
         let version = conf.config_version().unwrap_or_default();
-        match run.marked(VERSION).and_then(|noted| noted.parse::<u64>().ok()) {
+        match run.mark_value(VERSION).and_then(|noted| noted.parse::<u64>().ok()) {
             Some(noted) => version == noted || version + 1 == noted,
             None => version == self.config_version,
         }
@@ -124,7 +124,7 @@ impl Request {
 
     fn walk(&self, run: &mut Run<'_>, way: Way) -> anyhow::Result<Value> {
         let goal = if way == Way::Forward { &self.wanted } else { &self.former };
-        if run.marked(VERSION).is_some() {
+        if run.mark_value(VERSION).is_some() {
             // The last write may be on its way. If it was rejected, or a member is offline, the look says so.
             let _ = reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECTING));
         }
@@ -158,8 +158,8 @@ impl Request {
     fn write(&self, run: &mut Run<'_>, seen: &Seen, links: &Links) -> anyhow::Result<u64> {
         let deadline = run.deadline;
         let _locks = [
-            ClusterLock::take_for(run, admission::LOCK, deadline)?,
-            ClusterLock::take_for(run, OF_PVE, deadline)?,
+            ClusterLock::acquire_for(run, admission::LOCK, deadline)?,
+            ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)?,
         ];
         // Once more, since locks may have been waited for: a member that misses a change stays out of the cluster.
         let now = look(run.node, &self.cluster_name)?;

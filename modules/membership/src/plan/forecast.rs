@@ -2,7 +2,7 @@
 //! list, but counts the vote only once the node is online.
 
 use formats::votequorum;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use serde::Serialize;
 
 /// A snapshot of a cluster's votes.
@@ -20,11 +20,11 @@ pub struct Votes {
 
 impl Votes {
     /// Computes the votes from the cluster's nodes and their state.
-    pub fn of(standing: &Standing) -> Self {
+    pub fn of(standing: &MembershipState) -> Self {
         if standing.nodes.is_empty() {
             return Self::default();
         }
-        let (nodes, up, options) = (&standing.nodes, standing.up(), &standing.options);
+        let (nodes, up, options) = (&standing.nodes, standing.online_nodes(), &standing.options);
         Self {
             online_votes: standing.votes().1,
             expected_votes: options.expected(nodes),
@@ -50,7 +50,7 @@ pub struct Forecast {
 }
 
 impl Forecast {
-    pub(super) fn creation(node: &str, created: &Standing) -> Self {
+    pub(super) fn creation(node: &str, created: &MembershipState) -> Self {
         Self {
             nodes: vec![node.to_owned()],
             action: "create",
@@ -61,8 +61,8 @@ impl Forecast {
     }
 
     /// Predicts the votes for a batch of joins. `after` is the same cluster with the batch's nodes added and online.
-    pub(super) fn joins(nodes: Vec<String>, before: &Standing, after: &Standing) -> Self {
-        let up = before.up();
+    pub(super) fn joins(nodes: Vec<String>, before: &MembershipState, after: &MembershipState) -> Self {
+        let up = before.online_nodes();
         Self {
             nodes,
             action: "join",
@@ -74,7 +74,7 @@ impl Forecast {
 }
 
 /// Returns advice on weaknesses of a cluster that is otherwise functional.
-pub(super) fn advice(cluster: &Standing) -> Vec<String> {
+pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
     let (nodes, has_qdevice) = (&cluster.nodes, cluster.has_qdevice);
     let mut notes = Vec::new();
     let links = nodes.iter().map(|node| node.links.len()).max().unwrap_or(0);

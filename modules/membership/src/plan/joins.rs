@@ -7,7 +7,7 @@ use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterState, Ha, NodeFacts};
 use formats::inventory::WantedNode;
 use formats::timeouts;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 
 use super::forecast::advice;
 use super::members::Cluster;
@@ -26,7 +26,7 @@ pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut
         }
     };
     let is_quorate = cluster.quorum.quorate && cluster.facts.pmxcfs.quorate == Some(true);
-    let standing = Standing::shown(&conf, cluster.view, is_quorate);
+    let standing = MembershipState::from_facts(&conf, cluster.view, is_quorate);
     let members = request.nodes.iter().filter_map(WantedNode::facts).filter(|facts| {
         facts.cluster.as_ref().is_some_and(|of| of.name == cluster.view.name)
             && facts.state == ClusterState::Member
@@ -44,10 +44,10 @@ pub(super) fn plan_joins_to_new_cluster(
     decided: &mut Decisions,
     plan: &mut Plan,
 ) {
-    let standing = Standing {
+    let standing = MembershipState {
         online: BTreeSet::from([primary.name.clone()]),
         is_quorate: true,
-        ..Standing::configured(&conf)
+        ..MembershipState::from_conf(&conf)
     };
     plan.forecast.push(Forecast::creation(&primary.name, &standing));
     let batch = Batch {
@@ -67,9 +67,9 @@ struct Batch {
     /// The configuration, including the nodes of the batch.
     conf: CorosyncConf,
     /// The state of the cluster before the batch.
-    before: Standing,
+    before: MembershipState,
     /// The state of the cluster once the nodes of the batch are online.
-    standing: Standing,
+    standing: MembershipState,
     /// The HA state of the member, or of the node that creates the cluster.
     ha: Ha,
     nodes: Vec<Newcomer>,
@@ -92,7 +92,7 @@ impl Batch {
             return !(is_listed(&newcomer.name) && self.nodes.iter().all(|node| is_listed(&node.name)));
         }
         let votes: u32 = self.nodes.iter().chain([newcomer]).map(|node| node.votes.unwrap_or(1)).sum();
-        i64::from(votes) > self.before.room()
+        i64::from(votes) > self.before.admissible_votes()
     }
 
     /// Adds the batch to the plan and treats its nodes as online from here on.
@@ -103,7 +103,7 @@ impl Batch {
         self.adds_nodes = false;
         let names: Vec<String> = self.nodes.drain(..).map(|node| node.name).collect();
         let next = Forecast::joins(names.clone(), &self.before, &self.standing);
-        self.standing.is_quorate |= self.standing.starts();
+        self.standing.is_quorate |= self.standing.can_establish_quorum();
         self.before = self.standing.clone();
         plan.forecast.push(next);
         plan.joins.extend(names.iter().cloned());
@@ -117,7 +117,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: 
         operation.is_some_and(|operation| operation.kind == "join")
     };
     let unfinished: Vec<&str> = request.nodes.iter().filter(unfinished).map(|node| node.name.as_str()).collect();
-    let may_lose_quorum = batch.before.hangs_on(&unfinished);
+    let may_lose_quorum = batch.before.quorum_depends_on(&unfinished);
     // An unfinished join of a node that is already a member is resumed, which may fail.
     if may_lose_quorum && batch.ha.active && request.may_disarm {
         plan.disarms_ha = true;
@@ -166,7 +166,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: 
                 node.name
             ));
         }
-        let is_quorum_at_risk = rollback_risks_quorum || (batch.before.is_alone() && !is_listed);
+        let is_quorum_at_risk = rollback_risks_quorum || (batch.before.is_single_node() && !is_listed);
         if is_quorum_at_risk && batch.ha.active && !request.may_disarm {
             problems.push(
                 "high availability is active on the member, which would be fenced when it loses quorum during the \
@@ -242,7 +242,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: 
         plan.notes.push(format!("the quorum device will be removed before the nodes join, {afterwards}"));
         (plan.device, batch.standing.has_qdevice) = (Some(device), device == Device::Returns);
     }
-    plan.absent = batch.standing.absent();
+    plan.absent = batch.standing.offline_members();
     if !plan.absent.is_empty() && !plan.joins.is_empty() {
         plan.notes.push(format!(
             "the joins change corosync.conf with {} not online. A member with the old file cannot rejoin and \
@@ -295,7 +295,7 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
 /// Returns the joining nodes in join order. Nodes that are already admitted come first, because no other node can be
 /// admitted until they are online. Nodes that request a specific node ID come next, so that the ID is not assigned to
 /// another node.
-fn join_order<'a>(request: &'a Request, standing: &Standing, decided: &Decisions) -> Vec<&'a WantedNode> {
+fn join_order<'a>(request: &'a Request, standing: &MembershipState, decided: &Decisions) -> Vec<&'a WantedNode> {
     let mut nodes: Vec<&WantedNode> = request
         .nodes
         .iter()

@@ -41,7 +41,7 @@ pub(super) fn certificate_valid(context: &Context<'_>) -> anyhow::Result<Finding
     if !context.facts.pmxcfs.mounted {
         return Finding::skipped("/etc/pve is not mounted");
     }
-    node_certificate::inspect(context.node, &context.facts.node, context.timeout)
+    node_certificate::check(context.node, &context.facts.node, context.timeout)
 }
 
 pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use formats::finding::Finding;
 use formats::network::is_same;
 use host::Cmd;
-use host::threads::WAITING;
+use host::threads::NETWORK_CONCURRENCY;
 use preparation::prepare::firewall;
 use tools::names;
 use tools::network::{InterfaceState, interface};
@@ -70,7 +70,7 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("no nodes were specified");
     }
     let answers =
-        context.node.together(nodes, WAITING, |node| resolution_problem(context, &node.name, &node.address));
+        context.node.parallel_map(nodes, NETWORK_CONCURRENCY, |node| resolution_problem(context, &node.name, &node.address));
     let (mut problems, mut is_unreachable) = (Vec::new(), false);
     for answer in answers {
         let Some(ResolutionProblem { text, is_address_unresolved: is_of_address }) = answer? else { continue };
@@ -211,7 +211,7 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         return Finding::skipped("there are no other nodes or no ports to check");
     }
     let limit = CONNECT_TIMEOUT.min(context.timeout);
-    let failures = context.node.together(&targets, WAITING, |(name, address)| {
+    let failures = context.node.parallel_map(&targets, NETWORK_CONCURRENCY, |(name, address)| {
         let error = context.node.connect(*address, limit).err()?;
         Some(format!("{name} {address}: {}", describe_connect_error(&error, limit)))
     });

@@ -19,7 +19,7 @@ use formats::votequorum::votes;
 use host::paths::QDEVICE_PAUSED;
 use host::{Deadline, FileMode, Node, Progress};
 use observe::gather;
-use operation::cluster_lock::{ClusterLock, OF_PVE};
+use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 use tools::quorumtool::{self, QuorumStatus};
 use tools::{names, services};
 
@@ -139,7 +139,7 @@ pub fn request_certificate(
     database::fingerprint(authority)?;
     // It would go on with the certificate that it has read.
     if facts.is_running() {
-        services::systemctl(node, &["stop", UNIT], deadline.left(node))?;
+        services::systemctl(node, &["stop", UNIT], deadline.remaining(node))?;
     }
     remove_dir(node)?;
     database::make(node, authority, &request.cluster_name)
@@ -196,7 +196,7 @@ fn begin(node: &Node, facts: &Facts, deadline: Deadline) -> anyhow::Result<Optio
     }
     // One that failed often enough is started no more until this.
     let _ = services::systemctl(node, &["reset-failed", UNIT], TOOL_TIMEOUT);
-    services::systemctl(node, &["enable", UNIT], deadline.left(node))?;
+    services::systemctl(node, &["enable", UNIT], deadline.remaining(node))?;
     // It says that it runs once it has a vote, which may be never.
     services::systemctl(node, &["--no-block", "start", UNIT], TOOL_TIMEOUT)?;
     Ok(Some(format!("{UNIT} enabled and started")))
@@ -262,7 +262,7 @@ fn take_down_to(
     let mut done = Vec::new();
     let facts = look(node, request)?;
     if facts.is_running() || facts.daemon.is_enabled() {
-        services::systemctl(node, &["disable", "--now", UNIT], deadline.left(node))?;
+        services::systemctl(node, &["disable", "--now", UNIT], deadline.remaining(node))?;
         let _ = services::systemctl(node, &["reset-failed", UNIT], TOOL_TIMEOUT);
         done.push(format!("{UNIT} stopped and disabled"));
     }
@@ -299,7 +299,7 @@ fn change(
     lines: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Option<Vec<String>>> {
-    let _locks = [ClusterLock::take(node, LOCK, deadline)?, ClusterLock::take(node, OF_PVE, deadline)?];
+    let _locks = [ClusterLock::acquire(node, LOCK, deadline)?, ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?];
     let mut conf = shared_conf(node, request)?;
     let Some(outgrown) = edit(&mut conf, request, lines) else { return Ok(None) };
     super::reload::write_next(node, conf, &[])?;

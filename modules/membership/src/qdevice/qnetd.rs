@@ -54,11 +54,11 @@ pub fn serve(
     if is_new || !unit.is_active() || !unit.is_enabled() {
         service.done.push(format!("{UNIT} enabled and started"));
         if !is_check {
-            services::systemctl(node, &["enable", UNIT], deadline.left(node))?;
+            services::systemctl(node, &["enable", UNIT], deadline.remaining(node))?;
             services::systemctl(
                 node,
                 &[if is_new { "restart" } else { "start" }, UNIT],
-                deadline.left(node),
+                deadline.remaining(node),
             )?;
         }
     }

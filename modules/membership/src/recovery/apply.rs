@@ -6,8 +6,8 @@ use anyhow::ensure;
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::finding::{Action, Finding};
 use host::{Deadline, FileMode, Node, Progress};
-use operation::Standing;
-use operation::cluster_lock::{ClusterLock, OF_PVE};
+use operation::PreviousOperation;
+use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 use tools::services::{self, OF_A_MEMBER};
 use tools::{names, quorumtool};
 
@@ -51,9 +51,9 @@ pub fn apply(
 }
 
 fn settle(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
-    Ok(match operation::settle_earlier(node, "", "", deadline.left(node), false)? {
-        Standing::Finished(_, text) | Standing::Recovered(text) | Standing::Unsettled(text) => text,
-        Standing::Clear | Standing::Attached(_) => "it has finished meanwhile".to_owned(),
+    Ok(match operation::recover_previous(node, "", "", deadline.remaining(node), false)? {
+        PreviousOperation::Finished(_, text) | PreviousOperation::Recovered(text) | PreviousOperation::Unfinished(text) => text,
+        PreviousOperation::Clear | PreviousOperation::Attached(_) => "it has finished meanwhile".to_owned(),
     })
 }
 
@@ -76,7 +76,7 @@ pub(super) fn adopt(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Re
     let _ = services::systemctl(node, &["reset-failed", "corosync"], TOOL_TIMEOUT);
     services::systemctl(node, &["start", "corosync"], SERVICE_TIME)?;
     let version = conf.config_version().unwrap_or_default();
-    let outcome = match observe::wait_until_votes_suffice(node, deadline.within(node, PATIENCE)) {
+    let outcome = match observe::wait_for_corosync_quorum(node, deadline.within(node, PATIENCE)) {
         Ok(_) => wait_until_started(node, deadline.within(node, SERVICE_TIME))
             .map_or_else(|error| format!("quorate; {error:#}"), |()| "quorate".to_owned()),
         Err(_) => "not quorate yet".to_owned(),
@@ -91,7 +91,7 @@ pub(super) fn is_quorate(node: &Node) -> anyhow::Result<bool> {
 /// Writes the configuration that corosync runs with to /etc/pve, unless another member has done so.
 pub(super) fn share(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Result<()> {
     observe::wait_until_writable(node, deadline.within(node, SERVICE_TIME))?;
-    let _lock = ClusterLock::take(node, OF_PVE, deadline)?;
+    let _lock = ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?;
     let shared = observe::shared_conf(node)?.and_then(|conf| conf.config_version());
     if shared < CorosyncConf::parse(newest)?.config_version() {
         node.write(SHARED_CONF, newest.as_bytes(), FileMode::Public)?;

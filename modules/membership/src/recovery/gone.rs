@@ -34,7 +34,7 @@ pub fn settled(node: &Node, gone: &[String]) -> anyhow::Result<NodeFacts> {
     let deadline = Deadline::after(node, NEW_RING);
     deadline.wait(node, "corosync to miss them", Duration::from_secs(1), || {
         let own = observe::gather::gather(node, TOOL_TIMEOUT);
-        let is_over = gone.contains(&own.node) || seen(&own, gone).next().is_none() || deadline.is_over(node);
+        let is_over = gone.contains(&own.node) || seen(&own, gone).next().is_none() || deadline.is_expired(node);
         Ok(if is_over { Progress::Done(own) } else { Progress::Pending(String::new()) })
     })
 }

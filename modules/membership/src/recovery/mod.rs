@@ -14,7 +14,7 @@ use formats::facts::{ClusterConfig, ClusterNode, ClusterState, FORMER_NAME, Node
 use formats::finding::{Action, Finding};
 use formats::inventory::WantedNode;
 use formats::network::is_same;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 
 use crate::pmxcfs_down;
 pub use apply::apply;
@@ -270,7 +270,7 @@ fn has_others_fenced(known: &[&NodeFacts], facts: &NodeFacts) -> bool {
     let hangs_on_them = |member: &&NodeFacts| {
         let Some(cluster) = member.cluster.as_ref().filter(|_| member.ha.active) else { return false };
         CorosyncConf::parse(&cluster.text)
-            .is_ok_and(|conf| Standing::shown(&conf, cluster, true).hangs_on(&joining))
+            .is_ok_and(|conf| MembershipState::from_facts(&conf, cluster, true).quorum_depends_on(&joining))
     };
     facts.is_in_transition()
         && known.iter().filter(|member| member.state == ClusterState::Member).any(hangs_on_them)

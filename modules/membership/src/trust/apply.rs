@@ -20,7 +20,7 @@ const TRIES: u32 = 3;
 /// Looks again under the cluster's lock, since other members repair the shared files too, and does what is to be done;
 /// returns that.
 pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Plan> {
-    let lock = ClusterLock::take(node, LOCK, deadline)?;
+    let lock = ClusterLock::acquire(node, LOCK, deadline)?;
     let facts = look(node, request, deadline)?;
     let todo = plan(&facts)?;
     for edit in &todo.edits {
@@ -73,16 +73,16 @@ fn update_certificates(
     args.extend(todo.certificate.as_ref().map(|_| "--force"));
     let (mut left, mut message) = (Vec::new(), String::new());
     for _ in 0..TRIES {
-        let cmd = Cmd::new("pvecm", args.iter().copied(), deadline.left(node).max(Duration::from_secs(1)));
+        let cmd = Cmd::new("pvecm", args.iter().copied(), deadline.remaining(node).max(Duration::from_secs(1)));
         message = node.run(&cmd)?.tail().replace('\n', " | ");
         lock.renew();
         let observed = look::look_at_files(node, request)?;
         left = observed.key_faults;
-        left.extend(observed.certificate.fault.map(|fault| fault.finding));
+        left.extend(observed.certificate.problem.map(|fault| fault.finding));
         if left.is_empty() {
             return Ok(());
         }
-        if deadline.is_over(node) {
+        if deadline.is_expired(node) {
             break;
         }
     }
@@ -94,7 +94,7 @@ fn reload_api(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     let cmd = Cmd::new(
         "systemctl",
         ["reload-or-restart", "pveproxy"],
-        deadline.left(node).max(Duration::from_secs(1)),
+        deadline.remaining(node).max(Duration::from_secs(1)),
     );
     let output = node.run(&cmd)?;
     let address = names::own_address(node)?;

@@ -27,10 +27,10 @@ const ROOT_KEY: &str = "/root/.ssh/id_rsa.pub";
 /// Looks at this node. An error where it is no quorate member of that cluster: nothing in /etc/pve could be repaired.
 pub fn look(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Facts> {
     let mut facts = look_at_files(node, request)?;
-    match &facts.certificate.fault {
+    match &facts.certificate.problem {
         Some(fault) => {
             let days = if fault.id == EXPIRING { request.renew_days } else { 0 };
-            facts.authority_fault = node_certificate::authority_fault(node, days, TOOL_TIMEOUT)?;
+            facts.authority_fault = node_certificate::ca_problem(node, days, TOOL_TIMEOUT)?;
         }
         None => facts.api = served(node, deadline),
     }
@@ -45,7 +45,7 @@ pub(super) fn look_at_files(node: &Node, request: &Request) -> anyhow::Result<Fa
     let (key_faults, mut key_notes) = root_keys(node, &own, &members, &identities)?;
     let (former_keys, relink_notes) = keys_in_own_file(node, &members)?;
     key_notes.extend(relink_notes);
-    let certificate = node_certificate::look(node, &own, request.renew_days, TOOL_TIMEOUT)?;
+    let certificate = node_certificate::inspect(node, &own, request.renew_days, TOOL_TIMEOUT)?;
     let files = known_hosts_files(node, &members)?;
     Ok(Facts {
         own,
@@ -192,7 +192,7 @@ fn root_keys(
         }
     }
     let names = members.iter().map(|member| member.name.as_str()).collect();
-    let ever = observe::nodes_ever(node)?;
+    let ever = observe::known_node_names(node)?;
     notes.extend(keys_of_former_nodes(&authorized, &names, &ever).into_iter().map(|comment| {
         format!("{shared} has a key of {comment}, a node that the cluster does not list: remove it")
     }));

@@ -11,7 +11,7 @@ use formats::finding::Finding;
 use formats::inventory::WantedNode;
 use formats::known_hosts::{self, Conflict, Identity, Repaired};
 use formats::root_keys;
-use observe::node_certificate::{EXPIRING, State};
+use observe::node_certificate::{EXPIRING, CertificateState};
 use tools::sshd;
 
 use crate::credential::authorized_keys::Shadow;
@@ -48,7 +48,7 @@ pub struct Facts {
     /// Lines of the shared keys that keep a key of this node from letting root in.
     pub shadows: Vec<Shadow>,
     /// The own certificate.
-    pub certificate: State,
+    pub certificate: CertificateState,
     /// Why the cluster's authority can sign no other one.
     pub authority_fault: Option<String>,
     /// What the API shows.
@@ -171,7 +171,7 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
             )),
         }
     }
-    match (&facts.certificate.fault, &facts.authority_fault) {
+    match (&facts.certificate.problem, &facts.authority_fault) {
         (fault, None) => plan.certificate.clone_from(fault),
         (None, Some(_)) => {}
         // It is good as long as it lasts, and a new one would last no longer.

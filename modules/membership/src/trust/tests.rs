@@ -19,7 +19,7 @@ fn facts() -> Facts {
         key_notes: Vec::new(),
         former_keys: Vec::new(),
         shadows: Vec::new(),
-        certificate: State { end: "some day".into(), fault: None },
+        certificate: CertificateState { expires: "some day".into(), problem: None },
         authority_fault: None,
         api: Api::Right,
     }
@@ -59,7 +59,7 @@ fn without_an_authority_no_certificate_is_made() {
     let mut facts = facts();
     facts.authority_fault = Some("the authority is missing".into());
     assert!(plan(&facts).is_ok(), "a good certificate needs no authority");
-    facts.certificate.fault =
+    facts.certificate.problem =
         Some(Finding::error(observe::node_certificate::INVALID, "the certificate expired"));
     let error = plan(&facts).err().unwrap().to_string();
     assert!(error.starts_with("the certificate expired, and the authority is missing: "), "{error}");

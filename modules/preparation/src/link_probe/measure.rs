@@ -8,7 +8,7 @@ use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
 use formats::facts::{Address, Link};
 use formats::network::is_same;
-use host::threads::WAITING;
+use host::threads::NETWORK_CONCURRENCY;
 use host::{Cmd, Deadline, Node, Socket};
 use serde_json::Value;
 use tools::{cfgtool, network};
@@ -98,7 +98,7 @@ fn connect(node: &Node, local: IpAddr, peer: SocketAddr) -> Result<Socket, Error
 /// Sends probes and receives replies until every path is measured or the deadline passes.
 fn exchange_probes(node: &Node, key: &Key, measurements: &mut [Measurement], sockets: &[Socket], deadline: Deadline) {
     let mut buffer = vec![0; MAX_DATAGRAM_SIZE];
-    while !deadline.is_over(node) {
+    while !deadline.is_expired(node) {
         let mut wake: Option<Duration> = None;
         for (measurement, socket) in measurements.iter_mut().filter(|measurement| measurement.prober.is_some()).zip(sockets) {
             let Some(prober) = &mut measurement.prober else { continue };
@@ -116,8 +116,8 @@ fn exchange_probes(node: &Node, key: &Key, measurements: &mut [Measurement], soc
             wake = wake.into_iter().chain(next).min();
         }
         let Some(wake) = wake else { return };
-        let wait = wake.saturating_sub(node.monotonic()).min(deadline.left(node));
-        node.await_datagram(sockets, wait);
+        let wait = wake.saturating_sub(node.monotonic()).min(deadline.remaining(node));
+        node.wait_for_datagram(sockets, wait);
     }
 }
 
@@ -155,7 +155,7 @@ fn diagnose_silent_paths(node: &Node, measurements: &mut [Measurement]) {
     let mut silent: Vec<&mut Measurement> =
         measurements.iter_mut().filter(|measurement| measurement.is_silent() && is_undiagnosed(measurement.silence)).collect();
     let addresses = Vec::from_iter(silent.iter().map(|measurement| SocketAddr::new(measurement.address, SSH_PORT)));
-    let answers = node.together(&addresses, WAITING, |address| node.connect(*address, CONNECT_TIMEOUT));
+    let answers = node.parallel_map(&addresses, NETWORK_CONCURRENCY, |address| node.connect(*address, CONNECT_TIMEOUT));
     for (measurement, answer) in silent.iter_mut().zip(answers) {
         // A firewall rejection is also reported as "unreachable", even though the host is up.
         let is_rejected = measurement.silence == Some(SilenceReason::Absent);

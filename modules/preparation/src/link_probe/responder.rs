@@ -134,7 +134,7 @@ pub(super) fn serve(
     report(&listener)?;
     let mut buffer = vec![0; MAX_DATAGRAM_SIZE];
     let mut reported_at = node.monotonic();
-    while !deadline.is_over(node) {
+    while !deadline.is_expired(node) {
         for (socket, endpoint) in sockets.iter().zip(&listener.links) {
             // If an earlier reply was refused, receiving returns an error. It only means that the prober has exited.
             while let Ok(Some((length, from))) = socket.receive(&mut buffer) {
@@ -151,8 +151,8 @@ pub(super) fn serve(
             reported_at = node.monotonic();
             continue;
         }
-        let remaining = deadline.left(node).min(Duration::from_secs(60));
-        node.await_datagram(&sockets, if has_changed { due.min(remaining) } else { remaining });
+        let remaining = deadline.remaining(node).min(Duration::from_secs(60));
+        node.wait_for_datagram(&sockets, if has_changed { due.min(remaining) } else { remaining });
     }
     Ok(())
 }

@@ -134,7 +134,7 @@ fn responder_exits_at_its_deadline() {
     let bound = responder::listen(&node, &[link(&own_address(6))]).unwrap();
     let deadline = Deadline::after(&node, Duration::from_millis(20));
     responder::serve(&node, "pve2", key(), bound, deadline, |_| Ok(())).unwrap();
-    assert!(deadline.is_over(&node));
+    assert!(deadline.is_expired(&node));
 }
 
 #[test]

@@ -95,7 +95,7 @@ pub fn start(
         &program,
         COMMAND,
     ];
-    let started = node.run_ok(&Cmd::new("systemd-run", args, deadline.left(node))).map(drop);
+    let started = node.run_ok(&Cmd::new("systemd-run", args, deadline.remaining(node))).map(drop);
     let listening = started.and_then(|()| {
         deadline.wait(node, "the responder to start listening", POLL_INTERVAL, || match read_state(node)? {
             Some(report) => Ok(Progress::Done(report)),
@@ -121,8 +121,8 @@ pub fn start(
 pub fn stop(node: &Node, deadline: Deadline) -> anyhow::Result<Option<Listener>> {
     if is_running(node) {
         // The exit status is ignored, because the responder may be exiting on its own at this moment.
-        node.run(&Cmd::new("systemctl", ["stop", NAME], deadline.left(node)))?;
-        operation::until_gone(node, NAME, deadline)?;
+        node.run(&Cmd::new("systemctl", ["stop", NAME], deadline.remaining(node)))?;
+        operation::wait_until_unloaded(node, NAME, deadline)?;
     }
     let report = read_state(node);
     node.remove(SETTINGS_FILE)?;

@@ -2,7 +2,7 @@
 
 use ansible_module::{Kind, Opt, Ret};
 use host::Node;
-use module_support::vocabulary::SECONDS;
+use module_support::shared_spec::TIMEOUT_RANGE;
 use serde_json::Value;
 use tools::names;
 
@@ -60,7 +60,7 @@ pub(super) const TIMEOUT: Opt = Opt::new(
     &["Timeout in seconds. The measurement takes about a third of a second, or a few seconds if links are faulty."],
 )
 .default("30")
-.range(SECONDS);
+.range(TIMEOUT_RANGE);
 
 pub(super) const ROW: Ret = Ret::new("row", Kind::Dict, &["The measurements taken by this node."]).contains(&[
     Ret::new("node", Kind::Str, &["Name of the node that took the measurements."]),

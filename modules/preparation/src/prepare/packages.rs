@@ -48,6 +48,6 @@ fn apt(node: &Node, args: &[&str], deadline: Deadline) -> anyhow::Result<String>
 }
 
 fn run(node: &Node, args: &[&str], deadline: Deadline) -> anyhow::Result<Output> {
-    apt_get::run(node, args, deadline.left(node))
+    apt_get::run(node, args, deadline.remaining(node))
         .with_context(|| format!("apt-get {} did not finish", args[0]))
 }

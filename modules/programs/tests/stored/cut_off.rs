@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use fake::{Fake, Port};
-use operation::{Journal, Standing, State};
+use operation::{Journal, PreviousOperation, State};
 use serde_json::{Value, json};
 
 use super::scene::Scene;
@@ -15,15 +15,15 @@ use super::scene::Scene;
 const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 
 /// The next run of the same, as far as it settles what was cut off.
-fn settle(fake: &Fake) -> Standing {
+fn settle(fake: &Fake) -> PreviousOperation {
     let node = fake.node();
-    let left = operation::unended(&node).unwrap().expect("nothing is known to be cut off");
-    operation::settle_earlier(&node, &left.kind, &left.target, Duration::from_secs(120), false).unwrap()
+    let left = operation::unfinished(&node).unwrap().expect("nothing is known to be cut off");
+    operation::recover_previous(&node, &left.kind, &left.target, Duration::from_secs(120), false).unwrap()
 }
 
 fn finished(fake: &Fake) -> Value {
     match settle(fake) {
-        Standing::Finished(report, _) => report.result,
+        PreviousOperation::Finished(report, _) => report.result,
         other => panic!("{other:?}: {:?}", Journal::all(&fake.node()).unwrap().pop().unwrap().error),
     }
 }
@@ -31,8 +31,8 @@ fn finished(fake: &Fake) -> Value {
 /// It was not finished; how its journal ended.
 fn recovered(fake: &Fake) -> (String, State) {
     let settled = settle(fake);
-    assert!(matches!(settled, Standing::Recovered(_)), "{settled:?}");
-    assert!(operation::unended(&fake.node()).unwrap().is_none());
+    assert!(matches!(settled, PreviousOperation::Recovered(_)), "{settled:?}");
+    assert!(operation::unfinished(&fake.node()).unwrap().is_none());
     let last = Journal::all(&fake.node()).unwrap().pop().unwrap();
     (last.kind, last.state)
 }
@@ -138,14 +138,14 @@ fn a_join_that_made_a_member_is_undone_for_nobody_but_who_leaves() {
     let fake = scene.machine();
     fake.machine().stop("corosync.service");
     let (node, soon) = (fake.node(), Duration::from_secs(60));
-    let again = operation::settle_earlier(&node, "join", "pve3 into \"sddc-cluster\"", soon, false);
+    let again = operation::recover_previous(&node, "join", "pve3 into \"sddc-cluster\"", soon, false);
     let error = again.unwrap_err().to_string();
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
     let leaving = membership::leave::reset::target("pve3", "sddc-cluster");
     let before = fake.calls().len();
-    let settled = operation::settle_earlier(&node, "reset", &leaving, soon, false).unwrap();
-    assert!(matches!(settled, Standing::Recovered(_)), "{settled:?}");
+    let settled = operation::recover_previous(&node, "reset", &leaving, soon, false).unwrap();
+    assert!(matches!(settled, PreviousOperation::Recovered(_)), "{settled:?}");
     assert_restored(&scene, &fake);
     // Its database may be the last of the cluster's, and its API has served the cluster's certificate.
     let kept = node.list("/var/lib/pve-cluster/backup").unwrap();

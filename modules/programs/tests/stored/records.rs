@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use fake::Fake;
 use host::Output;
 use membership::leave::reset::Request;
-use operation::audit::{self, Entry, LOG, trail};
+use operation::audit::{self, Entry, LOG, log};
 use operation::{Journal, State};
 use serde_json::Value;
 
@@ -45,12 +45,12 @@ fn keys(line: &str) -> Vec<String> {
 fn the_trail_holds_and_goes_on() {
     let (fake, lines) = with_trail(&Scene::read("history-pve1"));
     let node = fake.node();
-    let before = trail::read(&node).unwrap();
+    let before = log::read(&node).unwrap();
     assert!(before.ok && before.is_complete, "{:?}", before.findings);
     assert_eq!((before.files.len(), before.lines), (3, lines.len()));
 
     audit::append(&node, Entry { operation: "admit".to_owned(), ..Entry::default() }).unwrap();
-    let after = trail::read(&node).unwrap();
+    let after = log::read(&node).unwrap();
     assert!(after.ok && after.lines == lines.len() + 1, "{:?}", after.findings);
     let written = node.read(LOG).unwrap().unwrap();
     assert_eq!(keys(written.lines().next_back().unwrap()), keys(&lines[0]));
@@ -76,7 +76,7 @@ fn each_journal_is_read_whole_and_in_its_order() {
         journals(&scene).for_each(|file| assert_kept::<Journal>(&file.text));
         let read = Journal::all(&scene.machine().node()).unwrap();
         assert_eq!(read.len(), journals(&scene).count());
-        read.iter().map(|journal| format!("{} {}", journal.kind, journal.state.word())).collect::<Vec<_>>()
+        read.iter().map(|journal| format!("{} {}", journal.kind, journal.state.as_str())).collect::<Vec<_>>()
     };
     let of_member = [
         "create rolled_back",
@@ -112,15 +112,15 @@ fn marked(mark: &str, state: &str) -> Fake {
 fn one_that_only_could_not_say_how_it_ended_is_closed_as_that() {
     let fake = marked("\"concluded\":\"succeeded\"", "running");
     let node = fake.node();
-    let left = operation::unended(&node).unwrap().unwrap();
+    let left = operation::unfinished(&node).unwrap().unwrap();
     let time = Duration::from_secs(60);
-    operation::settle_earlier(&node, &left.kind, &left.target, time, false).unwrap();
+    operation::recover_previous(&node, &left.kind, &left.target, time, false).unwrap();
     assert_eq!(Journal::load(&node, &left.id).unwrap().unwrap().state, State::Succeeded);
 }
 
 #[test]
 fn one_that_was_undone_half_is_tried_again() {
-    let is_open = |mark: &str| operation::unended(&marked(mark, "failed").node()).unwrap().is_some();
+    let is_open = |mark: &str| operation::unfinished(&marked(mark, "failed").node()).unwrap().is_some();
     assert!(is_open("\"undo\":\"failed\""));
     assert!(!is_open("\"undo\":\"failed again\""));
 }

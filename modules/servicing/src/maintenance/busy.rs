@@ -13,7 +13,7 @@ pub fn work(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
         Some(line) => format!("{task} ({line})"),
         None => task.to_string(),
     };
-    let jobs = replicas::here(node, own)?.into_iter().filter(|replica| replica.is_running);
+    let jobs = replicas::local(node, own)?.into_iter().filter(|replica| replica.is_running);
     let jobs = jobs.map(|replica| format!("replication job {}", replica.job.id));
     Ok(tasks::running(node)?.into_iter().map(task).chain(jobs).collect())
 }
@@ -26,7 +26,7 @@ pub(super) fn migrations(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Whether a task or a replication job has a guest in hand, or had until a moment ago.
 pub(super) fn holds(node: &Node, own: &str, vmid: u32) -> anyhow::Result<bool> {
-    let mut jobs = replicas::here(node, own)?.into_iter();
-    Ok(jobs.any(|replica| replica.job.vmid == vmid && replica.was_in_the_way(node))
+    let mut jobs = replicas::local(node, own)?.into_iter();
+    Ok(jobs.any(|replica| replica.job.vmid == vmid && replica.may_have_blocked_migration(node))
         || tasks::running(node)?.iter().any(|task| !task.is_migration() && task.may_hold(vmid)))
 }

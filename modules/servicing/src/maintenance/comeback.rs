@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use host::Progress;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use operation::Run;
 use operation::journal::unix_seconds;
 use serde_json::{Value, json};
@@ -141,7 +141,7 @@ fn split_by_lateness(
 pub(super) fn send_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
     let own = &request.own;
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
-    if !Standing::of(run.node, &conf)?.online.contains(to) {
+    if !MembershipState::query(run.node, &conf)?.online.contains(to) {
         bail!("{to} is not online: its guests stay here until it is");
     }
     let mut guests = guests_of(run.node, to, own)?;

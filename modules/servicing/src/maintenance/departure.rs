@@ -40,7 +40,7 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
     if has_ha(run.node)? {
         run.step("migrate the guests of high availability", |run| {
             ha_manager::set_maintenance(run.node, own, true, TOOL_TIMEOUT)?;
-            run.unhurried(|run, left| wait_for_managed(run, own, left))?;
+            run.with_deadline_suspended(|run, left| wait_for_managed(run, own, left))?;
             Ok(((), "none is left".to_owned()))
         })?;
     }
@@ -108,7 +108,7 @@ fn wait_for_managed(run: &Run<'_>, own: &str, patience: Duration) -> anyhow::Res
         let now = busy::migrations(node)?;
         if now != seen {
             (seen, limit) = (now, Deadline::after(node, patience));
-        } else if limit.is_over(node) {
+        } else if limit.is_expired(node) {
             bail!("gave up waiting for {what}, since nothing has moved within pve_maintenance_timeout; last state seen: {state}");
         }
         Ok(Progress::Pending(state))

@@ -3,7 +3,7 @@
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
 use ha::places::Supplies;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
 use tools::tasks::Task;
@@ -42,7 +42,7 @@ pub struct Facts {
     /// Guests that run here.
     pub guests: Vec<Guest>,
     /// The cluster.
-    pub standing: Standing,
+    pub standing: MembershipState,
     /// Nodes that are in maintenance, those among them that are back and wait for their guests.
     pub in_maintenance: Vec<String>,
     /// Nodes that may be switched off.

@@ -24,7 +24,7 @@ pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Finding> {
             faults.push(Finding::error("quorum-forecast", forecast(facts)));
         }
     } else if !request.is_ignored("maintenance-forecast")
-        && facts.standing.hangs_on(&[&serviced[..], &[own.as_str()]].concat())
+        && facts.standing.quorum_depends_on(&[&serviced[..], &[own.as_str()]].concat())
     {
         let text = format!(
             "{} is out of service already: switching off {own} too would cost quorum. Return it to service first",
@@ -53,7 +53,7 @@ pub(super) fn faults(facts: &Facts, request: &Request) -> Vec<Finding> {
 fn forecast(facts: &Facts) -> String {
     let (expected, online) = facts.standing.votes();
     let own = facts.standing.nodes.iter().find(|node| node.name == facts.own).map_or(1, |node| node.votes);
-    let absent = facts.standing.absent();
+    let absent = facts.standing.offline_members();
     let remedy = match absent.is_empty() {
         false => format!("bring {} up first", absent.join(", ")),
         true => "a quorum device gives a cluster of two an additional vote (sddc.pve.qdevice)".to_owned(),

@@ -7,7 +7,7 @@ use formats::inventory::WantedNode;
 use ha::places::{self, Supplies};
 use host::{Deadline, Node, Progress};
 use observe::replicas;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use operation::audit;
 use tools::guests::{self, Kind};
 use tools::{ceph, ha_manager, lrm, names, tasks};
@@ -38,12 +38,12 @@ pub fn look(node: &Node, nodes: &[WantedNode], action: &Action) -> anyhow::Resul
     }
     let mut rooms = places::rooms(nodes);
     if matches!(action, Action::Leave) {
-        let stale = replicas::stale(node, &replicas::here(node, &own)?)?;
+        let stale = replicas::stale(node, &replicas::local(node, &own)?)?;
         rooms.entry(own.clone()).or_default().stale_replicas = stale;
     }
     Ok(Facts {
         guests: here,
-        standing: Standing::of(node, &conf)?,
+        standing: MembershipState::query(node, &conf)?,
         // Also those that somebody has put there by high availability's own mode.
         in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
@@ -126,7 +126,7 @@ pub fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved
 
 /// The IP address that Ansible comes from, and the MAC address that this node reaches it at (proc(5), `net/arp`).
 fn controller(node: &Node) -> anyhow::Result<Vec<String>> {
-    let Some(connection) = audit::connection(node) else { return Ok(Vec::new()) };
+    let Some(connection) = audit::ssh_connection(node) else { return Ok(Vec::new()) };
     let address = connection.split(' ').next().unwrap_or_default().to_lowercase();
     let table = node.read("/proc/net/arp")?.unwrap_or_default();
     let neighbours = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());

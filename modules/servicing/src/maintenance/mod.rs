@@ -127,7 +127,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "maintenance";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         target(&self.own, &self.action)
@@ -149,7 +149,7 @@ impl Operation for Request {
 
     /// Takes a node back into service whose guests did not all leave it: those that were shut down start again. Those that have moved run
     /// well where they are.
-    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+    fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         let Some(request) = request(run)?.filter(|request| request.action == Action::Leave) else {
             return Ok(false);
         };
@@ -177,7 +177,7 @@ impl Operation for Request {
 
 fn request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
     let read = |text| serde_json::from_str(text).context("the journal's mark \"maintenance\"");
-    run.marked(MARK).map(read).transpose()
+    run.mark_value(MARK).map(read).transpose()
 }
 
 fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {

@@ -27,8 +27,8 @@ pub(super) fn migrate(run: &mut Run<'_>, request: &Request, guest: &Moved, to: &
         if !is_here(run.node, own, guest.vmid)? {
             return Ok(((), "it is not here any more".to_owned()));
         }
-        ensure!(!run.deadline.is_over(run.node), "timed out, and it runs on {own}: run again to continue");
-        run.unhurried(|run, left| {
+        ensure!(!run.deadline.is_expired(run.node), "timed out, and it runs on {own}: run again to continue");
+        run.with_deadline_suspended(|run, left| {
             let begun = run.node.monotonic();
             let output = send(run.node, request, &guest, to, left)?;
             judge(run, request, &guest, to, &output, run.node.monotonic().saturating_sub(begun))

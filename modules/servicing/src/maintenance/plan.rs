@@ -42,7 +42,7 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let own = &facts.own;
     let is_free = |name: &&str| *name != own && !facts.in_maintenance.iter().any(|other| other == name);
     let others: Vec<&str> =
-        facts.standing.up().into_iter().map(|node| node.name.as_str()).filter(is_free).collect();
+        facts.standing.online_nodes().into_iter().map(|node| node.name.as_str()).filter(is_free).collect();
     let mut budget = Budget(facts.supplies.rooms.clone());
     let mut plan = Plan::default();
     let mut guests: Vec<&Guest> = facts.guests.iter().collect();

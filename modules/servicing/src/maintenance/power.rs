@@ -36,7 +36,7 @@ pub(super) fn shut_all_down(run: &mut Run<'_>, own: &str, stops: &[Stopped]) -> 
     for (stop, startup) in in_order(run.node, own, stops)?.iter().rev() {
         let patience = startup.down.map_or(SHUTDOWN, Duration::from_secs);
         run.step(&format!("shut {} down", stop.title()), |run| {
-            run.unhurried(|run, _| shut_down(run.node, own, stop, patience)).map(|seen| ((), seen.to_owned()))
+            run.with_deadline_suspended(|run, _| shut_down(run.node, own, stop, patience)).map(|seen| ((), seen.to_owned()))
         })?;
     }
     Ok(())
@@ -57,7 +57,7 @@ fn shut_down(node: &Node, own: &str, stop: &Stopped, patience: Duration) -> anyh
     let limit = Deadline::after(node, patience);
     let output = guests::shut_down(node, stop.kind, stop.vmid, patience)?;
     let message = output.tail().replace('\n', " | ");
-    if !output.is_success() && !limit.is_over(node) && is_running(node, own, stop.vmid)? {
+    if !output.is_success() && !limit.is_expired(node) && is_running(node, own, stop.vmid)? {
         note(None)?;
         bail!("{} can't be shut down, and keeps running: {message}", stop.title());
     }
@@ -81,8 +81,8 @@ pub(super) fn start_all(
     let (mut failed, mut delay) = (Vec::new(), Deadline::after(run.node, Duration::ZERO));
     for (guest, startup) in in_order(run.node, own, guests)? {
         let started = run.step(&format!("start {}", guest.title()), |run| {
-            if !delay.is_over(run.node) && !is_running(run.node, own, guest.vmid)? {
-                run.unhurried(|run, _| wait_out(run.node, delay))?;
+            if !delay.is_expired(run.node) && !is_running(run.node, own, guest.vmid)? {
+                run.with_deadline_suspended(|run, _| wait_out(run.node, delay))?;
             }
             start(run, own, &guest)
         });
@@ -96,7 +96,7 @@ pub(super) fn start_all(
 
 fn wait_out(node: &Node, delay: Deadline) -> anyhow::Result<()> {
     delay.wait(node, "the start-up delay of the guest before", LOOK, || {
-        Ok(if delay.is_over(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
+        Ok(if delay.is_expired(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
     })
 }
 
@@ -109,7 +109,7 @@ pub(super) fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Re
     if is_running(node, own, guest.vmid)? {
         return Ok(((), "it runs".to_owned()));
     }
-    let message = guests::start(node, guest.kind, guest.vmid, run.deadline.left(node))
+    let message = guests::start(node, guest.kind, guest.vmid, run.deadline.remaining(node))
         .with_context(|| format!("{} does not start", guest.title()))?
         .tail();
     let what = format!("{} to run (it said: {})", guest.title(), message.replace('\n', " | "));

@@ -6,7 +6,7 @@ use formats::guest_config;
 use formats::ha_config::parse;
 use formats::replication::jobs;
 use formats::room::{Room, Space};
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
 
@@ -23,7 +23,7 @@ fn guest(vmid: u32, config: &str) -> Guest {
 /// pve3 of three, with these guests.
 fn facts(guests: Vec<Guest>) -> Facts {
     let conf = CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
-    let mut standing = Standing::configured(&conf);
+    let mut standing = MembershipState::from_conf(&conf);
     standing.is_quorate = true;
     standing.online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let mut facts = Facts { own: "pve3".to_owned(), guests, standing, ..Facts::default() };

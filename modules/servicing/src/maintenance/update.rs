@@ -164,7 +164,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "update";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         target(&self.own)
@@ -181,7 +181,7 @@ impl Operation for Request {
 
     /// Goes on with an update that was cut off.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        if run.marked(MARK).is_none() {
+        if run.mark_value(MARK).is_none() {
             return Ok(None);
         }
         phases(run).map(Some)
@@ -191,7 +191,7 @@ impl Operation for Request {
 fn phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
     run.step("update the packages", |run| {
         // dpkg is not stopped for a deadline that has just passed.
-        let limit = run.deadline.left(run.node) + Duration::from_secs(120);
+        let limit = run.deadline.remaining(run.node) + Duration::from_secs(120);
         apt::update(run.node, limit).context("run it again to continue where dpkg stopped")?;
         Ok(((), String::new()))
     })?;

@@ -78,7 +78,7 @@ pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
         return Ok(());
     }
     ensure_ready(node, &own)?;
-    let _lock = ClusterLock::take(node, "sddc-pve-failback", Deadline::after(node, 5 * TOOL_TIMEOUT))?;
+    let _lock = ClusterLock::acquire(node, "sddc-pve-failback", Deadline::after(node, 5 * TOOL_TIMEOUT))?;
     let others = held_except(node, name)?;
     for sid in ha::Config::read(node)?.resources.iter().map(Section::sid) {
         if own.contains(&sid) && !others.contains(&sid) {

@@ -68,7 +68,7 @@ pub fn act(node: &Node, words: &[String]) -> anyhow::Result<String> {
 pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut found =
         BTreeSet::from_iter(tasks::running(node)?.iter().map(|task| format!("a {} is running", task.kind)));
-    let other = operation::unended(node)?
+    let other = operation::unfinished(node)?
         .filter(|journal| !["shutdown", start::KIND].contains(&journal.kind.as_str()));
     found.extend(other.map(|journal| format!("{} is unfinished", journal.title())));
     Ok(Vec::from_iter(found))
@@ -90,7 +90,7 @@ pub fn locked_guests(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
 /// The power may fail again while the cluster starts.
 fn end_start(node: &Node) -> anyhow::Result<()> {
     AT_BOOT.stop(node)?;
-    let is_starting = operation::unended(node)?.is_some_and(|journal| journal.kind == start::KIND);
+    let is_starting = operation::unfinished(node)?.is_some_and(|journal| journal.kind == start::KIND);
     if is_starting
         && services::query(node, &["sddc-pve-operation"], TOOL_TIMEOUT)?.values().any(|unit| unit.is_active())
     {
@@ -130,7 +130,7 @@ fn end_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String>
 fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
     // Guests that the start is still trying count as running.
     let mut hold =
-        if AT_BOOT.is_due(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::in_force(node)? };
+        if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::in_force(node)? };
     hold.guests.retain(|guest| !now.contains(guest));
     hold.guests.extend_from_slice(now);
     // The record of the guests must not depend on this. Without the list, the start waits for all configured nodes.
@@ -138,7 +138,7 @@ fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
     hold.osds = hold.osds.max(osds);
     Attempt::forget(node)?;
     // In this order no boot finds guests held and nobody to start them.
-    AT_BOOT.set_for_boot(node)?;
+    AT_BOOT.schedule_at_boot(node)?;
     hold.place(node)
 }
 
@@ -168,7 +168,7 @@ fn begin_power_off(node: &Node, words: &[String]) -> anyhow::Result<()> {
     if node.exists(&format!("/run/systemd/transient/{OFF}")) {
         return Ok(());
     }
-    let (unit, program) = (format!("--unit={OFF}"), operation::program());
+    let (unit, program) = (format!("--unit={OFF}"), operation::program_path());
     let args =
         [&unit, "--description=sddc.pve: power off", "--collect", "--quiet", "--", &program, COMMAND, "last"];
     let args = args.into_iter().chain(words.iter().map(String::as_str));
@@ -177,7 +177,7 @@ fn begin_power_off(node: &Node, words: &[String]) -> anyhow::Result<()> {
 
 /// `first` names the members that go before this one, with commas, or is "-". Whatever comes of the waits, the node goes.
 fn power_off(node: &Node, first: &str, deadline: Deadline) -> anyhow::Result<()> {
-    let _ = operation::until_gone(node, operation::UNIT, Deadline::after(node, LAST_WORDS));
+    let _ = operation::wait_until_unloaded(node, operation::UNIT, Deadline::after(node, LAST_WORDS));
     let _ = node.lock(REPORTING, Deadline::after(node, LAST_WORDS));
     let _ = deadline.wait(node, "other nodes to power off first", LOOK, || {
         let is_on =

@@ -94,7 +94,7 @@ impl Status {
 
     /// That of another member. One without a record has nothing to start, and needs no program to say so.
     pub(super) fn of(node: &Node, name: &str, age: Duration) -> anyhow::Result<Self> {
-        let (program, age) = (operation::program(), age.as_secs().to_string());
+        let (program, age) = (operation::program_path(), age.as_secs().to_string());
         let words = [
             "test",
             "-e",

@@ -49,7 +49,7 @@ impl Outage {
         if !node.pmxcfs().exists(OUTAGE)? {
             return Ok(());
         }
-        let _lock = ClusterLock::take(node, LOCK, deadline)?;
+        let _lock = ClusterLock::acquire(node, LOCK, deadline)?;
         match node.pmxcfs().exists(OUTAGE)? {
             true => Self::change(node, |outage| _ = outage.unwatched.insert(own.to_owned())),
             false => Ok(()),
@@ -58,7 +58,7 @@ impl Outage {
 
     /// Undoes what the record says, and forgets it.
     pub(super) fn end(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-        let lock = ClusterLock::take(node, LOCK, deadline)?;
+        let lock = ClusterLock::acquire(node, LOCK, deadline)?;
         let Some(outage) = Self::load(node)? else { return Ok(()) };
         if outage.is_noout {
             ceph::set_noout(node, false)?;

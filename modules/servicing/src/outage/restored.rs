@@ -136,7 +136,7 @@ fn set_value(
     key: &str,
     value: Option<&str>,
 ) -> anyhow::Result<()> {
-    let _lock = ClusterLock::take(node, lock, Deadline::after(node, LOCK_TIME))?;
+    let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIME))?;
     let text = decode(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
     let section = section_config::find(&text, id)
         .with_context(|| format!("{path} has no entry {id}: run this again"))?;
@@ -147,7 +147,7 @@ fn set_value(
 /// Puts the held files back. What has been configured since the restore is kept.
 pub(super) fn release(node: &Node) -> anyhow::Result<()> {
     for (path, directory, lock) in FILES {
-        let _lock = ClusterLock::take(node, lock, Deadline::after(node, LOCK_TIME))?;
+        let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIME))?;
         let place = held_path(path, directory);
         let Some(held) = node.pmxcfs().read_bytes(&place)? else { continue };
         let present = node.pmxcfs().read_bytes(path)?.unwrap_or_default();

@@ -138,7 +138,7 @@ impl Selection {
             restored::enable_replication(node, &job.id)?;
         }
         if hold.awaits_user {
-            AT_BOOT.set_for_boot(node)?;
+            AT_BOOT.schedule_at_boot(node)?;
         }
         Hold { guests: self.guests.clone(), awaits_user: false, archive: None, ..hold }.save(node)?;
         self.jobs

@@ -129,7 +129,7 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut say: impl FnMut(String
     };
     let entry = Entry { node: all.own.clone(), who: operation::audit::Origin::of(node), ..entry };
     all.notes.extend(
-        operation::audit::append(node, entry).err().map(|error| operation::audit::not_audited(&error)),
+        operation::audit::append(node, entry).err().map(|error| operation::audit::not_audited_message(&error)),
     );
     // The steps after them make up for a failure of the first ones.
     let first = BEFORE_GUESTS.iter().map(|step| (step, false));
@@ -174,7 +174,7 @@ impl<'n> Shutdown<'n> {
         for name in names {
             members.insert(name.clone(), member_ssh::address(node, &name).unwrap_or(name));
         }
-        let left = deadline.left(node);
+        let left = deadline.remaining(node);
         let for_guests = Deadline::after(node, left - POWER_OFF.min(left / 4));
         Ok(Self {
             node,
@@ -193,7 +193,7 @@ impl<'n> Shutdown<'n> {
         if name == self.own {
             return member::act(self.node, words);
         }
-        let program = operation::program();
+        let program = operation::program_path();
         let line = [program.as_str(), member::COMMAND].into_iter().chain(words.iter().map(String::as_str));
         self.ssh(name, &Vec::from_iter(line), limit)
     }
@@ -210,7 +210,7 @@ impl<'n> Shutdown<'n> {
         work: impl Fn(&Self, &str) -> anyhow::Result<String> + Sync,
     ) -> BTreeMap<String, String> {
         let names = Vec::from_iter(self.members.keys());
-        let answers = self.node.together(&names, names.len(), |name| ((*name).clone(), work(self, name)));
+        let answers = self.node.parallel_map(&names, names.len(), |name| ((*name).clone(), work(self, name)));
         let mut failed = BTreeMap::new();
         for (name, answer) in answers {
             match answer {
@@ -230,7 +230,7 @@ impl<'n> Shutdown<'n> {
     }
 
     fn reach(&mut self) -> anyhow::Result<String> {
-        let limit = TOOL_TIMEOUT.min(self.for_guests.left(self.node) / 4);
+        let limit = TOOL_TIMEOUT.min(self.for_guests.remaining(self.node) / 4);
         let failed = self.on_each(|all, name| all.ask(name, &["ready".to_owned()], limit));
         self.unprepared = failed.keys().filter(|name| **name != self.own).cloned().collect();
         if let Some(error) = self.members_error.take() {
@@ -249,7 +249,7 @@ impl<'n> Shutdown<'n> {
         if !Outage::load(node)?.is_some_and(|outage| outage.is_disarmed) {
             return Ok("it is not armed".to_owned());
         }
-        let limit = self.for_guests.within(node, self.for_guests.left(node) / 2);
+        let limit = self.for_guests.within(node, self.for_guests.remaining(node) / 2);
         disarm::let_go(node, limit).map(|()| "no node holds a watchdog".to_owned())
     }
 
@@ -263,9 +263,9 @@ impl<'n> Shutdown<'n> {
             false => all.ssh(name, &["systemctl", "poweroff"], TOOL_TIMEOUT),
         });
         self.shut_down_by_order(osds);
-        let left = self.for_guests.left(node);
+        let left = self.for_guests.remaining(node);
         let words = ["guests".to_owned(), left.as_secs().to_string(), osds.to_string()];
-        let limit = left + self.deadline.left(node).saturating_sub(left) / 2;
+        let limit = left + self.deadline.remaining(node).saturating_sub(left) / 2;
         failed.extend(self.on_each(|all, name| match all.is_prepared(name) {
             true => all.ask(name, &words, limit),
             false => Ok(String::new()),
@@ -290,7 +290,7 @@ impl<'n> Shutdown<'n> {
             return;
         }
         let (words, limit) =
-            (["record".to_owned(), osds.to_string()], (2 * TOOL_TIMEOUT).min(self.for_guests.left(node) / 4));
+            (["record".to_owned(), osds.to_string()], (2 * TOOL_TIMEOUT).min(self.for_guests.remaining(node) / 4));
         let mut failed = self.on_each(|all, name| {
             if all.is_prepared(name) { all.ask(name, &words, limit) } else { Ok(String::new()) }
         });
@@ -305,7 +305,7 @@ impl<'n> Shutdown<'n> {
         // A member with an older program would have no time left for its own guests.
         if failed.is_empty() && orders.len() > 1 {
             for (later, (order, names)) in orders.iter().enumerate().rev() {
-                let left = self.for_guests.left(node);
+                let left = self.for_guests.remaining(node);
                 let limit = share(left, later);
                 let words = [
                     "order".to_owned(),
@@ -351,7 +351,7 @@ impl<'n> Shutdown<'n> {
 
     fn power_off(&mut self) -> anyhow::Result<String> {
         let last = self.with_monitor().unwrap_or_default();
-        let left = self.deadline.left(self.node);
+        let left = self.deadline.remaining(self.node);
         let words = |name: &str| {
             let is_very_last = |name: &str| self.is_on_battery && name == self.own;
             let goes_before = |other: &&String| match is_very_last(name) {

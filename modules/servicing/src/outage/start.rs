@@ -29,10 +29,10 @@ pub const KIND: &str = "start";
 pub(super) const AT_BOOT: Deferred = Deferred {
     unit: "sddc-pve-start",
     command: COMMAND,
-    does: "Start the guests that ran before the shutdown",
-    ends: "",
-    order: "After=pve-cluster.service corosync.service\n",
-    service: "Type=exec\nRestartSec=10\n",
+    service_description: "Start the guests that ran before the shutdown",
+    timer_description: "",
+    unit_lines: "After=pve-cluster.service corosync.service\n",
+    service_lines: "Type=exec\nRestartSec=10\n",
 };
 /// The unit and a module may come at the same moment.
 const LOCK: &str = "/run/sddc-pve/start.lock";
@@ -70,7 +70,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = KIND;
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         target(&self.own)
@@ -255,7 +255,7 @@ pub fn is_due(node: &Node, is_asked: bool) -> anyhow::Result<bool> {
         anyhow::Ok(restored::is_held(node)? || !failback::held_for(node, &names::own_name(node)?)?.is_empty())
     };
     Ok(is_held
-        || AT_BOOT.is_due(node)
+        || AT_BOOT.is_scheduled(node)
         || node.exists(OUTAGE)
         || is_asked && node.is_pmxcfs_mounted() && is_left()?)
 }
@@ -271,7 +271,7 @@ pub fn await_node(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
 pub fn await_cluster(node: &Node, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     deadline.wait(node, "the cluster", LOOK, || {
         let missing = missing(node)?;
-        let is_over = missing.is_empty() || deadline.is_over(node);
+        let is_over = missing.is_empty() || deadline.is_expired(node);
         Ok(if is_over { Progress::Done(missing) } else { Progress::Pending(missing.join("; ")) })
     })
 }
@@ -289,7 +289,7 @@ pub fn is_unit_running(node: &Node) -> anyhow::Result<bool> {
 
 /// Lets the unit start the guests, if it is installed.
 pub fn start_unit(node: &Node) -> anyhow::Result<()> {
-    if AT_BOOT.is_due(node) { AT_BOOT.start(node) } else { Ok(()) }
+    if AT_BOOT.is_scheduled(node) { AT_BOOT.start(node) } else { Ok(()) }
 }
 
 /// Lets one at a time start this node's guests.
@@ -318,9 +318,9 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
     // Its own deadline leaves room for the last attempt.
     let end = Deadline::after(node, TRYING + 2 * WORK).wait(node, "the guests to start", AGAIN, || {
         let _lock = lock(node)?;
-        let (patience, is_last) = (for_storages.left(node), trying.is_over(node));
+        let (patience, is_last) = (for_storages.remaining(node), trying.is_expired(node));
         let request = Request { cluster_name: cluster_name.clone(), own: own.clone(), patience, is_last };
-        let attempt = operation::settle_earlier(node, KIND, &request.target(), WORK, false).and_then(|_| {
+        let attempt = operation::recover_previous(node, KIND, &request.target(), WORK, false).and_then(|_| {
             Ok(if is_due(node, false)? {
                 operation::perform(node, request, WORK)?.warnings
             } else {

@@ -79,7 +79,7 @@ pub(super) fn start_all(
     for (order, mut group) in orders {
         if others.before(order).is_some() {
             let notes = run.step("wait for lower startup orders on other nodes", |run| {
-                Ok((run.unhurried(|run, _| others.await_turn(node, order, run.deadline))?, String::new()))
+                Ok((run.with_deadline_suspended(|run, _| others.await_turn(node, order, run.deadline))?, String::new()))
             })?;
             notes.into_iter().for_each(|note| run.warn(note));
         }
@@ -132,7 +132,7 @@ pub(super) fn await_ha_guests(node: &Node, own: &str, deadline: Deadline) -> any
                     .push((guest, format!("the LRM stays stopped, because storage {storage} is not active")));
             }
         }
-        let is_over = unready.is_empty() || deadline.is_over(node);
+        let is_over = unready.is_empty() || deadline.is_expired(node);
         Ok(if is_over { Progress::Done(unready) } else { Progress::Pending(String::new()) })
     })
 }
@@ -157,7 +157,7 @@ impl Storages {
             });
             ready.next().map(|(vmid, _)| *vmid)
         };
-        if ready(&self.active) == first || deadline.is_over(node) {
+        if ready(&self.active) == first || deadline.is_expired(node) {
             return Ok(first);
         }
         deadline.wait(node, "the guests' storages", STORAGE_INTERVAL, || {
@@ -167,7 +167,7 @@ impl Storages {
                 return Ok(Progress::Done(first));
             };
             self.active = active.into_keys().collect();
-            Ok(match ready(&self.active).or(first.filter(|_| deadline.is_over(node))) {
+            Ok(match ready(&self.active).or(first.filter(|_| deadline.is_expired(node))) {
                 None => Progress::Pending(String::new()),
                 next => Progress::Done(next),
             })
@@ -178,12 +178,12 @@ impl Storages {
 fn await_delay(run: &mut Run<'_>, until: u64) -> anyhow::Result<()> {
     let node = run.node;
     let delay = Deadline::after(node, Duration::from_secs(until.saturating_sub(unix_seconds(node))));
-    if delay.is_over(node) {
+    if delay.is_expired(node) {
         return Ok(());
     }
-    run.unhurried(|_, _| {
+    run.with_deadline_suspended(|_, _| {
         delay.wait(node, "the startup delay of the previous guest", LOOK, || {
-            Ok(if delay.is_over(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
+            Ok(if delay.is_expired(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
         })
     })
 }
@@ -204,7 +204,7 @@ fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> 
         (!is_for_backup && runs(node, own, guest)?, resources::managed(node)?.contains(vmid));
     if !is_running && !is_managed {
         ensure!(host == own, "it has moved to {host}, and is off there");
-        let output = guests::start(node, *kind, *vmid, run.deadline.left(node))?;
+        let output = guests::start(node, *kind, *vmid, run.deadline.remaining(node))?;
         if !output.is_success() && !runs(node, own, guest)? {
             let unlock = lock.map(|_| {
                 format!(" (if no task holds the lock, run \"{} unlock {vmid}\" on {own})", kind.program())

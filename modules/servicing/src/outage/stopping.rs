@@ -52,7 +52,7 @@ impl<'n> Stopping<'n> {
         let pending = self.request(&group, limit);
         limit.wait(node, "the guests to shut down", LOOK, || {
             let is_done =
-                limit.is_over(node) || self.running(|guest| pending.contains(&guest.id.vmid))?.is_empty();
+                limit.is_expired(node) || self.running(|guest| pending.contains(&guest.id.vmid))?.is_empty();
             Ok(if is_done { Progress::Done(()) } else { Progress::Pending(String::new()) })
         })
     }
@@ -66,15 +66,15 @@ impl<'n> Stopping<'n> {
             return Ok(());
         }
         for (later, order) in orders.into_iter().enumerate().rev() {
-            self.shut_down_order(order, deadline.within(node, share(deadline.left(node), later)))?;
+            self.shut_down_order(order, deadline.within(node, share(deadline.remaining(node), later)))?;
         }
         let mut retry = Deadline::after(node, Duration::ZERO);
         let late = deadline.wait(node, "the guests to shut down", LOOK, || {
             let mut left = self.running(|_| true)?;
-            if left.is_empty() || deadline.is_over(node) {
+            if left.is_empty() || deadline.is_expired(node) {
                 return Ok(Progress::Done(left));
             }
-            if retry.is_over(node) {
+            if retry.is_expired(node) {
                 left.retain(|guest| self.refused.contains_key(&guest.id.vmid));
                 self.request(&left, Deadline::after(node, DELIVERY));
                 retry = Deadline::after(node, RETRY);
@@ -107,19 +107,19 @@ impl<'n> Stopping<'n> {
         self.resume_paused(group);
         // If HA's state can't be read, `qm` can't hand a request to it either.
         let managed = resources::managed(node).unwrap_or_default();
-        let answers = node.together(group, PARALLEL, |Guest { id, config }| {
+        let answers = node.parallel_map(group, PARALLEL, |Guest { id, config }| {
             let timeout = match () {
                 // The command returns at once, and HA uses force when the timeout is over.
-                () if managed.contains(&id.vmid) => deadline.left(node),
+                () if managed.contains(&id.vmid) => deadline.remaining(node),
                 // Slow guests must not keep the others from being asked.
-                () if group.len() > PARALLEL => DELIVERY.min(deadline.left(node)),
-                () => limit.left(node).max(DELIVERY).min(deadline.left(node)),
+                () if group.len() > PARALLEL => DELIVERY.min(deadline.remaining(node)),
+                () => limit.remaining(node).max(DELIVERY).min(deadline.remaining(node)),
             };
             let timed_out = Deadline::after(node, Duration::from_secs(timeout.as_secs()));
             let shut_down = if config.lock.is_some() { guests::shut_down_locked } else { guests::shut_down };
             match shut_down(node, id.kind, id.vmid, timeout) {
                 Ok(output) if output.is_success() => Ok(managed.contains(&id.vmid)),
-                Ok(_) if timed_out.is_over(node) => Ok(true),
+                Ok(_) if timed_out.is_expired(node) => Ok(true),
                 Ok(output) => Err(output.tail().replace('\n', " | ")),
                 Err(error) => Err(format!("{error:#}")),
             }
@@ -157,7 +157,7 @@ impl<'n> Stopping<'n> {
         }
         let node = self.node;
         // The list of running guests shows whether it worked.
-        node.together(late, PARALLEL, |Guest { id, config }| {
+        node.parallel_map(late, PARALLEL, |Guest { id, config }| {
             guests::stop(node, id.kind, id.vmid, config.lock.is_some()).is_ok()
         });
         let left = Vec::from_iter(self.running(|_| true)?.into_iter().map(|guest| guest.id));

@@ -21,8 +21,8 @@ pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String
                 continue;
             };
             let Some(text) = merged(file, &own, &offered) else { continue };
-            node.remove_drafts(file.path)?;
-            node.remove_drafts(&former_at)?;
+            node.remove_temp_files(file.path)?;
+            node.remove_temp_files(&former_at)?;
             if text != own {
                 node.write_like(&former_at, own.as_bytes(), file.path)?;
                 node.rewrite(file.path, text.as_bytes())?;

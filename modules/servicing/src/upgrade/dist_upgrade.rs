@@ -37,7 +37,7 @@ pub(super) fn complete(
     settle: impl Fn(&Node) -> anyhow::Result<()>,
     faults: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
 ) -> anyhow::Result<((), String)> {
-    let limit = || run.deadline.left(run.node) + GRACE;
+    let limit = || run.deadline.remaining(run.node) + GRACE;
     // It fails for packages that wait for others which were not unpacked yet. apt takes those up, or fails in turn.
     let taken_up = apt_get::configure(run.node, limit()).err().map(|error| format!("{error:#}"));
     settle(run.node)?;

@@ -56,7 +56,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "upgrade";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         target(&self.own)
@@ -88,14 +88,14 @@ impl Operation for Request {
         }
     }
 
-    fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+    fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         let Some(record) = Record::load(run.node)? else { return Ok(true) };
         if record.stage != Stage::Fetching {
             return Ok(false);
         }
         sources::write(run.node, &record.sources)?;
         Record::forget(run.node)?;
-        if let Err(error) = apt::refresh(run.node, run.deadline.left(run.node)) {
+        if let Err(error) = apt::refresh(run.node, run.deadline.remaining(run.node)) {
             run.warn(format!("apt has its old sources again, and can't read their lists: {error:#}"));
         }
         Ok(true)
@@ -124,11 +124,11 @@ fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
         Ok(((), changed.join(", ")))
     })?;
     run.step("fetch the packages", |run| {
-        apt::refresh(run.node, run.deadline.left(run.node))?;
+        apt::refresh(run.node, run.deadline.remaining(run.node))?;
         let (changes, _) = apt::updates(run.node, TOOL_TIMEOUT)?;
         let faults = faults(run.node, release, &changes)?;
         ensure!(faults.is_empty(), "{}", faults.join("; "));
-        apt::fetch(run.node, run.deadline.left(run.node))?;
+        apt::fetch(run.node, run.deadline.remaining(run.node))?;
         Ok(((), format!("{} packages change", changes.len())))
     })?;
     run.step("pass the point of no return", |run| {

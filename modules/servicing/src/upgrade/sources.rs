@@ -31,7 +31,7 @@ pub(super) fn write(node: &Node, files: &Files) -> anyhow::Result<Vec<String>> {
     let mut changed = Vec::new();
     for (path, text) in files {
         if node.read(path)?.as_ref() != Some(text) {
-            node.remove_drafts(path)?;
+            node.remove_temp_files(path)?;
             node.rewrite(path, text.as_bytes())?;
             changed.push(path.clone());
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use formats::inventory;
 use membership::credential::Kind;
-use module_support::audit::Audit;
-use module_support::commas;
+use module_support::audit::AuditPolicy;
+use module_support::comma_list;
 use preparation::modules::pve_node_prepare::spec::TimeService;
 use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
@@ -96,7 +96,7 @@ pub(crate) struct Cluster {
     pub pve_ports: Vec<u16>,
     pve_preflight_ignore: Vec<String>,
     pve_preflight_skip: Vec<String>,
-    pub pve_audit: Audit,
+    pub pve_audit: AuditPolicy,
     pub pve_probe: bool,
     pub pve_probe_count: u32,
     pub pve_probe_latency_limit: u32,
@@ -114,15 +114,15 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub fn with_guests(&self) -> Vec<String> {
-        commas::split(&self.pve_join_with_guests)
+        comma_list::split(&self.pve_join_with_guests)
     }
 
     pub fn ignored_checks(&self) -> Vec<String> {
-        commas::split(&self.pve_preflight_ignore)
+        comma_list::split(&self.pve_preflight_ignore)
     }
 
     pub fn skipped_checks(&self) -> Vec<String> {
-        commas::split(&self.pve_preflight_skip)
+        comma_list::split(&self.pve_preflight_skip)
     }
 
     /// The method whose needs `pve_preflight` checks: the dedicated user needs no login of root.

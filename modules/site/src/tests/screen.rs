@@ -1,6 +1,6 @@
 //! What a person reads before a run changes anything and at its end, and the mistakes that stop it before.
 
-use host::https::{Ask, Fingerprint, HttpsError, Reply};
+use host::https::{Purpose, Fingerprint, HttpsError, Reply};
 
 use super::*;
 
@@ -226,7 +226,7 @@ pub(super) fn answer_logins(fake: &Fake, status: Option<u16>) {
                 reason: "filtered".to_owned(),
             }));
         };
-        let status = matches!(exchange.ask, Ask::Request { .. }).then(|| (code, "so it is".to_owned()));
+        let status = matches!(exchange.purpose, Purpose::Request { .. }).then(|| (code, "so it is".to_owned()));
         let body = json!({ "data": { "ticket": "PVE:root@pam:1" } }).to_string();
         Some(Ok(Reply { certificate: Fingerprint([0xAB; 32]), status, date: None, body }))
     });

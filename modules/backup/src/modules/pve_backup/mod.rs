@@ -17,13 +17,13 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let ended = back_up(node, &args, is_check, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
@@ -52,7 +52,7 @@ fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyho
         duration: steps.elapsed(node),
         ..Entry::about(cluster, Vec::new())
     };
-    args.audit.close(node, entry, Ok(()), &mut steps.warnings)?;
+    args.audit.record_result(node, entry, Ok(()), &mut steps.warnings)?;
     let name = format!("{cluster}-{}.tar.gz.age", archive.manifest.created.replace(['-', ':'], ""));
     Ok(Outcome::unchanged(archive.describe()?).with("content", content).with("name", name))
 }

@@ -4,8 +4,8 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use host::SecretString;
-use module_support::audit::Audit;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -18,9 +18,9 @@ pub struct Args {
     #[option(kind = Str, no_log)]
     pub password: SecretString,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds in which two readings of C(/etc/pve) must be the same.
-    #[option(default = 120, range = SECONDS)]
+    #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -50,7 +50,7 @@ const TABLE: Spec = Spec {
         "The role P(sddc.pve.restore#role) restores an archive.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_backup_info", "Lists the contents of an archive.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

@@ -27,5 +27,5 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
             .with("members", Vec::from_iter(archive.conf()?.nodes().into_iter().map(|member| member.name)))
             .with("guests", Vec::from_iter(archive.guests().into_keys())))
     });
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }

@@ -4,7 +4,7 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use host::SecretString;
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, STEPS};
 use serde::Deserialize;
 
 use crate::modules::CONTENT;

@@ -24,7 +24,7 @@ use spec::{Args, Step};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A lock whose holder was killed is anybody's after 120 s.
@@ -40,7 +40,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         Step::Failback => hold_failback(node, &args.names, is_check, &mut steps),
         Step::Revoke => revoke(node, &args, is_check, &mut steps),
     });
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
@@ -53,7 +53,7 @@ fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
 fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let facts = gather(node, TOOL_TIMEOUT);
     let request = Request { nodes: &args.nodes, names: &args.names, forks: args.forks };
-    let joins = reinstate::plan(&facts, &observe::nodes_ever(node)?, &request)
+    let joins = reinstate::plan(&facts, &observe::known_node_names(node)?, &request)
         .map_err(|faults| anyhow::anyhow!("nothing has changed:\n- {}", faults.join("\n- ")))?;
     let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
     let takes_part =
@@ -171,7 +171,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
     if files.is_empty() {
         return Ok(Outcome::unchanged("no former key lets root in here"));
     }
-    let login = operation::audit::connection(node)
+    let login = operation::audit::ssh_connection(node)
         .and_then(|connection| root_access::login_fingerprint(node, &connection));
     ensure!(
         login.is_none() || former.iter().all(|key| ssh_keys::fingerprint_of(key) != login),
@@ -182,7 +182,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
         let deadline = Deadline::after(node, LOCK_TIME);
         let done = steps.attempt(node, "revoke the keys", || {
             // So that `check` recognises a key that a member merges back later.
-            let lock = ClusterLock::take(node, "sddc-pve-revoked-keys", deadline)?;
+            let lock = ClusterLock::acquire(node, "sddc-pve-revoked-keys", deadline)?;
             for name in &names {
                 revoked_keys::record(
                     node,
@@ -204,7 +204,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
             duration: steps.elapsed(node),
             ..Entry::about(&args.cluster_name, names.clone())
         };
-        args.audit.close(node, entry, done, &mut steps.warnings)?;
+        args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     }
     Ok(Outcome::changed(format!("former keys of {} leave {}", names.join(", "), files.join(" and "))))
 }

@@ -4,9 +4,9 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
 use crate::modules::FORKS;
@@ -38,7 +38,7 @@ pub struct Args {
     #[option(default = [], not_secret)]
     pub known_keys: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
@@ -92,7 +92,7 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_start", "Starts the guests that are held.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

@@ -10,8 +10,8 @@ use formats::corosync_conf::{CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
 use membership::leave::removal::answers;
 use module_support::audit::Entry;
-use module_support::commas;
-use module_support::operating::Session;
+use module_support::comma_list;
+use module_support::session::Session;
 use module_support::steps::Steps;
 use operation::Operation;
 use tools::names;
@@ -23,7 +23,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -31,13 +31,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let opened = Archive::open_encoded(&args.content, &args.password)
         .and_then(|opened| opened.0.ensure_of(&args.cluster_name).map(|()| opened));
     let (archive, of_password) = opened.map_err(|error| error.context("nothing has changed"))?;
-    let named = commas::split(&args.only);
+    let named = comma_list::split(&args.only);
     let ended = if named.is_empty() {
         whole(node, &args, &archive, is_check)
     } else {
         let mut steps = Steps::start(node);
         let ended = single(node, &args, &archive, &named, is_check, &mut steps);
-        steps.close(node, ended)
+        steps.finish(node, ended)
     };
     let warnings = of_password.into_iter().chain(archive.gaps());
     match ended {
@@ -52,7 +52,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| restore::target(cluster))?;
     session.audit = args.audit;
     let (own, digest) = (session.facts.node.clone(), certificate::digest(args.content.as_bytes()));
-    session.about(cluster, None, vec![own.clone()]);
+    session.describe_attempt(cluster, None, vec![own.clone()]);
     let members = |conf: &CorosyncConf| Vec::from_iter(conf.nodes().into_iter().map(|member| member.name));
     let former = members(&archive.conf()?);
     let gone = |conf: &CorosyncConf| Vec::from_iter(former.iter().filter(|name| conf.node(name).is_none()));
@@ -71,7 +71,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
         }
         Some(conf) => conf,
         None => {
-            let gone = commas::split(&args.gone);
+            let gone = comma_list::split(&args.gone);
             let request =
                 plan::Request { own: &own, has_begun, nodes: &args.nodes, gone: &gone, forks: args.forks };
             let plan = plan::plan(archive, &request).and_then(|plan| ensure_silent(node, plan));
@@ -133,7 +133,7 @@ fn single(
             duration: steps.elapsed(node),
             ..Entry::about(&args.cluster_name, named.to_vec())
         };
-        if let Some(copies) = args.audit.close(node, entry, written, &mut steps.warnings)? {
+        if let Some(copies) = args.audit.record_result(node, entry, written, &mut steps.warnings)? {
             msg += &format!("; what was replaced is in {copies} on {}", names::own_name(node)?);
         }
     }

@@ -5,10 +5,10 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use host::SecretString;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 
@@ -37,9 +37,9 @@ pub struct Args {
     #[option(like = FORKS)]
     pub forks: usize,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation.
-    #[option(default = 900, range = SECONDS)]
+    #[option(default = 900, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -78,7 +78,7 @@ const TABLE: Spec = Spec {
         "With O(only), a file that is replaced is kept in C(/var/lib/sddc-pve/replaced) on this node. A guest that runs or is locked is refused, and so is another guest with the same id.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_backup", "Takes an archive.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

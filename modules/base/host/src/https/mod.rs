@@ -1,5 +1,5 @@
-//! HTTPS to another node's API under a pinned certificate: what is asked, what comes back, how it is written.
-//! Sockets and TLS are the host's; what the API means is in `https::api`.
+//! Types and wire format for HTTPS requests to another node's API with a pinned certificate. The host provides sockets
+//! and TLS. The meaning of the API calls is not handled here.
 
 pub(super) mod client;
 
@@ -13,7 +13,7 @@ use formats::pasted;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 
-/// SHA-256 of a certificate in DER, written as PVE writes it: `AA:BB:…`.
+/// The SHA-256 hash of a DER certificate, formatted as in Proxmox VE: `AA:BB:…`.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Fingerprint(pub [u8; 32]);
@@ -34,44 +34,45 @@ impl fmt::Debug for Fingerprint {
     }
 }
 
-/// The text is no SHA-256 fingerprint.
+/// The error for text that is not a SHA-256 fingerprint.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "fingerprint {0:?} is not SHA-256 of a certificate, 64 digits in hexadecimal: on the peer run \
-     \"pvenode cert info\" and take the fingerprint of pveproxy-ssl.pem, else of pve-ssl.pem"
+    "fingerprint {0:?} is not SHA-256 of a certificate (64 hexadecimal digits): run \"pvenode cert info\" on the \
+     peer and use the fingerprint of pveproxy-ssl.pem or, if there is none, of pve-ssl.pem"
 )]
-pub struct NoFingerprint(String);
+pub struct InvalidFingerprint(String);
 
 impl FromStr for Fingerprint {
-    type Err = NoFingerprint;
+    type Err = InvalidFingerprint;
 
-    /// Reads it with or without colons, and behind the label that openssl, pvecm or a browser puts before it.
-    fn from_str(text: &str) -> Result<Self, NoFingerprint> {
-        let wrong = || NoFingerprint(text.to_owned());
+    /// Parses a fingerprint with or without colons, skipping any label that openssl, pvecm or a browser prints before
+    /// it.
+    fn from_str(text: &str) -> Result<Self, InvalidFingerprint> {
+        let invalid = || InvalidFingerprint(text.to_owned());
         let upper = text.to_ascii_uppercase();
         let labels = ["FINGERPRINT", "SHA256", "SHA-256"];
         let end = labels.iter().filter_map(|label| Some(upper.rfind(label)? + label.len())).max();
         let value = match end {
-            // `=`, `: ` or ` is `.
+            // Skip the separator: `=`, `: ` or ` is `.
             Some(end) => upper[end..].trim_start_matches(|letter: char| !letter.is_ascii_hexdigit()),
             None => &upper,
         };
         let digits = pasted::letters(value, "");
         let mut bytes = [0; 32];
         if digits.len() != 2 * bytes.len() || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(wrong());
+            return Err(invalid());
         }
         for (index, byte) in bytes.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(&digits[2 * index..2 * index + 2], 16).map_err(|_| wrong())?;
+            *byte = u8::from_str_radix(&digits[2 * index..2 * index + 2], 16).map_err(|_| invalid())?;
         }
         Ok(Self(bytes))
     }
 }
 
 impl TryFrom<String> for Fingerprint {
-    type Error = NoFingerprint;
+    type Error = InvalidFingerprint;
 
-    fn try_from(text: String) -> Result<Self, NoFingerprint> {
+    fn try_from(text: String) -> Result<Self, InvalidFingerprint> {
         text.parse()
     }
 }
@@ -82,109 +83,110 @@ impl From<Fingerprint> for String {
     }
 }
 
-/// One connection.
+/// The parameters of one HTTPS connection.
 #[derive(Debug)]
 pub struct Exchange {
-    /// The other end.
+    /// The address of the server.
     pub address: SocketAddr,
-    /// What is wanted of it.
-    pub ask: Ask,
-    /// Limit of the whole: connection, handshake, answer.
+    /// What the connection is used for.
+    pub purpose: Purpose,
+    /// Timeout for the whole exchange: connection, handshake and response.
     pub timeout: Duration,
 }
 
-/// What a connection is for.
+/// The purpose of a connection.
 #[derive(Debug)]
-pub enum Ask {
-    /// Only see which certificate it shows; nothing is sent.
+pub enum Purpose {
+    /// Only fetch the server's certificate. No request is sent.
     Certificate,
-    /// The date of an answer that needs no login. Whoever answers is believed, so nothing secret is said.
+    /// Fetch the date from a response that requires no authentication. The server is not verified, so no secret is
+    /// sent.
     Date,
-    /// Send a request once the certificate has proved to be the pinned one.
+    /// Send a request after verifying that the server has the pinned certificate.
     Request {
         /// The only certificate that is accepted.
         pin: Fingerprint,
-        /// What is then sent.
+        /// The request to send after verification.
         request: Request,
     },
 }
 
-/// A request.
+/// An HTTP request to the API.
 #[derive(Debug, Default)]
 pub struct Request {
     /// `GET`, `POST` or `DELETE`.
     pub method: &'static str,
-    /// Path below the host.
+    /// The path of the URL.
     pub path: String,
-    /// Value of the cookie `PVEAuthCookie`, percent-encoded.
+    /// The value of the `PVEAuthCookie` cookie, percent-encoded.
     pub ticket: Option<SecretString>,
-    /// Value of the header `CSRFPreventionToken`, which a request that changes something needs beside the ticket.
+    /// The value of the `CSRFPreventionToken` header, which write requests need in addition to the ticket.
     pub csrf: Option<SecretString>,
-    /// Body, `application/x-www-form-urlencoded`.
+    /// The body, encoded as `application/x-www-form-urlencoded`.
     pub form: Option<SecretString>,
 }
 
-/// What came back.
+/// The result of an exchange.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// Certificate shown.
+    /// The fingerprint of the certificate that the server presented.
     pub certificate: Fingerprint,
-    /// Status code and its text; only of a request.
+    /// The status code and reason phrase. Set only for [`Purpose::Request`].
     pub status: Option<(u16, String)>,
-    /// As HTTP writes it; only where the date was asked for.
+    /// The `Date` header, in HTTP format. Set only for [`Purpose::Date`].
     pub date: Option<String>,
-    /// Body.
+    /// The response body.
     pub body: String,
 }
 
-/// Why there is no reply.
+/// The reason why an exchange failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpsError {
-    /// No TCP connection.
+    /// The TCP connection could not be established.
     #[error("cannot connect to {address}: {reason}")]
     Unreachable {
-        /// Where.
+        /// The address of the server.
         address: SocketAddr,
-        /// Why.
+        /// The connection error.
         reason: String,
     },
-    /// Another certificate than the pinned one; nothing was sent.
-    #[error("{address} shows certificate {shown}, not the expected {pinned}: nothing was sent to it")]
-    OtherCertificate {
-        /// Where.
+    /// The server presented a certificate other than the pinned one, so nothing was sent.
+    #[error("{address} presented certificate {shown} instead of the expected {pinned}, so nothing was sent to it")]
+    CertificateMismatch {
+        /// The address of the server.
         address: SocketAddr,
-        /// What it shows.
+        /// The fingerprint of the presented certificate.
         shown: Fingerprint,
-        /// What was pinned.
+        /// The expected fingerprint.
         pinned: Fingerprint,
     },
     /// The TLS handshake or the exchange after it failed.
-    #[error("TLS with {address} failed: {reason}")]
+    #[error("the TLS connection to {address} failed: {reason}")]
     Tls {
-        /// Where.
+        /// The address of the server.
         address: SocketAddr,
-        /// Why.
+        /// The TLS or I/O error.
         reason: String,
     },
-    /// What came is no HTTP answer of the expected size and kind.
-    #[error("{address} gave no usable HTTP answer: {reason}")]
+    /// The response is not HTTP of the expected size and kind.
+    #[error("{address} sent an invalid HTTP response: {reason}")]
     Protocol {
-        /// Where.
+        /// The address of the server.
         address: SocketAddr,
-        /// Why.
+        /// What is wrong with the response.
         reason: String,
     },
-    /// This host speaks no HTTPS.
-    #[error("no HTTPS on this host")]
+    /// This host implementation does not support HTTPS.
+    #[error("HTTPS is not supported on this host")]
     Unsupported,
 }
 
 impl Request {
-    /// The request as it goes over the wire.
+    /// Serialises the request in HTTP/1.1 wire format.
     pub fn to_bytes(&self, host: &SocketAddr) -> zeroize::Zeroizing<Vec<u8>> {
         let body = self.form.as_ref().map_or("", |form| form.expose_secret());
         let ticket = self.ticket.as_ref().map_or("", |ticket| ticket.expose_secret());
-        // Room for everything at once: a buffer that grows leaves copies of the secret behind.
+        // Allocate the full size up front, because a growing buffer leaves copies of the secret in memory.
         let mut bytes = zeroize::Zeroizing::new(Vec::with_capacity(body.len() + ticket.len() + 1024));
         let mut line =
             |parts: &[&str]| parts.iter().for_each(|part| bytes.extend_from_slice(part.as_bytes()));
@@ -205,32 +207,32 @@ impl Request {
     }
 }
 
-/// Status and body of a complete answer; `None` while more has to come.
-pub fn parse_answer(bytes: &[u8]) -> anyhow::Result<Option<((u16, String), String)>> {
+/// Parses the status and body of a response. Returns `None` if the response is incomplete.
+pub fn parse_response(bytes: &[u8]) -> anyhow::Result<Option<((u16, String), String)>> {
     let mut headers = [httparse::EMPTY_HEADER; 48];
-    let mut answer = httparse::Response::new(&mut headers);
-    let httparse::Status::Complete(start) = answer.parse(bytes).context("the head is not HTTP/1.1")? else {
+    let mut response = httparse::Response::new(&mut headers);
+    let httparse::Status::Complete(start) = response.parse(bytes).context("the response header is not valid HTTP/1.1")? else {
         return Ok(None);
     };
     let header = |name: &str| {
-        let found = answer.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+        let found = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
         found.and_then(|header| std::str::from_utf8(header.value).ok()).map(str::trim)
     };
-    anyhow::ensure!(header("transfer-encoding").is_none(), "a transfer encoding that was not asked for");
+    anyhow::ensure!(header("transfer-encoding").is_none(), "the response uses an unexpected transfer encoding");
     let length: usize = match header("content-length") {
-        Some(length) => length.parse().context("its content length is not a number")?,
+        Some(length) => length.parse().context("the content length is not a number")?,
         None => 0,
     };
     let Some(body) = bytes[start..].get(..length) else { return Ok(None) };
-    let status = (answer.code.unwrap_or(0), answer.reason.unwrap_or("").to_owned());
+    let status = (response.code.unwrap_or(0), response.reason.unwrap_or("").to_owned());
     Ok(Some((status, String::from_utf8_lossy(body).into_owned())))
 }
 
-/// The date that the head of an answer gives; the body may be missing.
-pub fn date_of(answer: &[u8]) -> Option<String> {
+/// Returns the `Date` header of a response. The body may be missing.
+pub fn parse_date_header(response: &[u8]) -> Option<String> {
     let mut headers = [httparse::EMPTY_HEADER; 48];
     let mut head = httparse::Response::new(&mut headers);
-    head.parse(answer).ok()?;
+    head.parse(response).ok()?;
     let date = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("date"))?;
     std::str::from_utf8(date.value).ok().map(str::to_owned)
 }
@@ -258,7 +260,7 @@ mod tests {
         "67:0D:DF:10:37:28:49:33:E1:AF:19:BF:0C:7B:F1:0E:36:3F:3F:21:6F:87:69:43:3A:92:EA:5C:5E:FE:1D:F2";
 
     #[test]
-    fn a_fingerprint_reads_as_it_is_shown_anywhere_and_writes_as_pve_does() {
+    fn fingerprints_parse_from_all_common_formats_and_print_as_in_pve() {
         for shown in [
             PVE1.to_owned(),
             PVE1.to_lowercase(),
@@ -277,22 +279,22 @@ mod tests {
         let sha1 = "SHA1 Fingerprint=67:0D:DF:10:37:28:49:33:E1:AF:19:BF:0C:7B:F1:0E:36:3F:3F:21";
         let ssh = "SHA256:lWpekyxIzfale8QCsv4BqT2yZawT/FuReula3kJXTvA";
         let two = format!("{PVE1} {PVE1}");
-        for wrong in ["", "67:0D", &PVE1[3..], &PVE1[1..], &PVE1.replace("67", "6G"), sha1, ssh, &two] {
-            assert!(wrong.parse::<Fingerprint>().is_err(), "{wrong}");
+        for invalid in ["", "67:0D", &PVE1[3..], &PVE1[1..], &PVE1.replace("67", "6G"), sha1, ssh, &two] {
+            assert!(invalid.parse::<Fingerprint>().is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn an_answer_is_complete_with_its_last_byte() {
-        let answer = b"HTTP/1.1 401 authentication failure\r\nContent-Length: 13\r\n\r\n{\"data\":null}";
-        let ((code, reason), body) = parse_answer(answer).unwrap().unwrap();
+    fn a_response_is_incomplete_until_its_last_byte() {
+        let response = b"HTTP/1.1 401 authentication failure\r\nContent-Length: 13\r\n\r\n{\"data\":null}";
+        let ((code, reason), body) = parse_response(response).unwrap().unwrap();
         assert_eq!(
             (code, reason.as_str(), body.as_str()),
             (401, "authentication failure", "{\"data\":null}")
         );
-        assert!(parse_answer(&answer[..answer.len() - 1]).unwrap().is_none());
-        assert!(parse_answer(&answer[..20]).unwrap().is_none());
-        assert!(parse_answer(b"SSH-2.0-OpenSSH_10.0\r\n").is_err());
+        assert!(parse_response(&response[..response.len() - 1]).unwrap().is_none());
+        assert!(parse_response(&response[..20]).unwrap().is_none());
+        assert!(parse_response(b"SSH-2.0-OpenSSH_10.0\r\n").is_err());
     }
 
     #[test]

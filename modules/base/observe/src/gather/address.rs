@@ -1,4 +1,4 @@
-//! At which of its addresses others reach a node, as the node itself can tell.
+//! Determines at which of its addresses other hosts reach a node, using only local information.
 
 use std::net::IpAddr;
 
@@ -7,27 +7,32 @@ use formats::network::is_same;
 use host::Node;
 use operation::audit;
 
-/// What its name resolves to, as PVE takes it; else where the ssh connection that asks came in; else an address of the interface
-/// that the default route leaves by; else the first one. Only addresses that the node has and others can use.
-pub(super) fn own(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<String>> {
+/// Returns the node's primary address. Only addresses that the node has and that other hosts can use are considered, in
+/// this order:
+///
+/// 1. The address to which the node name resolves, which Proxmox VE uses too.
+/// 2. The local address of the current SSH connection.
+/// 3. An address of the interface with the default route.
+/// 4. The first address.
+pub(super) fn primary(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<String>> {
     let is_own = |address: &&str| {
-        is_of_use(address) && facts.addresses.iter().any(|own| is_same(&own.address, address))
+        is_usable(address) && facts.addresses.iter().any(|own| is_same(&own.address, address))
     };
-    if let Some(named) = facts.name_addresses.iter().map(String::as_str).find(is_own) {
-        return Ok(Some(named.to_owned()));
+    if let Some(resolved) = facts.name_addresses.iter().map(String::as_str).find(is_own) {
+        return Ok(Some(resolved.to_owned()));
     }
-    let connection = audit::connection(node).unwrap_or_default();
-    if let Some(asked) = connection.split(' ').nth(2).filter(is_own) {
-        return Ok(Some(asked.to_owned()));
+    let connection = audit::ssh_connection(node).unwrap_or_default();
+    if let Some(local) = connection.split(' ').nth(2).filter(is_own) {
+        return Ok(Some(local.to_owned()));
     }
     let routes = node.read("/proc/net/route")?.unwrap_or_default();
     let gateway = default_interface(&routes);
-    let usable = || facts.addresses.iter().filter(|own| is_of_use(&own.address));
+    let usable = || facts.addresses.iter().filter(|own| is_usable(&own.address));
     let chosen = usable().find(|own| Some(own.interface.as_str()) == gateway).or_else(|| usable().next());
     Ok(chosen.map(|own| own.address.clone()))
 }
 
-/// The interface of the default route; /proc/net/route has the destination in hexadecimal (proc(5)).
+/// Returns the interface of the default route. /proc/net/route lists destinations in hexadecimal (proc(5)).
 fn default_interface(routes: &str) -> Option<&str> {
     let mut routes = routes.lines().skip(1).map(str::split_whitespace);
     routes.find_map(|mut fields| {
@@ -36,7 +41,7 @@ fn default_interface(routes: &str) -> Option<&str> {
     })
 }
 
-fn is_of_use(address: &str) -> bool {
+fn is_usable(address: &str) -> bool {
     match address.parse() {
         Ok(IpAddr::V4(ip)) => !ip.is_loopback() && !ip.is_link_local(),
         Ok(IpAddr::V6(ip)) => !ip.is_loopback() && !ip.is_unicast_link_local(),
@@ -54,7 +59,7 @@ mod tests {
     use crate::gather::gather;
 
     #[test]
-    fn the_name_decides_then_the_default_route() {
+    fn the_resolved_name_takes_precedence_over_the_default_route() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let address = |address: &str, interface: &str| Address {
             interface: interface.to_owned(),

@@ -1,4 +1,4 @@
-//! High availability on this node: would losing quorum fence it, and what is configured?
+//! Gathers the HA facts of a node: whether losing quorum would fence it, and which resources are configured.
 
 use formats::facts::Ha;
 use host::Node;
@@ -9,7 +9,7 @@ pub(super) fn read(node: &Node, name: &str) -> anyhow::Result<Ha> {
     Ok(Ha { active: lrm::is_armed(node, name, &Manager::read(node)?)?, resources: sections(&resources) })
 }
 
-/// Headings of a section configuration file: `vm: 100`, as `vm:100`.
+/// Returns the section headings of a configuration file, converting `vm: 100` to `vm:100`.
 fn sections(text: &str) -> Vec<String> {
     let headings =
         text.lines().filter(|line| !line.starts_with(char::is_whitespace) && !line.starts_with('#'));
@@ -25,11 +25,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_losing_quorum_would_fence_is_active() {
+    fn ha_is_active_if_losing_quorum_would_fence_the_node() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let ha = |fake: &Fake| read(&fake.node(), "pve1").unwrap();
         assert_eq!(ha(&fake), Ha::default());
-        // The HA manager (CRM) is a client of watchdog-mux too, and does not fence.
+        // The HA manager (CRM) is also a client of watchdog-mux, but does not fence the node.
         std::fs::create_dir_all(fake.path("/run/watchdog-mux.active")).unwrap();
         assert!(!ha(&fake).active);
         fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"mode":"active","state":"active"}"#);
@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_are_the_headings() {
+    fn resources_are_parsed_from_the_section_headings() {
         let text = "vm: 100\n\tstate started\n\tcomment a: b\n\nct: 101\n\tgroup all\n";
         assert_eq!(sections(text), ["vm:100", "ct:101"]);
     }

@@ -1,13 +1,13 @@
-//! Gathers the facts of a node from what is fast and stable: files of pmxcfs and corosync, certificates, and
-//! six small programs run side by side. Never `pvesh` or `pvecm`, each of which costs a second or two of Perl.
+//! Gathers the facts of a node from fast and stable sources: pmxcfs and corosync files, certificates, and six small
+//! programs that run concurrently. It never uses `pvesh` or `pvecm`, each of which takes a second or two to start Perl.
 //!
-//! A node that is healthy, whether in a cluster or in none, gives facts without problems; what could not be
-//! read on another one is named in `problems` and the rest is reported all the same.
+//! A healthy node, clustered or not, yields facts without problems. On any other node, whatever could not be read is
+//! listed in `problems`, and the remaining facts are still reported.
 
 mod address;
 mod ha;
-mod remnants;
-mod room;
+mod leftovers;
+mod capacity;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,17 +23,17 @@ use formats::pmxcfs::certificate as member_certificate;
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
-use host::threads::Started;
+use host::threads::Spawned;
 use tools::cfgtool::{self, LinkStatus};
 use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, root_access, services, ssh_keys};
 
 use crate::replicas;
 
-/// Each storage whose server is gone takes some seconds.
-const STORAGES: Duration = Duration::from_secs(60);
+/// Minimum timeout for querying storages. Each storage whose server is unreachable adds several seconds.
+const STORAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the six programs said.
-struct Answers {
+/// The results of the six programs.
+struct ProgramResults {
     addresses: anyhow::Result<Vec<formats::facts::Address>>,
     name_addresses: anyhow::Result<Vec<String>>,
     services: anyhow::Result<BTreeMap<String, Service>>,
@@ -42,62 +42,63 @@ struct Answers {
     config_versions: anyhow::Result<BTreeMap<u32, u64>>,
 }
 
-/// All facts of a node. `timeout` is for each program; one that needs it all is a problem of its own.
+/// Gathers all facts of a node. `timeout` applies to each program, and a program that times out is reported as a
+/// problem.
 pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     let mut facts = NodeFacts::default();
     let problems = &mut Vec::new();
-    facts.hostname = keep(hostname(node), problems);
+    facts.hostname = or_record_problem(hostname(node), problems);
     facts.node = inventory::node_name(&facts.hostname).to_owned();
 
-    let answers = run_programs(node, &facts.node, timeout);
+    let results = run_programs(node, &facts.node, timeout);
     let mut unknown = BTreeMap::new();
-    facts.addresses = or_default("addresses", answers.addresses, &mut unknown, problems);
-    facts.name_addresses = or_default("name_addresses", answers.name_addresses, &mut unknown, problems);
-    facts.address = keep(address::own(node, &facts), problems);
-    facts.services = or_default("services", answers.services, &mut unknown, problems);
-    let status = or_default("quorum", answers.quorum, &mut unknown, problems);
+    facts.addresses = or_mark_unknown("addresses", results.addresses, &mut unknown, problems);
+    facts.name_addresses = or_mark_unknown("name_addresses", results.name_addresses, &mut unknown, problems);
+    facts.address = or_record_problem(address::primary(node, &facts), problems);
+    facts.services = or_mark_unknown("services", results.services, &mut unknown, problems);
+    let status = or_mark_unknown("quorum", results.quorum, &mut unknown, problems);
     let qdevice_votes = status.as_ref().and_then(|status| status.qdevice_votes);
     let quorum = status.map(|status| status.quorum);
-    let links = or_default("links", answers.links, &mut unknown, problems);
-    let versions = or_default("config_versions", answers.config_versions, &mut unknown, problems);
+    let links = or_mark_unknown("links", results.links, &mut unknown, problems);
+    let versions = or_mark_unknown("config_versions", results.config_versions, &mut unknown, problems);
     facts.unknown = unknown;
 
-    facts.machine_id = keep(node.read("/etc/machine-id"), problems).map(|id| id.trim().to_owned());
+    facts.machine_id = or_record_problem(node.read("/etc/machine-id"), problems).map(|id| id.trim().to_owned());
     let is_member = node.exists("/etc/corosync/corosync.conf");
     let version = if is_member { packages::pve_version_of_member } else { packages::pve_version };
-    facts.version = keep(version(node), problems);
-    facts.host_keys = keep(ssh_keys::host_keys(node), problems);
-    facts.forced_keys = keep(forced_keys(node), problems);
-    // Other users may gather facts too, and cannot read root's home directory.
+    facts.version = or_record_problem(version(node), problems);
+    facts.host_keys = or_record_problem(ssh_keys::host_keys(node), problems);
+    facts.forced_keys = or_record_problem(forced_keys(node), problems);
+    // Ignore errors, because non-root users may gather facts too and cannot read root's home directory.
     facts.root_keys = root_access::own_fingerprints(node, &facts.node).unwrap_or_default();
     facts.root_pam_problem = root_access::api_problem(node).ok().flatten().map(str::to_owned);
     read_pmxcfs(node, &mut facts, problems);
-    let conf = configuration(node, facts.pmxcfs.mounted);
+    let conf = read_conf(node, facts.pmxcfs.mounted);
     facts.cluster_problem = conf.as_ref().err().map(|error| format!("{error:#}"));
-    let conf = keep(conf, problems);
-    facts.links = links.map(|links| complete(links, &facts.node, conf.as_ref())).unwrap_or_default();
+    let conf = or_record_problem(conf, problems);
+    facts.links = links.map(|links| complete_links(links, &facts.node, conf.as_ref())).unwrap_or_default();
     facts.cluster =
-        conf.map(|conf| ClusterConfig { qdevice_votes, ..cluster(node, &conf, quorum.as_ref(), &versions) });
+        conf.map(|conf| ClusterConfig { qdevice_votes, ..cluster_config(node, &conf, quorum.as_ref(), &versions) });
     facts.quorum = quorum;
-    facts.memory_available = keep(room::memory(node), problems);
-    facts.huge_pages = keep(room::huge_pages(node), problems);
-    facts.interfaces = keep(room::interfaces(node), problems);
-    facts.hook_scripts = keep(room::hook_scripts(node, &facts.node, timeout), problems);
-    facts.processor = keep(room::processor(node), problems);
-    facts.cpus = keep(room::cpus(node), problems);
-    facts.id_ranges = keep(room::id_ranges(node), problems);
-    facts.authkey_bytes = keep(size(node, AUTHKEY), problems);
+    facts.memory_available = or_record_problem(capacity::memory(node), problems);
+    facts.huge_pages = or_record_problem(capacity::huge_pages(node), problems);
+    facts.interfaces = or_record_problem(capacity::interfaces(node), problems);
+    facts.hook_scripts = or_record_problem(capacity::hook_scripts(node, &facts.node, timeout), problems);
+    facts.processor = or_record_problem(capacity::processor(node), problems);
+    facts.cpus = or_record_problem(capacity::cpus(node), problems);
+    facts.id_ranges = or_record_problem(capacity::id_ranges(node), problems);
+    facts.authkey_bytes = or_record_problem(file_size(node, AUTHKEY), problems);
     if facts.pmxcfs.mounted && facts.cluster.is_none() && !node.exists(SHARED_CONF) {
-        // A node in no cluster has nobody else's guests, whatever name they lie below.
-        let former = keep(remnants::former_names(node, &facts.node), problems);
+        // On a standalone node, guests stored under a former node name belong to this node.
+        let former = or_record_problem(leftovers::former_names(node, &facts.node), problems);
         facts.guests.extend(former.into_values().flatten());
     }
     if facts.pmxcfs.mounted {
-        facts.ha = or_default("ha", ha::read(node, &facts.node), &mut facts.unknown, problems);
+        facts.ha = or_mark_unknown("ha", ha::read(node, &facts.node), &mut facts.unknown, problems);
     }
-    facts.operation = keep(operation(node), problems);
-    facts.remnants = keep(remnants::find(node, &facts), problems);
-    facts.state = state(&facts);
+    facts.operation = or_record_problem(unfinished_operation(node), problems);
+    facts.remnants = or_record_problem(leftovers::find(node, &facts), problems);
+    facts.state = cluster_state(&facts);
     facts.problems = std::mem::take(problems);
     facts
 }
@@ -107,61 +108,61 @@ pub fn is_ha_active(node: &Node, name: &str) -> anyhow::Result<bool> {
     ha::read(node, name).map(|ha| ha.active)
 }
 
-/// Adds to the links what knet measured of each, which costs one more program.
+/// Adds the latencies measured by knet to the links. This runs one additional program.
 pub fn add_latencies(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
-    let measured = keep(cmapctl::latencies(node, timeout), &mut facts.problems);
+    let measured = or_record_problem(cmapctl::latencies(node, timeout), &mut facts.problems);
     for link in &mut facts.links {
         for peer in link.peers.iter_mut().filter(|peer| peer.connected) {
-            let is_it = |path: &&cmapctl::Latency| (path.nodeid, path.link) == (peer.nodeid, link.number);
-            peer.latency = measured.iter().find(is_it).map(|path| path.microseconds);
+            let matches_peer = |path: &&cmapctl::Latency| (path.nodeid, path.link) == (peer.nodeid, link.number);
+            peer.latency = measured.iter().find(matches_peer).map(|path| path.microseconds);
         }
     }
 }
 
-/// Adds what takes seconds, and decides whether guests can come and go: how storages and replicas are.
+/// Adds the status of storages and replicas, which determines whether guests can migrate. This takes several seconds.
 pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
     if !facts.pmxcfs.mounted {
         return;
     }
-    facts.storages = keep(pvesm::active(node, timeout.max(STORAGES)).map(Some), &mut facts.problems);
-    let stale = replicas::here(node, &facts.node).and_then(|here| replicas::stale(node, &here));
-    facts.stale_replicas = keep(stale.map(Some), &mut facts.problems);
+    facts.storages = or_record_problem(pvesm::active(node, timeout.max(STORAGE_TIMEOUT)).map(Some), &mut facts.problems);
+    let stale = replicas::local(node, &facts.node).and_then(|jobs| replicas::stale(node, &jobs));
+    facts.stale_replicas = or_record_problem(stale.map(Some), &mut facts.problems);
 }
 
-/// Runs the programs side by side: together they take as long as the slowest, not as their sum.
-fn run_programs(node: &Node, name: &str, timeout: Duration) -> Answers {
+/// Runs the programs concurrently, so that the total time is that of the slowest one.
+fn run_programs(node: &Node, name: &str, timeout: Duration) -> ProgramResults {
     thread::scope(|scope| {
-        let addresses = node.start(scope, || network::addresses(node, timeout));
-        let name_addresses = node.start(scope, || names::resolve(node, name, timeout));
-        let quorum = node.start(scope, || quorumtool::query(node, timeout));
-        let links = node.start(scope, || cfgtool::query(node, timeout));
-        let config_versions = node.start(scope, || cmapctl::config_versions(node, timeout));
+        let addresses = node.spawn(scope, || network::addresses(node, timeout));
+        let name_addresses = node.spawn(scope, || names::resolve(node, name, timeout));
+        let quorum = node.spawn(scope, || quorumtool::query(node, timeout));
+        let links = node.spawn(scope, || cfgtool::query(node, timeout));
+        let config_versions = node.spawn(scope, || cmapctl::config_versions(node, timeout));
         let services = services::query(node, &services::UNITS, timeout);
-        Answers {
-            addresses: joined(addresses),
-            name_addresses: joined(name_addresses),
+        ProgramResults {
+            addresses: join_thread(addresses),
+            name_addresses: join_thread(name_addresses),
             services,
-            quorum: joined(quorum),
-            links: joined(links),
-            config_versions: joined(config_versions),
+            quorum: join_thread(quorum),
+            links: join_thread(links),
+            config_versions: join_thread(config_versions),
         }
     })
 }
 
-fn joined<T>(thread: Started<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
-    thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("a reading thread panicked: please report it")))
+fn join_thread<T>(thread: Spawned<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
+    thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("a thread panicked while gathering facts: please report this as a bug")))
 }
 
-/// The value, or its default and a problem.
-fn keep<T: Default>(result: anyhow::Result<T>, problems: &mut Vec<String>) -> T {
+/// Returns the value. On error, records a problem and returns the default.
+fn or_record_problem<T: Default>(result: anyhow::Result<T>, problems: &mut Vec<String>) -> T {
     result.unwrap_or_else(|error| {
         problems.push(format!("{error:#}"));
         T::default()
     })
 }
 
-/// The same of a fact that a program or pmxcfs reports, which is noted as not known.
-fn or_default<T: Default>(
+/// Like [`or_record_problem`], but also marks the fact as unknown. Used for facts that a program or pmxcfs reports.
+fn or_mark_unknown<T: Default>(
     fact: &str,
     result: anyhow::Result<T>,
     unknown: &mut BTreeMap<String, String>,
@@ -170,15 +171,15 @@ fn or_default<T: Default>(
     if let Err(error) = &result {
         unknown.insert(fact.to_owned(), format!("{error:#}"));
     }
-    keep(result, problems)
+    or_record_problem(result, problems)
 }
 
-/// Of a file that is nobody's to read.
-fn size(node: &Node, path: &str) -> anyhow::Result<Option<u64>> {
+/// Returns the size of a file without reading it, since its content is secret.
+fn file_size(node: &Node, path: &str) -> anyhow::Result<Option<u64>> {
     match std::fs::metadata(node.path(path)) {
         Ok(found) => Ok(Some(found.len())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(anyhow::anyhow!("can't access {path:?}: {error}")),
+        Err(error) => Err(anyhow::anyhow!("cannot access {path:?}: {error}")),
     }
 }
 
@@ -191,24 +192,24 @@ fn hostname(node: &Node) -> anyhow::Result<String> {
 fn read_pmxcfs(node: &Node, facts: &mut NodeFacts, problems: &mut Vec<String>) {
     let members = pmxcfs::members_if_mounted(node);
     let mounted = members.as_ref().map_or_else(|_| node.is_pmxcfs_mounted(), Option::is_some);
-    let members = keep(members, problems).unwrap_or_default();
+    let members = or_record_problem(members, problems).unwrap_or_default();
     let address =
         members.nodelist.get(&facts.node).and_then(|own| own.ip.clone()).filter(|ip| !ip.is_empty());
-    // A mount whose daemon has died can't be listed.
+    // Ignore errors, because a mount whose daemon has died cannot be listed.
     let in_the_way = if mounted { Vec::new() } else { node.list("/etc/pve").unwrap_or_default() };
     facts.pmxcfs =
         Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, in_the_way };
     if mounted {
-        let mut guests = or_default("guests", pmxcfs::guests(node), &mut facts.unknown, problems);
+        let mut guests = or_mark_unknown("guests", pmxcfs::guests(node), &mut facts.unknown, problems);
         facts.guests = guests.remove(&facts.node).unwrap_or_default();
     }
 
     let own = format!("/etc/pve/nodes/{}", facts.node);
-    // pveproxy serves its own certificate where the administrator gave one (PVE/Service/pveproxy.pm).
+    // pveproxy prefers a custom certificate if the administrator has installed one (PVE/Service/pveproxy.pm).
     for (dir, file) in
         [(own.as_str(), "pveproxy-ssl.pem"), (&own, "pve-ssl.pem"), ("/etc/pve", "pve-root-ca.pem")]
     {
-        facts.certificates.extend(keep(read_certificate(node, dir, file), problems));
+        facts.certificates.extend(or_record_problem(read_certificate(node, dir, file), problems));
     }
     let fingerprint = |file: &str| {
         let found = facts.certificates.iter().find(|certificate| certificate.file == file)?;
@@ -227,8 +228,8 @@ fn read_certificate(node: &Node, dir: &str, file: &str) -> anyhow::Result<Option
     Ok(Some(Certificate { file: file.to_owned(), fingerprint, ends }))
 }
 
-fn operation(node: &Node) -> anyhow::Result<Option<UnendedOperation>> {
-    let journal = operation::unended(node)?;
+fn unfinished_operation(node: &Node) -> anyhow::Result<Option<UnendedOperation>> {
+    let journal = operation::unfinished(node)?;
     Ok(journal.map(|journal| UnendedOperation {
         kind: journal.kind.clone(),
         id: journal.id,
@@ -236,9 +237,9 @@ fn operation(node: &Node) -> anyhow::Result<Option<UnendedOperation>> {
     }))
 }
 
-/// The cluster's configuration: that of pmxcfs; corosync's own only where pmxcfs does not run, since beside a
-/// running one it is a remnant.
-fn configuration(node: &Node, is_mounted: bool) -> anyhow::Result<Option<CorosyncConf>> {
+/// Reads the cluster configuration from pmxcfs. The local corosync.conf is used only if pmxcfs is not running, because
+/// otherwise a local file without a shared one is a leftover.
+fn read_conf(node: &Node, is_mounted: bool) -> anyhow::Result<Option<CorosyncConf>> {
     use anyhow::Context;
     let path = if is_mounted { SHARED_CONF } else { LOCAL_CONF };
     if !is_mounted && !node.exists(AUTHKEY) {
@@ -248,14 +249,14 @@ fn configuration(node: &Node, is_mounted: bool) -> anyhow::Result<Option<Corosyn
     text.map(|text| CorosyncConf::parse(&text).with_context(|| format!("cannot read {path:?}"))).transpose()
 }
 
-fn cluster(
+fn cluster_config(
     node: &Node,
     conf: &CorosyncConf,
     quorum: Option<&Quorum>,
     versions: &BTreeMap<u32, u64>,
 ) -> ClusterConfig {
     let text = conf.as_read();
-    // What keeps these from being read is among the problems already, or a finding of its own.
+    // Errors in reading these files are already listed as problems, or are reported by a separate check.
     let members = pmxcfs::members_if_mounted(node).ok().flatten().unwrap_or_default();
     let hosts = node.read("/etc/hosts").ok().flatten().unwrap_or_default();
     let address = |name: &str| {
@@ -290,9 +291,9 @@ fn cluster(
     }
 }
 
-/// Links as corosync tells them, completed from the configuration: on a single node it reports link 0 only,
-/// and old versions name no peers.
-fn complete(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) -> Vec<Link> {
+/// Completes the links that corosync reports with data from the configuration. On a single node corosync reports only
+/// link 0, and old versions do not list peers.
+fn complete_links(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) -> Vec<Link> {
     let mut links = status.links;
     let Some(conf) = conf else { return links };
     for (number, address) in conf.node(own).map(|node| node.links).unwrap_or_default() {
@@ -304,13 +305,13 @@ fn complete(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) -> Vec<L
     for link in links.iter_mut().filter(|link| link.peers.is_empty()) {
         let verdict = status.verdicts.iter().find(|(number, _)| *number == link.number);
         if let Some((_, connected)) = verdict {
-            let word = if *connected { "connected" } else { "disconnected" };
+            let status_text = if *connected { "connected" } else { "disconnected" };
             let others = conf.nodes().into_iter().filter(|node| node.name != own);
             link.peers = others
                 .map(|node| LinkPeer {
                     nodeid: node.nodeid,
                     connected: *connected,
-                    status: word.to_owned(),
+                    status: status_text.to_owned(),
                     latency: None,
                 })
                 .collect();
@@ -319,8 +320,8 @@ fn complete(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) -> Vec<L
     links
 }
 
-fn state(facts: &NodeFacts) -> ClusterState {
-    // Where corosync could not be asked, pmxcfs is, which hears of it.
+fn cluster_state(facts: &NodeFacts) -> ClusterState {
+    // If corosync could not be queried, rely on pmxcfs, which gets its quorum state from corosync.
     let is_unknown = facts.unknown.contains_key("quorum");
     let is_quorate = is_unknown || facts.quorum.as_ref().is_some_and(|quorum| quorum.quorate);
     let is_separated = facts.remnants.iter().any(|remnant| remnant.id == "pmxcfs-corosync-conf");
@@ -334,15 +335,15 @@ fn state(facts: &NodeFacts) -> ClusterState {
     }
 }
 
-/// Keys that may only run a command on every member, by fingerprint, with the number of their line: those that somebody has set
-/// up, not tokens and not what cloud-init wrote.
+/// Returns the line numbers of the cluster-wide authorised keys that have a forced command, by fingerprint. Only
+/// manually added keys are included, not tokens or entries written by cloud-init.
 fn forced_keys(node: &Node) -> anyhow::Result<BTreeMap<String, u32>> {
     let text = node.read(root_keys::SHARED)?.unwrap_or_default();
     let lines = root_keys::lines(&text).into_iter();
-    let by_hand = lines.filter(|line| {
+    let manual = lines.filter(|line| {
         line.command.is_some() && !line.is_cloud_init_refusal() && !root_keys::is_token(line.text)
     });
-    Ok(by_hand.filter_map(|line| Some((ssh_keys::fingerprint_of(line.key)?, line.number))).collect())
+    Ok(manual.filter_map(|line| Some((ssh_keys::fingerprint_of(line.key)?, line.number))).collect())
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Gathering against what genuine nodes answered in each state: the texts are theirs, the rest is the fake's.
+//! Tests of fact gathering against output recorded from real nodes in various states. The fake provides everything
+//! else.
 
 use fake::{Fake, golden};
 use formats::facts::Guest;
@@ -7,7 +8,7 @@ use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A fake whose tools and status files say what the genuine node of a case said.
+/// Creates a fake node whose tools and status files return the output recorded on a real node for `case`.
 fn golden_node(name: &str, case: &str, conf: &str, members: Option<&str>) -> Fake {
     let fake = Fake::member(name, "10.88.0.11", &golden::file_in(conf));
     for (tool, leaf) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
@@ -46,7 +47,7 @@ fn a_standalone_node_has_no_cluster_and_no_problem() {
 }
 
 #[test]
-fn six_small_programs_and_no_perl() {
+fn gathering_runs_six_small_programs_and_no_perl() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     gather(&fake.node(), TIMEOUT);
     let mut programs: Vec<String> =
@@ -81,7 +82,7 @@ fn a_single_node_reports_its_second_link_too() {
 }
 
 #[test]
-fn three_nodes() {
+fn all_members_of_a_three_node_cluster_are_online() {
     let conf = "12-three-nodes/pve1-files/corosync-conf-pve";
     let members = "12-three-nodes/pve1-files/members";
     let facts = gather(&golden_node("pve1", "12-three-nodes/pve1", conf, Some(members)).node(), TIMEOUT);
@@ -93,7 +94,7 @@ fn three_nodes() {
 }
 
 #[test]
-fn two_nodes_seen_from_the_second() {
+fn a_two_node_cluster_is_reported_from_the_second_node() {
     let fake = Fake::member("pve2", "10.88.0.12", &two_nodes());
     let text = |leaf: &str| golden::stdout(&format!("09-two-nodes/{leaf}"));
     fake.answer("corosync-quorumtool -s", 0, &text("quorumtool-s"));
@@ -103,7 +104,7 @@ fn two_nodes_seen_from_the_second() {
     assert_eq!((peers(&facts), facts.quorum.unwrap().quorum), (vec![(0, 1, true)], 2));
 }
 
-/// 09 holds no corosync.conf: it is 12's without its third node.
+/// Case 09 has no corosync.conf, so this derives one from case 12 by removing the third node.
 fn two_nodes() -> String {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
@@ -112,7 +113,7 @@ fn two_nodes() -> String {
 }
 
 #[test]
-fn one_node_down_is_listed_and_not_online() {
+fn a_node_that_is_down_is_listed_as_offline() {
     let conf = "12-three-nodes/pve1-files/corosync-conf-pve";
     let facts =
         gather(&golden_node("pve1", "14-one-down", conf, Some("14-one-down/members")).node(), TIMEOUT);
@@ -123,7 +124,7 @@ fn one_node_down_is_listed_and_not_online() {
 }
 
 #[test]
-fn without_quorum_the_rest_is_known_all_the_same() {
+fn other_facts_are_still_gathered_without_quorum() {
     let conf = "12-three-nodes/pve1-files/corosync-conf-pve";
     let facts =
         gather(&golden_node("pve1", "15-no-quorum", conf, Some("15-no-quorum/members")).node(), TIMEOUT);
@@ -135,7 +136,7 @@ fn without_quorum_the_rest_is_known_all_the_same() {
 }
 
 #[test]
-fn dual_links_gaps_in_ids_and_a_cut_link() {
+fn reports_two_links_gaps_in_node_ids_and_a_broken_link() {
     let case = "30-dual-link/11-link1-of-pve3-down-pve1";
     let facts = gather(&golden_node("pve1", case, "30-dual-link/10-conf", None).node(), TIMEOUT);
     assert_eq!(peers(&facts), [(0, 2, true), (0, 7, true), (1, 2, true), (1, 7, false)]);
@@ -145,8 +146,8 @@ fn dual_links_gaps_in_ids_and_a_cut_link() {
 }
 
 #[test]
-fn remnants_of_a_separated_node_are_named() {
-    // 18-separate-node/6-state: own node pve3, directories of four others, no configuration any more
+fn leftovers_of_a_separated_node_are_reported() {
+    // In 18-separate-node/6-state, the node pve3 has the directories of four other nodes but no cluster configuration.
     let fake = Fake::standalone("pve3", "10.88.0.13");
     let listing = golden::stdout("18-separate-node/6-state");
     let listing =
@@ -159,43 +160,43 @@ fn remnants_of_a_separated_node_are_named() {
     assert_eq!(facts.state, ClusterState::Remnants);
     let found: Vec<_> = facts.remnants.iter().map(|r| (r.id.as_str(), r.detail.as_str())).collect();
     assert_eq!(found, [("foreign-nodes", "files of another node"); 4]);
-    let paths: Vec<_> = facts.remnants.iter().map(|trace| trace.path.as_str()).collect();
+    let paths: Vec<_> = facts.remnants.iter().map(|leftover| leftover.path.as_str()).collect();
     assert_eq!(paths, ["pve1", "pve2", "pve8", "pve9"].map(|name| format!("/etc/pve/nodes/{name}")));
 }
 
 const GUEST_OF_PVE: &str = r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
 
 #[test]
-fn guests_below_a_former_name_are_this_nodes() {
+fn guests_under_a_former_node_name_belong_to_this_node() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
     fake.write("/etc/pve/.vmlist", GUEST_OF_PVE);
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.guests, [Guest { vmid: 100, kind: "qemu".into() }]);
-    let [trace] = &facts.remnants[..] else { panic!("{:?}", facts.remnants) };
-    assert_eq!((trace.id.as_str(), trace.path.as_str()), ("former-name", "/etc/pve/nodes/pve"));
-    let message = "the configuration of guests 100 of this node, below a name that it had before: mv \
-                /etc/pve/nodes/pve/qemu-server/*.conf /etc/pve/nodes/pve1/qemu-server/";
-    assert_eq!(trace.detail, message);
-    assert!(!formats::facts::what_to_do(&facts.remnants).contains("remove what is named"));
+    let [leftover] = &facts.remnants[..] else { panic!("{:?}", facts.remnants) };
+    assert_eq!((leftover.id.as_str(), leftover.path.as_str()), ("former-name", "/etc/pve/nodes/pve"));
+    let message = "the configuration of this node's guests 100 is stored under a former node name: mv \
+         /etc/pve/nodes/pve/qemu-server/*.conf /etc/pve/nodes/pve1/qemu-server/";
+    assert_eq!(leftover.detail, message);
+    assert!(!formats::facts::what_to_do(&facts.remnants).contains("remove the listed leftovers"));
 }
 
-/// As after "separate a node without reinstalling".
+/// This is the state after following "Separate a Node Without Reinstalling" in the Proxmox VE manual.
 #[test]
-fn guests_of_another_machine_are_not() {
+fn guests_of_another_machine_do_not_belong_to_this_node() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
     fake.write("/etc/pve/.vmlist", GUEST_OF_PVE);
     fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAown root@pve1\n");
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAother root@pve\n");
-    assert_eq!(gather(&fake.node(), TIMEOUT).guests.len(), 1, "root's key alone proves nothing");
+    assert_eq!(gather(&fake.node(), TIMEOUT).guests.len(), 1, "a different root key alone must not identify another machine");
     fake.write("/etc/pve/priv/known_hosts", "pve ssh-rsa AAAAhost\n");
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!((facts.guests.len(), facts.remnants[0].id.as_str()), (0, "foreign-nodes"));
 }
 
 #[test]
-fn what_a_half_join_leaves_is_named() {
+fn leftovers_of_an_unfinished_join_are_reported() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/corosync/corosync.conf", two_nodes());
     fake.write("/etc/corosync/authkey", [1; 256]);
@@ -219,14 +220,14 @@ fn a_member_without_pmxcfs_is_a_member_without_quorum_not_a_standalone_node() {
 }
 
 #[test]
-fn a_removed_node_that_came_back_says_so() {
+fn a_removed_node_reports_that_it_is_not_listed() {
     let fake = Fake::member("pve3", "10.88.0.13", &two_nodes());
     let ids: Vec<String> = gather(&fake.node(), TIMEOUT).remnants.into_iter().map(|r| r.id).collect();
     assert_eq!(ids, ["not-listed"]);
 }
 
 #[test]
-fn an_operation_that_has_not_ended_is_reported() {
+fn an_unfinished_operation_is_reported() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     let journal = operation::Journal {
         id: "1795359600-join-7".to_owned(),
@@ -239,15 +240,15 @@ fn an_operation_that_has_not_ended_is_reported() {
     let facts = gather(&fake.node(), TIMEOUT);
     assert!(facts.is_in_transition());
     assert_eq!(facts.operation.unwrap().kind, "join");
-    let trace = &facts.remnants[0];
-    assert_eq!(trace.path, "/var/lib/sddc-pve/operations/1795359600-join-7.json");
-    assert_eq!(trace.detail, "join of pve2 into \"oracle\" is unfinished");
+    let leftover = &facts.remnants[0];
+    assert_eq!(leftover.path, "/var/lib/sddc-pve/operations/1795359600-join-7.json");
+    assert_eq!(leftover.detail, "join of pve2 into \"oracle\" is unfinished");
     operation::Journal { state: operation::State::Succeeded, ..journal }.save(&fake.node()).unwrap();
     assert_eq!(gather(&fake.node(), TIMEOUT).operation, None);
 }
 
 #[test]
-fn guests_and_an_own_certificate_count() {
+fn guests_and_a_custom_certificate_are_reported() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let before = gather(&fake.node(), TIMEOUT);
     fake.write(
@@ -269,7 +270,7 @@ fn guests_and_an_own_certificate_count() {
 }
 
 #[test]
-fn a_member_stays_one_while_pve_manager_is_half_configured() {
+fn a_member_stays_a_member_while_pve_manager_is_half_configured() {
     let conf = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let state = |fake: Fake| {
         fake.write(
@@ -283,7 +284,7 @@ fn a_member_stays_one_while_pve_manager_is_half_configured() {
 }
 
 #[test]
-fn without_pve_there_is_still_an_answer() {
+fn facts_are_gathered_without_proxmox_ve() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/var/lib/dpkg/status", "");
     std::fs::remove_dir_all(fake.path("/etc/pve")).unwrap();
@@ -293,7 +294,7 @@ fn without_pve_there_is_still_an_answer() {
 }
 
 #[test]
-fn a_configuration_that_cannot_be_read_is_distinguished_from_none() {
+fn an_unreadable_configuration_is_distinguished_from_a_missing_one() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     assert_eq!(gather(&fake.node(), TIMEOUT).cluster_problem, None);
     fake.write(SHARED_CONF, "garbage\n");
@@ -304,7 +305,7 @@ fn a_configuration_that_cannot_be_read_is_distinguished_from_none() {
 }
 
 #[test]
-fn what_cannot_be_read_is_a_problem_and_not_the_end() {
+fn a_read_error_is_recorded_as_a_problem_and_gathering_continues() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.on(|_, cmd| {
         let timed_out =
@@ -315,16 +316,16 @@ fn what_cannot_be_read_is_a_problem_and_not_the_end() {
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.problems.len(), 2, "{:?}", facts.problems);
     assert!(facts.problems[0].contains("did not finish within 1 s"));
-    assert_eq!(facts.problems[1], "cannot read \"/etc/pve/pve-root-ca.pem\": no PEM certificate in it");
+    assert_eq!(facts.problems[1], "cannot read \"/etc/pve/pve-root-ca.pem\": no PEM certificate found");
     assert_eq!(facts.state, ClusterState::Standalone);
 }
 
 #[test]
-fn facts_survive_json() {
+fn facts_survive_a_json_round_trip() {
     let fake = Fake::member("pve2", "10.88.0.12", &two_nodes());
     let mut facts = gather(&fake.node(), TIMEOUT);
     let text = serde_json::to_string(&facts).unwrap();
-    // Certificates are shown to people only.
+    // Certificates are serialised only for display, and are not read back.
     assert!(!facts.certificates.is_empty() && text.contains("pve-root-ca.pem"));
     facts.certificates.clear();
     assert_eq!(serde_json::from_str::<NodeFacts>(&text).unwrap(), facts);
@@ -332,7 +333,7 @@ fn facts_survive_json() {
 }
 
 #[test]
-fn a_quorum_device_is_reported_with_its_host_and_what_it_casts() {
+fn a_quorum_device_is_reported_with_its_host_and_votes() {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
     conf.put_qdevice("10.88.0.30");
@@ -349,7 +350,7 @@ fn a_quorum_device_is_reported_with_its_host_and_what_it_casts() {
 }
 
 #[test]
-fn what_guests_see_of_a_node_is_reported() {
+fn cpu_features_and_id_ranges_are_reported() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/proc/cpuinfo", "processor\t: 0\nvendor_id\t: GenuineIntel\nflags\t\t: fpu aes avx512f pcid xsaves\n\nprocessor\t: 1\n");
     fake.write("/etc/subuid", "root:100000:65536\nops:165536:65536\nroot:1000:1\n");
@@ -360,7 +361,7 @@ fn what_guests_see_of_a_node_is_reported() {
 }
 
 #[test]
-fn what_zfs_gives_back_is_available() {
+fn reclaimable_zfs_cache_counts_as_available_memory() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/proc/meminfo", "MemTotal: 67108864 kB\nMemAvailable:   2097152 kB\n");
     let available = || gather(&fake.node(), Duration::from_secs(1)).memory_available;

@@ -1,8 +1,9 @@
-//! Who did what to the cluster: one JSON line an operation, each with the hash of the line before it, in a
-//! file that only root reads, and in the journal. Never a secret: an entry has no field that could hold one.
-//! logrotate may move the file away: the first line of a new one carries the hash of the last line of the old one.
+//! The audit log, which records who did what to the cluster. Each operation adds one JSON line, containing the hash of
+//! the previous line, to a file that only root can read and to the systemd journal. An entry has no field that could
+//! hold a secret. The hash chain continues across log rotation: the first line of a new file contains the hash of the
+//! last line of the old one.
 
-pub mod trail;
+pub mod log;
 
 use std::fs::OpenOptions;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -15,54 +16,54 @@ use host::{Cmd, Deadline, Node};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Where the lines are.
+/// The path of the audit log.
 pub const LOG: &str = "/var/log/pve-cluster-audit.jsonl";
 const LOCK: &str = "/run/sddc-pve/audit.lock";
-/// What is written to see whether the disk takes anything; more than any line.
+/// The path and content of a test file that shows whether the disk accepts writes. It is larger than any log line.
 const PROBE: (&str, [u8; 8192]) = ("/var/log/.pve-cluster-audit.probe", [b' '; 8192]);
-/// What stands in the first line for the hash of the line before it.
-const NO_LINE: &str = "0000000000000000000000000000000000000000000000000000000000000000";
+/// The placeholder that the very first line has instead of the previous line's hash.
+const INITIAL_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
-/// One operation that ended.
+/// The audit record of one finished operation.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 pub struct Entry {
-    /// Node name.
+    /// The name of the node.
     pub node: String,
-    /// Cluster name.
+    /// The name of the cluster.
     pub cluster: String,
-    /// `create`, `admit`, `withdraw`, `remove`, `join`, `reset`.
+    /// The kind of operation, such as `create`, `admit`, `withdraw`, `remove`, `join` or `reset`.
     pub operation: String,
-    /// How, such as `brokered`.
+    /// The method used, such as `brokered`.
     pub method: Option<String>,
-    /// Id of the credential used, never the credential.
+    /// The ID of the credential used, never the credential itself.
     pub credential: Option<String>,
-    /// Which nodes it was about.
+    /// The nodes that the operation affected.
     pub subjects: Vec<String>,
-    /// Who asked for it.
+    /// The caller who requested the operation.
     pub who: Origin,
-    /// `succeeded`, `failed`, `rolled_back`, `refused`.
+    /// `succeeded`, `failed`, `rolled_back` or `refused`.
     pub result: String,
-    /// Seconds.
+    /// The duration, in seconds.
     pub duration: f64,
-    /// Id of the operation's journal.
+    /// The ID of the operation's journal.
     pub id: Option<String>,
 }
 
 impl Entry {
-    /// One about these subjects of a cluster.
+    /// Creates an entry for the given cluster and subjects.
     pub fn about(cluster: &str, subjects: Vec<String>) -> Self {
         Self { cluster: cluster.to_owned(), subjects, ..Self::default() }
     }
 }
 
-/// Who asked for an operation, as far as the process knows.
+/// The identity of the caller who requested an operation, as far as this process can determine it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 pub struct Origin {
-    /// User the program runs for.
+    /// The user as whom the program runs.
     pub user: Option<String>,
-    /// Who became that user by sudo.
+    /// The user who invoked sudo.
     pub sudo_user: Option<String>,
-    /// Address that the ssh connection came from.
+    /// The source address of the SSH connection.
     pub controller: Option<String>,
 }
 
@@ -75,26 +76,26 @@ struct Line {
 }
 
 impl Origin {
-    /// What this process's environment reports.
+    /// Determines the caller from the environment of this process.
     pub fn of(node: &Node) -> Self {
         Self {
-            user: node.variable("USER").or_else(|| node.variable("LOGNAME")),
-            sudo_user: node.variable("SUDO_USER"),
-            controller: connection(node).and_then(|text| text.split(' ').next().map(str::to_owned)),
+            user: node.env_var("USER").or_else(|| node.env_var("LOGNAME")),
+            sudo_user: node.env_var("SUDO_USER"),
+            controller: ssh_connection(node).and_then(|text| text.split(' ').next().map(str::to_owned)),
         }
     }
 }
 
-/// The ssh connection that this process was started by, as sshd reports it (ssh(1), SSH_CONNECTION): address and port of the
-/// other side, then of this one.
-pub fn connection(node: &Node) -> Option<String> {
-    let own = node.variable("SSH_CONNECTION").or_else(|| node.variable("SSH_CLIENT"));
-    own.or_else(|| connection_of_parents(node))
+/// Returns the SSH connection that started this process, as reported by sshd (ssh(1), SSH_CONNECTION): the client's
+/// address and port, followed by the server's.
+pub fn ssh_connection(node: &Node) -> Option<String> {
+    let own = node.env_var("SSH_CONNECTION").or_else(|| node.env_var("SSH_CLIENT"));
+    own.or_else(|| ssh_connection_of_parents(node))
 }
 
-/// What sudo has taken out of the environment the process that sshd started still has: the outermost, which whoever came by
-/// it could change least.
-fn connection_of_parents(node: &Node) -> Option<String> {
+/// Looks for `SSH_CONNECTION` in the ancestor processes. sudo removes it from the environment, but the process that
+/// sshd started still has it. The outermost ancestor is used, because its value is the hardest for the caller to alter.
+fn ssh_connection_of_parents(node: &Node) -> Option<String> {
     let mut found = None;
     let mut process = "self".to_owned();
     while let Ok(Some(status)) = node.read(&format!("/proc/{process}/status")) {
@@ -104,53 +105,54 @@ fn connection_of_parents(node: &Node) -> Option<String> {
         }
         parent.clone_into(&mut process);
         let environment = node.read(&format!("/proc/{process}/environ")).ok().flatten().unwrap_or_default();
-        let connection = environment.split('\0').find_map(|word| word.strip_prefix("SSH_CONNECTION="));
+        let connection = environment.split('\0').find_map(|variable| variable.strip_prefix("SSH_CONNECTION="));
         found = connection.map(str::to_owned).or(found);
     }
     found
 }
 
-/// What is said of an entry that could not be appended when what it records had been done.
-pub fn not_audited(error: &anyhow::Error) -> String {
+/// Returns the message for a change that was made but could not be appended to the audit log.
+pub fn not_audited_message(error: &anyhow::Error) -> String {
     format!(
-        "not audited, except for the line that \"journalctl -t sddc-pve\" shows: {error:#}; check that {LOG} can be written"
+        "not audited, except for the line that \"journalctl -t sddc-pve\" shows: {error:#}; check that {LOG} is \
+         writable"
     )
 }
 
-/// Appends an entry to the file and to the journal. A journal that can't be written is no failure: the file
-/// is the record.
+/// Appends an entry to the log file and the systemd journal. A failure to write to the journal is ignored, because the
+/// file is the authoritative record.
 pub fn append(node: &Node, entry: Entry) -> anyhow::Result<()> {
     let unchained = serde_json::to_string(&entry).unwrap_or_default();
-    let appended = chain(node, entry);
-    // Where the file takes no line, the journal has what was done all the same, as no part of the chain.
+    let appended = append_chained(node, entry);
+    // If the file cannot be written, still record the entry in the journal, outside the hash chain.
     let text = appended.as_deref().unwrap_or(&unchained);
     let args = ["-t", "sddc-pve", "-p", "authpriv.notice"];
     let _ = node.run(&Cmd::new("logger", args, Duration::from_secs(2)).stdin(text.to_owned().into()));
     appended.map(drop)
 }
 
-/// Adds the entry to the file; returns its line.
-fn chain(node: &Node, entry: Entry) -> anyhow::Result<String> {
+/// Appends the entry to the file, linked to the previous line, and returns the new line.
+fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     node.create_private_dir("/var/log")?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(5)))?;
     let mut file = open(node)?;
     let previous = last_line(&mut file).with_context(|| format!("cannot read audit log {LOG:?}"))?;
     let previous = match previous {
-        None => trail::last_rotated_line(node)?,
+        None => log::last_rotated_line(node)?,
         line => line,
     };
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let line = Line { time: utc(now), entry, previous: previous.map_or(NO_LINE.to_owned(), |l| hash(&l)) };
-    let mut text = serde_json::to_string(&line).context("an audit entry can't be written as JSON")?;
+    let line = Line { time: utc(now), entry, previous: previous.map_or(INITIAL_HASH.to_owned(), |l| hash(&l)) };
+    let mut text = serde_json::to_string(&line).context("cannot serialise the audit entry as JSON")?;
     text.push('\n');
-    add(&mut file, &text).with_context(|| format!("cannot append to audit log {LOG:?}"))?;
+    append_line(&mut file, &text).with_context(|| format!("cannot append to audit log {LOG:?}"))?;
     drop(lock);
     Ok(text)
 }
 
-/// A whole line or none of it, on a line of its own also after one that a loss of power has torn.
-fn add(file: &mut std::fs::File, line: &str) -> std::io::Result<()> {
+/// Appends a line completely or not at all. It starts on a new line even if a power failure truncated the previous one.
+fn append_line(file: &mut std::fs::File, line: &str) -> std::io::Result<()> {
     let length = file.seek(SeekFrom::End(0))?;
     let mut last = [b'\n'];
     if length > 0 {
@@ -165,14 +167,14 @@ fn add(file: &mut std::fs::File, line: &str) -> std::io::Result<()> {
     written
 }
 
-/// An error where no line could be written now: who asks has changed nothing yet.
+/// Fails if the audit log is not writable at the moment. Call this before making any change.
 pub fn ensure_writable(node: &Node) -> anyhow::Result<()> {
-    ensure_writable_or(node, "audit=best_effort continues without")
+    ensure_writable_or(node, "set audit=best_effort to continue without auditing")
 }
 
-/// The same, with what else could be done than to make it writable.
-pub fn ensure_writable_or(node: &Node, otherwise: &str) -> anyhow::Result<()> {
-    let remedy = "free disk space, or find out what keeps the file from being written";
+/// Like [`ensure_writable`], but the error suggests `alternative` in addition to making the log writable.
+pub fn ensure_writable_or(node: &Node, alternative: &str) -> anyhow::Result<()> {
+    let remedy = "free up disk space, or find out why the file is not writable";
     let probe = || -> anyhow::Result<()> {
         node.create_private_dir("/var/log")?;
         open(node)?;
@@ -183,7 +185,7 @@ pub fn ensure_writable_or(node: &Node, otherwise: &str) -> anyhow::Result<()> {
     };
     probe().map_err(|error| {
         anyhow::anyhow!(
-            "the audit trail can't be written, so nothing was done: {error:#}; {remedy}; {otherwise}"
+            "the audit log cannot be written, so nothing was done: {error:#}; {remedy}; {alternative}"
         )
     })
 }
@@ -198,7 +200,7 @@ fn hash(line: &str) -> String {
     Sha256::digest(line.trim_end_matches('\n')).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The last line without reading a long file as a whole: a line is some hundred bytes.
+/// Returns the last line. Only the end of the file is read, since a line takes a few hundred bytes.
 fn last_line(file: &mut std::fs::File) -> std::io::Result<Option<String>> {
     let length = file.seek(SeekFrom::End(0))?;
     file.seek(SeekFrom::Start(length.saturating_sub(64 << 10)))?;
@@ -227,9 +229,9 @@ mod tests {
     }
 
     #[test]
-    fn who_came_by_sudo_is_known_by_the_process_that_sshd_started() {
+    fn the_ssh_client_of_a_sudo_caller_is_found_in_the_parent_processes() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        assert_eq!(connection_of_parents(&fake.node()), None);
+        assert_eq!(ssh_connection_of_parents(&fake.node()), None);
         for (process, parent, environment) in [
             ("self", "7", ""),
             ("7", "6", "SUDO_USER=ops\0"),
@@ -245,14 +247,14 @@ mod tests {
     }
 
     #[test]
-    fn what_the_file_cannot_take_is_in_the_journal_and_no_part_of_the_chain() {
+    fn an_entry_goes_to_the_journal_unchained_if_the_file_is_unwritable() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         std::fs::create_dir_all(fake.path(LOG)).unwrap();
         let logged = std::sync::Arc::new(std::sync::Mutex::new(String::new()));
-        let heard = logged.clone();
+        let captured = logged.clone();
         fake.on(move |_, cmd| {
             (cmd.program == "logger").then(|| {
-                heard.lock().unwrap().push_str(cmd.input());
+                captured.lock().unwrap().push_str(cmd.input());
                 Ok(host::Output { code: Some(0), ..host::Output::default() })
             })
         });
@@ -266,34 +268,34 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_chained_and_only_root_reads_them() {
+    fn lines_are_chained_and_readable_only_by_root() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         for result in ["failed", "succeeded", "succeeded"] {
             append(&node, entry(result)).unwrap();
         }
         let text = node.read(LOG).unwrap().unwrap();
-        let trail = trail::read(&node).unwrap();
-        assert_eq!((trail.ok, trail.lines, trail.is_complete), (true, 3, true), "{trail:?}");
+        let audit_log = log::read(&node).unwrap();
+        assert_eq!((audit_log.ok, audit_log.lines, audit_log.is_complete), (true, 3, true), "{audit_log:?}");
         assert!(text.starts_with("{\"time\":\"2026-11-22T"), "{text}");
         assert_eq!(std::fs::metadata(fake.path(LOG)).unwrap().permissions().mode() & 0o7777, 0o600);
     }
 
     #[test]
-    fn a_line_that_a_loss_of_power_has_torn_takes_no_other_with_it() {
+    fn a_line_truncated_by_a_power_failure_does_not_corrupt_the_next_one() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
         append(&node, entry("failed")).unwrap();
         let text = node.read(LOG).unwrap().unwrap();
         fake.write(LOG, format!("{text}{{\"time\":\"2026"));
         append(&node, entry("succeeded")).unwrap();
-        let trail = trail::read(&node).unwrap();
-        assert_eq!((trail.lines, trail.entries.len()), (3, 2), "{trail:?}");
-        assert_eq!(trail.findings, ["/var/log/pve-cluster-audit.jsonl line 2 is not a valid entry"]);
+        let audit_log = log::read(&node).unwrap();
+        assert_eq!((audit_log.lines, audit_log.entries.len()), (3, 2), "{audit_log:?}");
+        assert_eq!(audit_log.findings, ["/var/log/pve-cluster-audit.jsonl line 2 is not a valid entry"]);
     }
 
     #[test]
-    fn the_calendar_knows_leap_years() {
+    fn utc_dates_handle_leap_years() {
         for (seconds, expected) in [
             (0, "1970-01-01T00:00:00Z"),
             (951_782_399, "2000-02-28T23:59:59Z"),

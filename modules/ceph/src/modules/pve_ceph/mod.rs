@@ -4,7 +4,7 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 use serde_json::json;
 
@@ -14,7 +14,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -25,8 +25,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut session = Session::begin(node, args.timeout, is_check, Change::KIND, crate::target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
-    session.about(&args.cluster_name, None, vec![own.clone()]);
-    if let Some(text) = session.unsettled.take() {
+    session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let request = Request {
@@ -43,7 +43,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         pools: args.pools,
         filesystem: args.filesystem,
     };
-    let due = session.look("check what is missing", |node| crate::due(node, &request))?;
+    let due = session.inspect("check what is missing", |node| crate::due(node, &request))?;
     let lines: Vec<String> = due.iter().map(Step::line).collect();
     let without_disk = || -> anyhow::Result<Vec<String>> {
         let osds = if args.reinstalled { former::look(node, &own)?.without_disk } else { Vec::new() };

@@ -4,9 +4,9 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::ceph::WantedPool;
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -48,9 +48,9 @@ pub struct Args {
     /// Name of a CephFS that the cluster should have, with a storage.
     pub filesystem: Option<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation.
-    #[option(default = 1800, range = SECONDS)]
+    #[option(default = 1800, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -85,7 +85,7 @@ const TABLE: Spec = Spec {
         ),
         SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the disks that could be used."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ceph",

@@ -28,7 +28,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
         (Some(version), daemons) => format!("Ceph {version} with {}", daemons.join(", ")),
     };
     let msg = format!("{}: {what}; {empty} of {} disks are empty", facts.node, facts.disks.len());
-    steps.close(node, Ok::<_, Failure>(Outcome::unchanged(msg).with("ceph", facts)))
+    steps.finish(node, Ok::<_, Failure>(Outcome::unchanged(msg).with("ceph", facts)))
 }
 
 #[cfg(test)]

@@ -1,14 +1,14 @@
 //! The table of `pve_ceph_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// Seconds for each program. Disks are read where nothing else says that they are in use.
-    #[option(default = 60, range = SECONDS)]
+    #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -41,7 +41,7 @@ const TABLE: Spec = Spec {
          first 200 MiB and its last one are zeros. Proxmox VE itself takes a disk without a signature for an empty one.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_ceph_plan_info", "Plans with what this module finds.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ceph_info",

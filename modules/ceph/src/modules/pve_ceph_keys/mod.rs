@@ -4,7 +4,7 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use module_support::settings;
 use operation::Operation;
 
@@ -14,7 +14,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -22,11 +22,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut session = Session::begin(node, timeout, is_check, Change::KIND, keys::target)?;
     session.audit = audit;
     let own = session.facts.node.clone();
-    session.about(&cluster_name, None, vec![own.clone()]);
-    if let Some(text) = session.unsettled.take() {
+    session.describe_attempt(&cluster_name, None, vec![own.clone()]);
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("next", [""; 0]));
     }
-    let plan = session.look("look at the keys", |node| {
+    let plan = session.inspect("look at the keys", |node| {
         settings::ensure_member(node, &cluster_name)?;
         keys::plan(node, step)
     })?;
@@ -42,6 +42,6 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         return Ok(session.outcome(true, format!("{own} would {lines}")).with("next", [""; 0]));
     }
     session.perform(Change::Keys(Request { cluster_name, own: own.clone(), step }))?;
-    let next = session.look("look at the keys", |node| keys::plan(node, step))?.next;
+    let next = session.inspect("look at the keys", |node| keys::plan(node, step))?.next;
     Ok(session.outcome(true, format!("{own} did: {lines}")).with("next", next))
 }

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -27,9 +27,9 @@ pub struct Args {
     #[option(choices = ["daemons", "clients", "clients-refreshed"])]
     pub step: Step,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation.
-    #[option(default = 7200, range = ANY_SECONDS)]
+    #[option(default = 7200, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -57,7 +57,7 @@ const TABLE: Spec = Spec {
     ],
     notes: &["Run it on one node that has Ceph. Each step is refused until the one before it is done."],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Its check C(ceph-keys) finds old keys.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::inventory::is_node_name;
 use host::{Deadline, Node};
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What a step of the operation itself may take, apart from waiting for data.
 const WORK: u64 = 1800;
@@ -42,7 +42,7 @@ fn begin<'n>(
     let mut session = Session::begin(node, WORK, is_check, Change::KIND, target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
-    session.about(&args.cluster_name, None, vec![own]);
+    session.describe_attempt(&args.cluster_name, None, vec![own]);
     Ok(session)
 }
 
@@ -53,7 +53,7 @@ fn refuse(session: &mut Session<'_>, own: &str, faults: &[String]) -> Failure {
 
 fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let mut session = begin(node, is_check, &args, crate::leave_target)?;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
     }
     let own = session.facts.node.clone();
@@ -65,12 +65,12 @@ fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         successor: args.successor,
         ..Request::default()
     };
-    if !session.look("look for Ceph", destroy::is_there)? {
+    if !session.inspect("look for Ceph", destroy::is_there)? {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let map = session.look("look at the OSDs", Map::look)?;
-    let services = session.look("look at the daemons", |node| leave::present_services(node, &request))?;
+    let map = session.inspect("look at the OSDs", Map::look)?;
+    let services = session.inspect("look at the daemons", |node| leave::present_services(node, &request))?;
     let leaving: Vec<String> = request.present(&map).iter().map(|osd| format!("osd.{}", osd.id)).collect();
     let names: Vec<String> = leaving
         .iter()
@@ -85,7 +85,7 @@ fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     }
     // One whose data has moved needs no place any more.
     let mut moving =
-        session.look("ask whether the data is elsewhere", |node| leave::left(node, &map, &request))?;
+        session.inspect("ask whether the data is elsewhere", |node| leave::left(node, &map, &request))?;
     if let Some(moving) = &moving {
         let faults = leave::faults(&map, &request, moving, is_check);
         if !faults.is_empty() {
@@ -108,7 +108,7 @@ fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     }
     if moving.is_some() {
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-        moving = session.look("wait for the data to move", |node| leave::wait(node, &request, deadline))?;
+        moving = session.inspect("wait for the data to move", |node| leave::wait(node, &request, deadline))?;
     }
     if let Some(moving) = moving {
         let line = moving.line();
@@ -118,7 +118,7 @@ fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
             .with("did", did));
     }
     request.is_emptied = true;
-    request.disks = session.look("look at the disks", |node| leave::freed(node, &request))?;
+    request.disks = session.inspect("look at the disks", |node| leave::freed(node, &request))?;
     perform(&mut session, &request)?;
     Ok(session
         .outcome(true, format!("{own} lost {}", names.join(", ")))
@@ -131,17 +131,17 @@ fn forget(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outco
         return Err(Failure::new(format!("{lost:?} is not a valid node name")));
     }
     let mut session = begin(node, is_check, &args, crate::forget_target)?;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
     }
-    let is_there = session.look("look for Ceph", destroy::is_there)?;
+    let is_there = session.inspect("look for Ceph", destroy::is_there)?;
     let look = |node: &Node| if is_there { Remains::look(node, &lost) } else { Ok(Remains::default()) };
-    let remains = session.look("check what Ceph knows of it", look)?;
+    let remains = session.inspect("check what Ceph knows of it", look)?;
     if remains.is_empty() {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph does not know {lost}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let faults = session.look("check whether it is gone", |node| lost::faults(node, &lost))?;
+    let faults = session.inspect("check whether it is gone", |node| lost::faults(node, &lost))?;
     if !faults.is_empty() {
         let what = format!("nothing was changed: {lost} can't be removed from Ceph yet");
         return Err(session.refusal(&what, &faults).with("refusals", &faults));
@@ -160,11 +160,11 @@ fn forget(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outco
 
 fn take_all(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Outcome, Failure> {
     let mut session = begin(node, is_check, &args, crate::end_target)?;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
     }
     let own = session.facts.node.clone();
-    if !session.look("look for Ceph", destroy::is_there)? {
+    if !session.inspect("look for Ceph", destroy::is_there)? {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
@@ -175,7 +175,7 @@ fn take_all(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Out
         only_lets_go: args.unmount,
         ..destroy::Request::default()
     };
-    let faults = session.look("check who uses it", |node| destroy::faults(node, &request))?;
+    let faults = session.inspect("check who uses it", |node| destroy::faults(node, &request))?;
     if !faults.is_empty() {
         return Err(refuse(&mut session, &own, &faults));
     }
@@ -184,7 +184,7 @@ fn take_all(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Out
         return Ok(session.outcome(true, text).with("is_done", false).with("did", json!([])));
     }
     if !args.unmount {
-        request.disks = session.look("look at the disks", |node| destroy::disks_of(node, &own))?;
+        request.disks = session.inspect("look at the disks", |node| destroy::disks_of(node, &own))?;
     }
     let result = session.perform(Change::End(request))?;
     if args.unmount {

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 
@@ -47,10 +47,10 @@ pub struct Args {
     /// data without them.
     pub lost: Option<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds to wait for the data of the OSDs to move. Then RV(is_done) is V(false), and the next call continues. It
     /// fails where nothing has moved in that time.
-    #[option(default = 300, range = SECONDS)]
+    #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -85,7 +85,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_ceph_plan_info", "Plans which nodes do the work instead."),
         SeeAlso::Module("sddc.pve.pve_ceph", "Creates an OSD on the next disk."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ceph_leave",

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use ansible_module::{Choices, Failure, Kind, Opt, Options, Ret, SeeAlso, Spec};
 use formats::ceph::{WantedOsd, WantedPool};
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG};
 use serde::Deserialize;
 use serde_json::Value;
 

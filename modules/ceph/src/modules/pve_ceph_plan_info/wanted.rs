@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ansible_module::Failure;
 use formats::ceph::WantedPool;
 use formats::network::Network;
-use module_support::commas;
+use module_support::comma_list;
 use serde_json::Value;
 
 use super::spec::{self, PlannedNode};
@@ -31,7 +31,7 @@ impl TryFrom<spec::Args> for Wanted {
         }
         let aliases = args.aliases.unwrap_or_default();
         let own = |names: Vec<String>| {
-            commas::split_as(&names, |name| aliases.get(name).map_or(name, String::as_str))
+            comma_list::split_with(&names, |name| aliases.get(name).map_or(name, String::as_str))
         };
         let (monitors, managers) = (args.monitors.map(own), args.managers.map(own));
         let metadata_servers = args.metadata_servers.map(own);
@@ -62,7 +62,7 @@ impl TryFrom<spec::Args> for Wanted {
             filesystem: args.filesystem,
             release: args.version,
             drain: own(args.drain),
-            replace: commas::split(&args.replace),
+            replace: comma_list::split(&args.replace),
             ignore: args.ignore,
         })
     }
@@ -79,7 +79,7 @@ fn disks_of(node: &PlannedNode, written: &BTreeMap<String, Value>) -> Vec<Value>
         None | Some(Value::Null) => Vec::new(),
         Some(Value::Array(disks)) => disks.clone(),
         Some(Value::String(text)) => {
-            commas::split(std::slice::from_ref(text)).into_iter().map(Value::from).collect()
+            comma_list::split(std::slice::from_ref(text)).into_iter().map(Value::from).collect()
         }
         Some(one) => vec![one.clone()],
     };

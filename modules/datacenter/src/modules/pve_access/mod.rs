@@ -10,8 +10,8 @@ use std::time::Duration;
 use ansible_module::{Diff, Failure, Module, Outcome};
 use anyhow::Context;
 use host::Node;
-use module_support::commas;
-use module_support::settings::{self, Work};
+use module_support::comma_list;
+use module_support::settings::{self, SettingsUpdate};
 use module_support::steps::Steps;
 use observe::gather::gather;
 use tools::{keepalived, names};
@@ -23,24 +23,24 @@ use usage::Place;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let ended = look_and_apply(node, is_check, &args, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn look_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     settings::ensure_member(node, &args.cluster_name)?;
-    let revoked = commas::split(&args.revoke);
+    let revoked = comma_list::split(&args.revoke);
     let kept: Vec<_> = args.logins.iter().filter(|one| !revoked.contains(&one.login.name)).collect();
     let version = gather(node, Duration::from_secs(10)).version;
     let before = Config::read(node)?;
     let wanted = Wanted {
         logins: kept.iter().map(|one| one.login.or_as_in(&before)).collect(),
-        rotated: commas::split(&args.rotate),
+        rotated: comma_list::split(&args.rotate),
         revoked,
         version: version.context("the version of Proxmox VE can't be read")?.major,
     };
@@ -60,7 +60,7 @@ fn look_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         steps.warnings.extend(older_authority(node));
     }
 
-    let work = Work {
+    let work = SettingsUpdate {
         operation: "access",
         cluster_name: &args.cluster_name,
         audit: args.audit,

@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 use crate::access::Login;
@@ -41,9 +41,9 @@ pub struct Args {
     #[option(default = false)]
     pub vault: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for all changes. A new login takes about six.
-    #[option(default = 300, range = SECONDS)]
+    #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -108,7 +108,7 @@ const TABLE: Spec = Spec {
             "Users and privileges of Proxmox VE.",
         ),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_access",

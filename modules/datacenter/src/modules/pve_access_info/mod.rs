@@ -14,7 +14,7 @@ use spec::Args;
 /// The module.
 pub static MODULE: Module = Module {
     spec: &spec::SPEC,
-    run: |call| ensure_hidden(call).and_then(|()| module_support::needs::on_proxmox(call, run)),
+    run: |call| ensure_hidden(call).and_then(|()| module_support::requirements::on_proxmox(call, run)),
 };
 
 /// Refuses to return secrets to a task that would show them.

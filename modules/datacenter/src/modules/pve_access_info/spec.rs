@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, REQUIRES_ROOT};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -35,7 +35,7 @@ const TABLE: Spec = Spec {
         "Proxmox VE keeps the secrets in C(/etc/pve/priv/token.cfg), which only root reads. Those of other users are never returned.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_access", "Makes, rotates and revokes logins.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_access_info",

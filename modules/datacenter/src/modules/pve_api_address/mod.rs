@@ -13,8 +13,8 @@ use formats::finding::{fatal_lines, warning_lines};
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::steps::Steps;
-use module_support::vocabulary::SIDE_EFFECTS;
-use module_support::{commas, settings};
+use module_support::shared_spec::SIDE_EFFECTS;
+use module_support::{comma_list, settings};
 use preparation::prepare::packages;
 use tools::{names, pve_firewall};
 
@@ -23,7 +23,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -40,7 +40,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             set_up(node, is_check, &args, text.parse().ok().with_context(wrong)?, deadline, &mut steps)
         }
     };
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn remove(
@@ -116,7 +116,7 @@ fn set_up(
     let migration =
         args.migration_network.as_deref().map(str::trim).filter(|text| !["", "absent"].contains(text));
     let subject = checks::Subject { node, address, migration: migration.map(str::parse).transpose()? };
-    let ignore = commas::split(&args.ignore);
+    let ignore = comma_list::split(&args.ignore);
     let found = steps.run(node, "check whether it would work", || {
         Selection::ignoring(&ignore).run(checks::CHECKS, &subject)
     });
@@ -201,7 +201,7 @@ fn audited(
         duration: steps.elapsed(node),
         ..Entry::default()
     };
-    args.audit.close(node, entry, done, &mut steps.warnings)
+    args.audit.record_result(node, entry, done, &mut steps.warnings)
 }
 
 #[cfg(test)]

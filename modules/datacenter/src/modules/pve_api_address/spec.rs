@@ -4,10 +4,10 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 
@@ -30,9 +30,9 @@ pub struct Args {
     #[option(choices = ["address-ceph", "address-certificate"], default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for all of it, with the installation of keepalived.
-    #[option(default = 300, range = SECONDS)]
+    #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -70,7 +70,7 @@ const TABLE: Spec = Spec {
         "https://www.keepalived.org/manpage.html",
         "The program that moves the address.",
     )],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_api_address",

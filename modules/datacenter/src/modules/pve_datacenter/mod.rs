@@ -8,8 +8,8 @@ use formats::check::Selection;
 use formats::facts::NodeFacts;
 use formats::finding::{fatal_lines, warning_lines};
 use host::Node;
-use module_support::commas;
-use module_support::settings::{self, Work};
+use module_support::comma_list;
+use module_support::settings::{self, SettingsUpdate};
 use module_support::steps::Steps;
 use tools::names;
 
@@ -19,14 +19,14 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let wanted = wanted(&args)?;
     let mut steps = Steps::start(node);
     let ended = look_and_apply(node, is_check, &args, &wanted, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn wanted(args: &Args) -> anyhow::Result<Wanted> {
@@ -77,7 +77,7 @@ fn look_and_apply(
         .filter(|other| other.name != name)
         .filter_map(|other| other.facts().cloned())
         .collect();
-    let ignore = commas::split(&args.ignore);
+    let ignore = comma_list::split(&args.ignore);
     let subject = Subject { node, name: &name, others: &others, there: &there, wanted };
     let checks = steps.run(node, "check whether it would work", || match node.is_sequential() {
         true => Selection::ignoring(&ignore).run(CHECKS, &subject),
@@ -91,7 +91,7 @@ fn look_and_apply(
     }
     steps.warnings.extend(warning_lines(&checks));
 
-    let work = Work {
+    let work = SettingsUpdate {
         operation: "datacenter",
         cluster_name: &args.cluster_name,
         audit: args.audit,

@@ -4,10 +4,10 @@
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -50,9 +50,9 @@ pub struct Args {
     #[option(default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for all changes. Each takes one or two.
-    #[option(default = 300, range = SECONDS)]
+    #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -98,7 +98,7 @@ const TABLE: Spec = Spec {
         "Each node checks for itself: run this in check mode on every member first, as the role C(sddc.pve.datacenter) does.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Names guests without a recent backup.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_datacenter",

@@ -22,7 +22,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// How long each small program may take while the node is looked at.
 const TOOL_LIMIT: Duration = Duration::from_secs(10);
@@ -39,7 +39,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     wanted.check()?;
     let mut steps = Steps::start(node);
     let ended = look_and_apply(node, is_check, &args, &wanted, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn look_and_apply(
@@ -85,7 +85,7 @@ fn look_and_apply(
             duration: steps.elapsed(node),
             ..Entry::default()
         };
-        args.audit.close(node, entry, done, &mut steps.warnings)?;
+        args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     }
     let msg = match (lines.is_empty(), is_check) {
         (true, _) => "high availability is as configured".to_owned(),

@@ -5,10 +5,10 @@
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use formats::ha_config::WantedRule;
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -43,9 +43,9 @@ pub struct Args {
     #[option(default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for all changes. Each takes one or two.
-    #[option(default = 300, range = SECONDS)]
+    #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -108,7 +108,7 @@ const TABLE: Spec = Spec {
             "High availability of Proxmox VE.",
         ),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ha",

@@ -16,7 +16,7 @@ use spec::{Args, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -25,7 +25,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         State::Present => rest(node, is_check, &args, &mut steps),
         State::Absent => arm(node, is_check, &args, &mut steps),
     };
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn entry(args: &Args, operation: &str, duration: f64) -> Entry {
@@ -41,7 +41,7 @@ fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::
     names::is_root(node)?;
     // A reset that was interrupted leaves pmxcfs stopped, and the task after this one finishes it.
     let is_leaving =
-        !node.is_pmxcfs_mounted() && operation::unended(node)?.is_some_and(|journal| journal.kind == "reset");
+        !node.is_pmxcfs_mounted() && operation::unfinished(node)?.is_some_and(|journal| journal.kind == "reset");
     let conf = if is_leaving { None } else { observe::shared_conf(node)? };
     let Some(conf) = conf else {
         return Ok(Outcome::unchanged("this node is not in a cluster, and has no quorum to lose")
@@ -81,7 +81,7 @@ fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::
         Err(error) => Err(error),
     };
     let entry = entry(args, "disarm_high_availability", steps.elapsed(node));
-    args.audit.close(node, entry, outcome, &mut steps.warnings)
+    args.audit.record_result(node, entry, outcome, &mut steps.warnings)
 }
 
 fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
@@ -103,7 +103,7 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::R
     }
     let entry =
         Entry { result: "succeeded".to_owned(), ..entry(args, "arm_high_availability", steps.elapsed(node)) };
-    module_support::audit::note(node, entry, &mut steps.warnings);
+    module_support::audit::record_or_warn(node, entry, &mut steps.warnings);
     Ok(Outcome::changed("high availability is armed again").with("disarmed", false))
 }
 

@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, SECONDS, STEPS};
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -20,9 +20,9 @@ pub struct Args {
     #[option(default = 900, range = 10..=3600)]
     pub lifetime: u64,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds until all watchdogs are released, or the manager is armed. It checks every 10 seconds.
-    #[option(default = 120, range = SECONDS)]
+    #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -61,7 +61,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_ha", "Sets up high availability."),
         SeeAlso::Module("sddc.pve.pve_cluster_reset", "Refuses while losing quorum would reset the node."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ha_disarm",

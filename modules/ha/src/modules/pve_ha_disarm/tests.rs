@@ -194,7 +194,7 @@ fn killed_at_any_program_it_is_armed_again() {
         let args = invocation(&MODULE, json!({"cluster_name": "oracle"}));
         let is_over = killed_at(&fake, number, |node| run_module(run, node, &args)).is_some();
         // What the unit runs in time, or at the next boot.
-        assert!(!is_disarmed(&fake) || ARM.is_due(&fake.node()), "killed at {number}, nobody arms it");
+        assert!(!is_disarmed(&fake) || ARM.is_scheduled(&fake.node()), "killed at {number}, nobody arms it");
         arm_as_unit(&fake.node()).unwrap();
         assert!(!is_disarmed(&fake) && is_clean(&fake), "killed at {number}");
         if is_over {

@@ -5,7 +5,7 @@ pub mod spec;
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
 use module_support::steps::Steps;
-use operation::audit::trail;
+use operation::audit::log;
 use tools::names;
 
 use spec::Args;
@@ -18,7 +18,7 @@ pub static MODULE: Module =
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     names::is_root(node)?;
-    let mut found = trail::read(node)?;
+    let mut found = log::read(node)?;
     let msg = sentence(&found);
     let surplus = found.entries.len().saturating_sub(args.count);
     found.entries.drain(..surplus);
@@ -35,13 +35,13 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 /// `pve audit verify`: prints the verdict; success is a trail with nothing wrong.
 pub fn verify(node: &Node) -> anyhow::Result<bool> {
     names::is_root(node)?;
-    let found = trail::read(node)?;
+    let found = log::read(node)?;
     println!("{}", sentence(&found));
     found.findings.iter().for_each(|finding| println!("- {finding}"));
     Ok(found.ok)
 }
 
-fn sentence(found: &trail::Trail) -> String {
+fn sentence(found: &log::AuditLog) -> String {
     let files = found.files.len();
     let since = if found.is_complete { "from the first on" } else { "older ones were rotated out" };
     match (found.lines, found.ok) {

@@ -1,7 +1,7 @@
 //! The table of `pve_audit_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -61,7 +61,7 @@ const TABLE: Spec = Spec {
         "C(pve audit verify) does the same at a shell.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_join", "Writes to the trail, as every operation does.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_audit_info",

@@ -8,7 +8,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::finding::Finding;
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, ROOT, SECONDS};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::validate::View;
@@ -33,7 +33,7 @@ pub struct Args {
     #[option(default = false)]
     pub report_only: bool,
     /// Seconds within which the members must agree.
-    #[option(default = 5, range = SECONDS)]
+    #[option(default = 5, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -92,7 +92,7 @@ const TABLE: Spec = Spec {
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the checks, on every member."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     former_name: Some("pve_cluster_findings"),
     ..Spec::new(

@@ -29,7 +29,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     }
     let found: Result<Outcome, Failure> = Ok(Outcome::unchanged(sentence(&info)).with("info", &info));
     steps.warnings = info.problems;
-    steps.close(node, found)
+    steps.finish(node, found)
 }
 
 /// What a node is, in a sentence.

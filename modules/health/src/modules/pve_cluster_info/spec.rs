@@ -1,7 +1,7 @@
 //! The table of `pve_cluster_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -15,7 +15,7 @@ pub struct Args {
     pub storages: bool,
     /// Seconds that each of the small programs asked may take. A healthy node answers in a few hundredths of a second; a
     /// program that runs into the limit is named in a warning and in C(info.problems), and the rest is returned anyway.
-    #[option(default = 10, range = SECONDS)]
+    #[option(default = 10, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -40,7 +40,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Takes what this module returns from every node."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Judges a cluster instead of describing it."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_info",

@@ -22,7 +22,7 @@ const PYTHON: (&str, &str) = ("ansible_python_interpreter", "/usr/bin/python3");
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {

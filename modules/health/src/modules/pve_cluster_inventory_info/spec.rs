@@ -1,7 +1,7 @@
 //! The table of `pve_cluster_inventory_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, MSG, ROOT, SECONDS};
+use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -11,7 +11,7 @@ pub struct Args {
     #[option(default = "root")]
     pub user: String,
     /// Seconds that each program may take.
-    #[option(default = 60, range = SECONDS)]
+    #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -28,7 +28,7 @@ const TABLE: Spec = Spec {
         "What it can't write down is left out with a warning. The playbooks keep what an inventory does not name.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Reports the facts of one node.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

@@ -30,7 +30,7 @@ pub static MODULE: Module = Module {
         match call.params["report_only"] == true {
             // A report says what a host lacks.
             true => run(&Node::real(), call.args()?, call.check_mode),
-            false => module_support::needs::on_proxmox(call, run),
+            false => module_support::requirements::on_proxmox(call, run),
         }
     },
 };
@@ -121,7 +121,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         (false, true) => Err(Failure::new(unproven).with_fields(fields)),
         (false, false) => Err(Failure::new(failed).with_fields(fields)),
     };
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 /// The elements are raw, so that one may be null.

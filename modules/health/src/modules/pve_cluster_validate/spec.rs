@@ -2,7 +2,7 @@
 
 use ansible_module::{Kind, Options, Relations, Ret, SeeAlso, Spec};
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 use crate::validate::{Expected, View, expand_groups};
@@ -50,7 +50,7 @@ pub struct Args {
     #[option(default = 0, range = 0..=86400)]
     pub stable_for: u64,
     /// Seconds after which it gives up. It checks twice a second.
-    #[option(default = 60, range = SECONDS)]
+    #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -99,7 +99,7 @@ const TABLE: Spec = Spec {
         ),
         SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node before it joins."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_validate",

@@ -54,7 +54,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         })?;
     }
     let ceph_port = (is_wanted && has_manager).then_some(monitor::ceph::PORT);
-    steps.close(
+    steps.finish(
         node,
         Ok::<_, Failure>(
             Outcome::new(!is_right, msg).with("file", monitor::FILE).with("ceph_port", ceph_port),

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, Spec};
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -57,7 +57,7 @@ const TABLE: Spec = Spec {
         "Where Ceph is in use, the exporter of its managers is switched on. Each answers at the address of its node, to O(clients). One \
          that was on before stays as it is.",
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_metrics",

@@ -7,8 +7,8 @@ use formats::check::Selection;
 use formats::finding::{fatal_lines, warning_lines};
 use formats::interfaces::FILE;
 use host::Node;
-use module_support::commas;
-use module_support::operating::Session;
+use module_support::comma_list;
+use module_support::session::Session;
 use operation::Operation;
 use preparation::prepare;
 use tools::names;
@@ -54,12 +54,12 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| debian::TARGET.to_owned())?;
     session.audit = args.audit;
-    session.about(&args.cluster_name, None, vec![session.facts.node.clone()]);
-    let mut is_reboot_due = !is_check && session.look("look at the last reboot", boot::settle)?;
-    let stage = session.look("look how far it is", debian::next_stage)?;
+    session.describe_attempt(&args.cluster_name, None, vec![session.facts.node.clone()]);
+    let mut is_reboot_due = !is_check && session.inspect("look at the last reboot", boot::settle)?;
+    let stage = session.inspect("look how far it is", debian::next_stage)?;
     if stage != Some(Stage::Done) {
         let guests = session.facts.guests.len();
-        session.look("look for guests and a cluster", |node| debian::ensure_idle(node, guests))?;
+        session.inspect("look for guests and a cluster", |node| debian::ensure_idle(node, guests))?;
     }
     let mut found = Outcome::changed("");
     if stage == Some(Stage::Kernel) && !is_reboot_due {
@@ -69,7 +69,7 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
         "it would get Proxmox VE, and reboot twice at most"
     } else {
         if stage == Some(Stage::Cleanup) {
-            session.look("switch off the enterprise source", prepare::disable_enterprise_unless_subscribed)?;
+            session.inspect("switch off the enterprise source", prepare::disable_enterprise_unless_subscribed)?;
         }
         if !is_reboot_due && stage != Some(Stage::Done) {
             session.perform(request)?;
@@ -83,13 +83,13 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
 
 /// Refuses with every reason; else returns what there is to show.
 fn look(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcome, Failure> {
-    let usage = session.look("look at services and data", Usage::look)?;
+    let usage = session.inspect("look at services and data", Usage::look)?;
     let request = args.request();
     let subject =
         Subject::new(session.node, &request, &args.interfaces, args.first_bridge.as_deref(), &usage);
-    let ignore = commas::split(&args.ignore);
+    let ignore = comma_list::split(&args.ignore);
     let selection = Selection::ignoring(&ignore);
-    let checks = session.look("check the machine", |_| {
+    let checks = session.inspect("check the machine", |_| {
         selection.ensure_known(CHECKS).map(|()| selection.run(CHECKS, &subject))
     })?;
     session.warnings.extend(warning_lines(&checks));

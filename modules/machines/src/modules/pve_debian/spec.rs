@@ -3,10 +3,10 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, SECONDS, STEPS,
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 
@@ -49,9 +49,9 @@ pub struct Args {
     #[option(default = false)]
     pub confirm: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds until the next reboot.
-    #[option(default = 3600, range = SECONDS)]
+    #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 

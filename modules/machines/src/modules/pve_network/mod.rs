@@ -7,7 +7,7 @@ use formats::interfaces::FILE;
 use host::Node;
 use module_support::audit::Entry;
 use module_support::steps::Steps;
-use module_support::vocabulary::SIDE_EFFECTS;
+use module_support::shared_spec::SIDE_EFFECTS;
 use tools::names;
 
 use crate::network::trial::{self, Standing};
@@ -17,13 +17,13 @@ pub(crate) use spec::INTERFACE;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let ended = configure(node, is_check, &args, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
@@ -61,7 +61,7 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
         duration: steps.elapsed(node),
         ..Entry::default()
     };
-    let is_on_trial = args.audit.close(node, entry, done, &mut steps.warnings)?;
+    let is_on_trial = args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     let outcome = outcome(&change, "it got", node.read(FILE)?.unwrap_or_default());
     Ok(if is_on_trial { on_trial(outcome, args) } else { outcome })
 }

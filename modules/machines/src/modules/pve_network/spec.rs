@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
 use crate::network::Wanted;
@@ -27,7 +27,7 @@ pub struct Args {
     #[option(default = "")]
     pub attempt: String,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
 }
 
 /// The table.
@@ -120,7 +120,7 @@ const TABLE: Spec = Spec {
         "sddc.pve.pve_preflight",
         "Checks that bridges are up, and that bonds suit corosync.",
     )],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_network",

@@ -11,7 +11,7 @@ use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::Node;
 use host::https::Fingerprint;
-use host::threads::WAITING;
+use host::threads::NETWORK_CONCURRENCY;
 use host::web::Identity;
 use module_support::audit::Entry;
 use module_support::steps::Steps;
@@ -38,7 +38,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         State::Present => arm(node, is_check, &args, &mut steps),
         State::Absent => remove(node, is_check, &args, &mut steps),
     });
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
@@ -59,7 +59,7 @@ fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result
         args.audit.ensure_writable(node)?;
         let done = steps.attempt(node, "remove the service", || unit::remove(node));
         let entry = entry(node, args, "provision_end", Vec::new(), steps);
-        args.audit.close(node, entry, done, &mut steps.warnings)?;
+        args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     }
     Ok(Outcome::new(is_there, if is_there { "the service is removed" } else { "there is no such service" }))
 }
@@ -128,7 +128,7 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         is_changed |= !decided.arm.is_empty() || !disarmed.is_empty();
         if is_changed {
             let entry = entry(node, args, "provision", decided.arm.clone(), steps);
-            args.audit.close(node, entry, done, &mut steps.warnings)?;
+            args.audit.record_result(node, entry, done, &mut steps.warnings)?;
         } else {
             done?;
         }
@@ -178,7 +178,7 @@ fn machines_that_run(node: &Node, args: &Args) -> BTreeMap<String, String> {
     let ports = Vec::from_iter(
         unseen.flat_map(|(wanted, address)| PORTS.map(|port| (wanted, SocketAddr::new(address, port)))),
     );
-    let looks = node.together(&ports, WAITING, |(wanted, address)| {
+    let looks = node.parallel_map(&ports, NETWORK_CONCURRENCY, |(wanted, address)| {
         let answers = node.connect(*address, Duration::from_secs(2)).is_ok();
         answers.then(|| (wanted.name.clone(), format!("port {}", address.port())))
     });

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Opt, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, SECONDS, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 use crate::provision::wanted::Wanted;
@@ -46,16 +46,16 @@ pub struct Args {
     #[option(default = true, not_secret)]
     pub installer_token: bool,
     /// Seconds until a machine must have asked for its answer.
-    #[option(default = 1800, range = SECONDS)]
+    #[option(default = 1800, range = TIMEOUT_RANGE)]
     pub start_timeout: u64,
     /// Seconds from there until it must have reported that it is installed.
-    #[option(default = 3600, range = SECONDS)]
+    #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub install_timeout: u64,
     /// Seconds from there until the node's API must answer.
-    #[option(default = 900, range = SECONDS)]
+    #[option(default = 900, range = TIMEOUT_RANGE)]
     pub boot_timeout: u64,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
 }
 
 #[derive(Clone, Copy, Deserialize, Choices)]

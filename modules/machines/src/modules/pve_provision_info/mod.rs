@@ -35,7 +35,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     let msg =
         if seen.lines.is_empty() { "no node is to be installed".to_owned() } else { seen.lines.join("; ") };
     let outcome = Outcome::unchanged(msg).with("nodes", seen.nodes).with("lines", seen.lines);
-    steps.close(node, Ok::<_, Failure>(outcome.with("is_over", seen.is_over)))
+    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", seen.is_over)))
 }
 
 fn await_change(node: &Node, args: &Args) -> anyhow::Result<Facts> {
@@ -43,7 +43,7 @@ fn await_change(node: &Node, args: &Args) -> anyhow::Result<Facts> {
     let wait = |deadline: Deadline, seen: &[String]| {
         deadline.wait(node, "a change", LOOK, || {
             let facts = look(node, &args.nodes)?;
-            Ok(match facts.is_over || facts.lines != seen || deadline.is_over(node) {
+            Ok(match facts.is_over || facts.lines != seen || deadline.is_expired(node) {
                 true => Progress::Done(facts),
                 false => Progress::Pending(facts.lines.join("; ")),
             })
@@ -57,7 +57,7 @@ fn await_change(node: &Node, args: &Args) -> anyhow::Result<Facts> {
     let soon = deadline.within(node, Duration::from_secs(args.interval));
     soon.wait(node, "further changes", LOOK, || {
         let facts = look(node, &args.nodes)?;
-        Ok(match facts.is_over || soon.is_over(node) {
+        Ok(match facts.is_over || soon.is_expired(node) {
             true => Progress::Done(facts),
             false => Progress::Pending(facts.lines.join("; ")),
         })

@@ -2,7 +2,7 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, SECONDS, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -18,7 +18,7 @@ pub struct Args {
     #[option(default = 0, range = 0..=3600)]
     pub interval: u64,
     /// Seconds after which it ends without a change, too.
-    #[option(default = 600, range = SECONDS)]
+    #[option(default = 600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 

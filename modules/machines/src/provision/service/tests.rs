@@ -32,25 +32,25 @@ fn arm(fake: &Fake, number: u8) {
     order.save(&fake.node()).unwrap();
 }
 
-fn call(method: &str, path: &str, body: &str) -> Call {
-    Call {
+fn call(method: &str, path: &str, body: &str) -> HttpRequest {
+    HttpRequest {
         method: method.to_owned(),
         path: path.to_owned(),
         bearer: Some(TOKEN.into()),
         body: body.as_bytes().to_vec(),
         peer: "10.10.1.99".parse().unwrap(),
-        is_private: true,
+        is_tls: true,
     }
 }
 
-fn ask(fake: &Fake, call: &Call) -> (u16, String) {
+fn ask(fake: &Fake, call: &HttpRequest) -> (u16, String) {
     let medium = Some("http://10.10.1.10/pve/auto.iso".to_owned());
     let response = answer(&fake.node(), &Terms { medium, token: Some(TOKEN.into()) }, call);
     (response.status, response.body.expose_secret().to_owned())
 }
 
 /// What `proxmox-fetch-answer` sends.
-fn question(mac: &str) -> Call {
+fn question(mac: &str) -> HttpRequest {
     let body = json!({
         "$schema": {"version": "1.0"},
         "product": {"fullname": "Proxmox VE", "product": "pve", "enable_btrfs": true},
@@ -61,7 +61,7 @@ fn question(mac: &str) -> Call {
     call("POST", "/answer", &body.to_string())
 }
 
-fn report(token: &str) -> Call {
+fn report(token: &str) -> HttpRequest {
     let keys = json!({"ecdsa": "unknown", "ed25519": format!("{KEY} root@node1"), "rsa": "unknown"});
     call(
         "POST",
@@ -71,7 +71,7 @@ fn report(token: &str) -> Call {
 }
 
 fn phases(fake: &Fake) -> String {
-    ask(fake, &Call { is_private: false, ..call("GET", "/api/status", "") }).1
+    ask(fake, &HttpRequest { is_tls: false, ..call("GET", "/api/status", "") }).1
 }
 
 #[test]
@@ -93,11 +93,11 @@ fn who_has_not_the_mediums_token_or_asks_otherwise_gets_nothing() {
     let fake = host();
     let asked = question("52:54:00:12:00:01");
     for bearer in [None, Some("provision:secre".into()), Some("".into())] {
-        let (status, text) = ask(&fake, &Call { bearer, ..question("52:54:00:12:00:01") });
+        let (status, text) = ask(&fake, &HttpRequest { bearer, ..question("52:54:00:12:00:01") });
         assert!(status == 401 && text.contains("pve_install_token"), "{text}");
     }
-    assert_eq!(ask(&fake, &Call { is_private: false, ..question("52:54:00:12:00:01") }).0, 403);
-    assert_eq!(ask(&fake, &Call { method: "GET".into(), ..question("52:54:00:12:00:01") }).0, 405);
+    assert_eq!(ask(&fake, &HttpRequest { is_tls: false, ..question("52:54:00:12:00:01") }).0, 403);
+    assert_eq!(ask(&fake, &HttpRequest { method: "GET".into(), ..question("52:54:00:12:00:01") }).0, 405);
     for body in
         ["", "{", "[]", "7", "{\"network_interfaces\": [{\"mac\": \"x\"}]}", "{\"network_interfaces\": 1}"]
     {
@@ -130,7 +130,7 @@ fn an_installer_without_tokens_reports_by_the_address_that_it_was_given() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
     let anonymous = report("");
-    assert_eq!(ask(&fake, &Call { path: "/installed/node1/token1".into(), ..anonymous }).0, 200);
+    assert_eq!(ask(&fake, &HttpRequest { path: "/installed/node1/token1".into(), ..anonymous }).0, 200);
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn a_machine_that_asks_again_has_broken_off_unless_it_reports_after_all() {
     let fake = host();
     ask(&fake, &question("52:54:00:12:00:01"));
     fake.machine().clock += Duration::from_secs(5);
-    assert_eq!(ask(&fake, &Call { bearer: None, ..question("52:54:00:12:00:01") }).0, 403);
+    assert_eq!(ask(&fake, &HttpRequest { bearer: None, ..question("52:54:00:12:00:01") }).0, 403);
     assert!(phases(&fake).contains("\"installing\""), "who shows no token says nothing");
     assert_eq!(ask(&fake, &question("52:54:00:12:00:01")).0, 403);
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"failed\"}"), "{}", phases(&fake));
@@ -208,7 +208,7 @@ fn order_of(fake: &Fake, change: impl FnOnce(&mut Order, u64)) {
     order.save(&fake.node()).unwrap();
 }
 
-fn with_serial(number: &str) -> Call {
+fn with_serial(number: &str) -> HttpRequest {
     let body =
         json!({"dmi": {"system": {"serial": number}}, "network_interfaces": [{"mac": "52:54:00:12:00:01"}]});
     call("POST", "/answer", &body.to_string())
@@ -243,7 +243,7 @@ fn who_has_the_medium_and_a_mac_address_is_not_the_machine() {
 #[test]
 fn a_serial_number_is_not_found_by_trying() {
     let fake = with_open_medium(Some("abc123"), "52:54:00:99:00:01");
-    let anonymous = Call { bearer: None, ..with_serial("x1") };
+    let anonymous = HttpRequest { bearer: None, ..with_serial("x1") };
     (0..30).for_each(|_| assert_eq!(ask(&fake, &anonymous).0, 404));
     for number in 0..MOST_MISSES {
         assert!(phases(&fake).contains("waiting"));
@@ -305,7 +305,7 @@ fn a_machine_keeps_no_other_address_than_the_inventory_has() {
         status == 403 && body.contains("DHCP gave its machine 10.10.1.99, and the inventory has 10.10.1.21"),
         "{body}"
     );
-    let own = Call { peer: "10.10.1.21".parse().unwrap(), ..question("52:54:00:12:00:01") };
+    let own = HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..question("52:54:00:12:00:01") };
     assert_eq!(ask(&fake, &own), (200, "answer 1".to_owned()));
 }
 

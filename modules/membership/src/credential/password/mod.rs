@@ -33,10 +33,10 @@ const SHADOW: &str = "/etc/shadow";
 const RESTORE: Deferred = Deferred {
     unit: "sddc-pve-restore-password",
     command: COMMAND,
-    does: "Put root's password back",
-    ends: "End of root's temporary password",
-    order: "Before=ssh.service pvedaemon.service pveproxy.service\n",
-    service: "Type=oneshot\nRestartSec=15\n",
+    service_description: "Put root's password back",
+    timer_description: "End of root's temporary password",
+    unit_lines: "Before=ssh.service pvedaemon.service pveproxy.service\n",
+    service_lines: "Type=oneshot\nRestartSec=15\n",
 };
 const LOCK: &str = "/run/sddc-pve/password.lock";
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -140,7 +140,7 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     let saved = SavedState { id: id.clone(), old: root_hash(node)?, ours, expires };
     let bytes = Zeroizing::new(serde_json::to_vec(&saved).context("cannot serialise root's original password hash")?);
     // The restore units are set up first, so that a crash at any point cannot leave a hash that is never cleaned up.
-    let placed = RESTORE.set(node, expires, ttl).and_then(|()| {
+    let placed = RESTORE.schedule(node, expires, ttl).and_then(|()| {
         node.create_private_dir(STATE_DIR)?;
         node.write(STATE, &bytes, FileMode::Private)?;
         set_root_hash(node, &saved.old, &saved.ours)
@@ -155,7 +155,7 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
 /// Returns whether the state file or the restore units exist, either for an active temporary password or as leftovers
 /// of a crash.
 pub fn has_leftovers(node: &Node) -> bool {
-    node.exists(STATE) || RESTORE.is_due(node)
+    node.exists(STATE) || RESTORE.is_scheduled(node)
 }
 
 /// Restores root's original password, and removes the timer, the service and the state file.
@@ -184,8 +184,8 @@ fn restore_locked(node: &Node) -> anyhow::Result<Restored> {
         }
     };
     // An interrupted write may have left a temporary file that contains every hash.
-    node.remove_drafts(SHADOW)?;
-    node.remove_wholly(STATE)?;
+    node.remove_temp_files(SHADOW)?;
+    node.remove_with_temp_files(STATE)?;
     RESTORE.clear(node)?;
     Ok(restored)
 }

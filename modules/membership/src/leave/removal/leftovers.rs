@@ -148,7 +148,7 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
         write(node, edit)?;
     }
     if found.edits.iter().any(|edit| is_ha(&edit)) {
-        let lock = ClusterLock::take(node, HA_LOCK, deadline.within(node, Duration::from_secs(30)))?;
+        let lock = ClusterLock::acquire(node, HA_LOCK, deadline.within(node, Duration::from_secs(30)))?;
         for edit in find(node, request, &request.addresses)?.edits.iter().filter(is_ha) {
             write(node, edit)?;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::ConfNode;
 use host::Node;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 use tools::{cfgtool, lrm};
 
 use super::{Leftovers, Request, TOOL_TIMEOUT, leftovers};
@@ -23,7 +23,7 @@ pub struct Facts {
     /// It was admitted and has never come up.
     pub is_half: bool,
     /// The cluster.
-    pub standing: Standing,
+    pub standing: MembershipState,
     /// Addresses by which it is known.
     pub addresses: Vec<String>,
     /// Links on which its corosync answers.
@@ -64,7 +64,7 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         request.cluster_name
     );
     let name = &request.name;
-    let standing = Standing::of(node, &conf)?;
+    let standing = MembershipState::query(node, &conf)?;
     let listed = conf.node(name);
     let has_been_up = |name: &str| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
     let is_online = standing.online.contains(name);

@@ -16,7 +16,7 @@ use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::Progress;
 use operation::audit::Entry;
 use operation::cluster_lock::ClusterLock;
-use operation::{Operation, Run, copies};
+use operation::{Operation, Run, safety_copy};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::quorumtool;
@@ -76,7 +76,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "remove";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         format!("{} from {:?}", self.name, self.cluster_name)
@@ -96,7 +96,7 @@ impl Operation for Request {
 
     /// Goes on with a removal whose process was killed.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let Some(text) = run.marked(MARK) else { return Ok(None) };
+        let Some(text) = run.mark_value(MARK) else { return Ok(None) };
         let request: Request = serde_json::from_str(text).context("the journal's mark \"remove\"")?;
         phases(run, &request).map(Some)
     }
@@ -104,7 +104,7 @@ impl Operation for Request {
 
 fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let deadline = run.deadline.within(run.node, LOCK_TIME);
-    let lock = ClusterLock::take_for(run, LOCK, deadline)?;
+    let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
     // What was seen before the lock was held may be over.
     let facts = look(run.node, request)?;
     let faults: Vec<String> = refusals(&facts, request).into_iter().map(|fault| fault.to_string()).collect();
@@ -112,8 +112,8 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let copy = run.step("keep a copy of its files", |run| {
         let dir = request.directory();
         // After a crash the first copy is there, whatever is left of the directory.
-        let kept = match run.node.exists(&dir) || run.node.exists(&copies::path(run, COPIES)) {
-            true => Some(copies::keep(run, COPIES, &dir)?),
+        let kept = match run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, COPIES)) {
+            true => Some(safety_copy::create(run, COPIES, &dir)?),
             false => None,
         };
         Ok((kept.clone(), kept.unwrap_or_else(|| "there are none".to_owned())))
@@ -149,7 +149,7 @@ fn take_off(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), String)
                 reload::wait_until_loaded(node, run.deadline.within(node, LOCK_TIME))?;
                 return Ok(((), message));
             }
-            Err(_) if message.contains("lock") && !run.deadline.is_over(node) => {}
+            Err(_) if message.contains("lock") && !run.deadline.is_expired(node) => {}
             Err(error) => return Err(error.context(format!("pvecm delnode did not remove it: {message}"))),
         }
     }

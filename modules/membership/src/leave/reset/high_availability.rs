@@ -20,7 +20,7 @@ const OF_THE_CLUSTER: [&str; 4] = [
 pub(super) fn hand_over(run: &Run<'_>, own: &str) -> anyhow::Result<()> {
     // A reset that was interrupted may have stopped pmxcfs, after the handover.
     match run.node.is_pmxcfs_mounted() && lrm::Manager::read(run.node)?.is_master(own) {
-        true => services::systemctl(run.node, &["stop", UNIT], run.deadline.left(run.node)),
+        true => services::systemctl(run.node, &["stop", UNIT], run.deadline.remaining(run.node)),
         false => Ok(()),
     }
 }
@@ -29,7 +29,7 @@ pub(super) fn hand_over(run: &Run<'_>, own: &str) -> anyhow::Result<()> {
 pub(super) fn start(run: &Run<'_>) -> anyhow::Result<()> {
     let units = services::query(run.node, &[UNIT], super::TOOL_LIMIT)?;
     match units.values().any(|unit| unit.is_enabled() && !unit.is_active()) {
-        true => services::systemctl(run.node, &["start", UNIT], run.deadline.left(run.node)),
+        true => services::systemctl(run.node, &["start", UNIT], run.deadline.remaining(run.node)),
         false => Ok(()),
     }
 }

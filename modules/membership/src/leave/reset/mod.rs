@@ -17,7 +17,7 @@ use host::paths::{self, NONCES};
 use host::{Cmd, FileMode, Node};
 use observe::gather::gather;
 use operation::audit::Entry;
-use operation::{Journal, Operation, Run, State, copies};
+use operation::{Journal, Operation, Run, State, safety_copy};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::{mounts, names, services, sshd};
@@ -88,7 +88,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "reset";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         target(&self.node, &self.cluster_name)
@@ -107,11 +107,11 @@ impl Operation for Request {
     /// Goes on with a reset whose process was killed, once it has begun to separate the node. Before that nothing is lost, and
     /// whether the node may go must be decided again.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        if run.marked(SEPARATING).is_none() {
-            copies::forget_partial(run.node, COPIES)?;
+        if run.mark_value(SEPARATING).is_none() {
+            safety_copy::remove_partial(run.node, COPIES)?;
             return Ok(None);
         }
-        let Some(text) = run.marked(MARK) else { return Ok(None) };
+        let Some(text) = run.mark_value(MARK) else { return Ok(None) };
         let request: Request = serde_json::from_str(text).context("the journal's mark \"reset\"")?;
         phases(run, &request).map(Some)
     }
@@ -143,12 +143,12 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let copy = run.step("keep a copy of /etc/pve", |run| {
         // Nothing is mounted after a crash in the middle: what there is to copy was copied then.
         let path = match run.node.exists("/etc/pve/.members") {
-            true => copies::keep(run, COPIES, "/etc/pve")?,
-            false => copies::path(run, COPIES),
+            true => safety_copy::create(run, COPIES, "/etc/pve")?,
+            false => safety_copy::path(run, COPIES),
         };
         Ok((path.clone(), path))
     })?;
-    if run.marked(MOUNTS).is_none() {
+    if run.mark_value(MOUNTS).is_none() {
         let mut mounts = shared_storages::mounts(run.node, &request.storages)?;
         if request.leaves_ceph {
             mounts.extend(ceph_access::mounts(run.node)?);
@@ -166,7 +166,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         empty(run.node, "/var/lib/corosync", "")?;
         Ok(((), "as pvecm's manual says".to_owned()))
     })?;
-    if let Some(mounts) = run.marked(MOUNTS).map(str::to_owned).filter(|mounts| !mounts.is_empty()) {
+    if let Some(mounts) = run.mark_value(MOUNTS).map(str::to_owned).filter(|mounts| !mounts.is_empty()) {
         run.step("unmount the cluster's storages", |run| {
             let held = mounts::unmount(run.node, mounts.lines()).join(", ");
             if !held.is_empty() {
@@ -180,7 +180,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     }
     let fingerprint = run.step("make certificates of its own", |run| {
         observe::wait_until_writable(run.node, run.deadline)?;
-        let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.left(run.node));
+        let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
         let output = run.node.run(&cmd)?;
         let made = observe::own_certificate(run.node)?;
         let made =
@@ -189,7 +189,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     })?;
     run.step("restart the API", |run| {
         let units = ["reload-or-restart", "pvedaemon", "pveproxy"];
-        services::systemctl(run.node, &units, run.deadline.left(run.node))?;
+        services::systemctl(run.node, &units, run.deadline.remaining(run.node))?;
         let address = names::own_address(run.node)?;
         Ok(((), observe::wait_for_api(run.node, address, run.deadline)?.to_string()))
     })?;
@@ -289,7 +289,7 @@ fn filter(node: &Node, path: &str, is_wanted: impl Fn(&str) -> bool) -> anyhow::
 fn stop_qdevice(run: &Run<'_>) -> anyhow::Result<()> {
     let units = services::query(run.node, &[qdevice::UNIT], TOOL_LIMIT)?;
     if units.values().any(|unit| unit.is_enabled() || unit.is_active()) {
-        services::systemctl(run.node, &["disable", "--now", qdevice::UNIT], run.deadline.left(run.node))?;
+        services::systemctl(run.node, &["disable", "--now", qdevice::UNIT], run.deadline.remaining(run.node))?;
     }
     Ok(())
 }

@@ -5,8 +5,8 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::{Session, own_address};
-use module_support::vocabulary::SIDE_EFFECTS;
+use module_support::session::{Session, own_address};
+use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
 use serde_json::{Value, json};
 use tools::names;
@@ -18,7 +18,7 @@ use spec::{Args, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -29,11 +29,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let target = |own: &str| request_target(&cluster_name, own);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
     session.audit = args.audit;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
-    session.about(&cluster_name, None, vec![name.clone()]);
+    session.describe_attempt(&cluster_name, None, vec![name.clone()]);
     let what = format!("node {name:?} can't create cluster {cluster_name:?}");
     let plan = plan::plan(&session.facts, &args).map_err(|faults| session.refusal(&what, &faults))?;
     let address = own_address(&session.facts);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use formats::corosync_conf::{CorosyncConf, LinkAddress, NewCluster, by_number};
 use formats::facts::{ClusterState, NodeFacts};
-use module_support::operating::links_or_own;
+use module_support::session::links_or_default;
 use tools::packages;
 
 use super::spec::Args;
@@ -29,7 +29,7 @@ pub(super) enum Plan {
 
 /// Decides; the error is every reason against it.
 pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> {
-    let links = links_or_own(args.links.clone(), facts);
+    let links = links_or_default(args.links.clone(), facts);
     match &facts.cluster {
         Some(cluster) if cluster.name != args.cluster_name => {
             return Err(vec![format!(

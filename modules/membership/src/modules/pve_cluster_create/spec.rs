@@ -4,10 +4,10 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
-use module_support::audit::Audit;
-use module_support::vocabulary::{
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, FINGERPRINT, LINK, MEMBERS, MSG,
-    NODE_IDS, OPERATION, ROOT, SECONDS, STEPS, VOTES,
+    NODE_IDS, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS, VOTES,
 };
 use serde::Deserialize;
 
@@ -48,10 +48,10 @@ pub struct Args {
     #[option(range = 0..=60000, not_secret)]
     pub token_coefficient: Option<u32>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation. After that, the node is separated again, and the end of corosync's log is in the
     /// error.
-    #[option(default = 120, range = SECONDS)]
+    #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -112,7 +112,7 @@ const TABLE: Spec = Spec {
             "The tool that this module runs.",
         ),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_create",

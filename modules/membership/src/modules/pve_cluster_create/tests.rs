@@ -37,7 +37,7 @@ fn the_first_run_creates_and_the_second_finds_it() {
     assert_eq!((&second["changed"], &second["cluster"]), (&json!(false), &json!("prod")));
     assert_unchanged(&fake, &after);
     let log = fake.machine().read(audit::LOG);
-    assert_eq!((log.lines().count(), audit::trail::read(&fake.node()).unwrap().ok), (1, true));
+    assert_eq!((log.lines().count(), audit::log::read(&fake.node()).unwrap().ok), (1, true));
     assert!(log.contains("\"operation\":\"create\"") && log.contains("\"result\":\"succeeded\""), "{log}");
 }
 

@@ -7,7 +7,7 @@ use ansible_module::Failure;
 use formats::corosync_conf::{CorosyncConf, LinkAddress, by_number};
 use formats::facts::NodeFacts;
 use host::{Deadline, Node, SecretString};
-use module_support::operating::Session;
+use module_support::session::Session;
 use tools::api::Peer;
 
 use super::spec::{Args, Method};
@@ -64,7 +64,7 @@ fn brokered(
     };
     let name = session.facts.node.clone();
     let cluster_name = args.cluster_name;
-    let forecast = session.look("open the join material", |node| {
+    let forecast = session.inspect("open the join material", |node| {
         let opened = JoinData::open(node, &name, &material)?;
         let conf = CorosyncConf::parse(&opened.corosync_conf)?;
         own.adapt(links, &conf.node(&name).unwrap_or_default().links);
@@ -144,14 +144,14 @@ fn over_api(
         return Err(session.failure(anyhow::anyhow!(text)));
     };
     let fingerprint = fingerprint.parse().map_err(|error| session.failure(anyhow::Error::new(error)))?;
-    let address = session.look("resolve the peer", |node| crate::join::peer_address(node, &peer))?;
+    let address = session.inspect("resolve the peer", |node| crate::join::peer_address(node, &peer))?;
     let node = session.node;
     let (step, words) = match secret {
         ApiSecret::Password | ApiSecret::Dialogue => ("check root's password with the peer", "password"),
         ApiSecret::Ticket => ("check the ticket with the peer", "ticket"),
     };
-    let api = session.look(step, |_| Peer::login(node, address, fingerprint, &password, words))?;
-    let cluster = session.look("read the peer's cluster", |node| check::settled_cluster(node, &api))?;
+    let api = session.inspect(step, |_| Peer::login(node, address, fingerprint, &password, words))?;
+    let cluster = session.inspect("read the peer's cluster", |node| check::settled_cluster(node, &api))?;
     if is_check && cluster.is_none() {
         // A task before this one would have created it.
         session
@@ -165,7 +165,7 @@ fn over_api(
     }
     let (nodeid, votes, nodes_before) = (args.nodeid, args.votes, listed.len());
     let newcomer = Newcomer { name: session.facts.node.clone(), links: by_number(links), nodeid, votes };
-    let opening = session.look("check whether the cluster takes this node", |_| {
+    let opening = session.inspect("check whether the cluster takes this node", |_| {
         check::opening(address, cluster.as_ref(), &args.cluster_name, &newcomer)
     })?;
     if let (true, check::Opening::Behind(ahead)) = (is_check, opening) {
@@ -194,14 +194,14 @@ fn token(
         }
     };
     let (name, cluster) = (session.facts.node.clone(), args.cluster_name);
-    let token = session.look("read the token", |_| Token::parse(&text))?;
+    let token = session.inspect("read the token", |_| Token::parse(&text))?;
     let faults = client::problems(session.node, &token, &cluster, &name);
     if !faults.is_empty() {
         return Err(session.refusal(what, &faults));
     }
     let (nodeid, votes) = (args.nodeid, args.votes);
     let deadline = session.deadline();
-    let nodes_before = session.look("ask a member whether it takes the token", |node| {
+    let nodes_before = session.inspect("ask a member whether it takes the token", |node| {
         let question = Question { nodeid, votes, ..join::question(node, &token, &name, links, is_check)? };
         own.look(node, &SshAccess::from_token(&token), question, links, deadline)
     })?;
@@ -219,7 +219,7 @@ fn ssh(
     let own = Own::of(session, &args);
     // required_if of the table has seen to it that they are given.
     let (peer, host_keys) = (args.peer.unwrap_or_default(), args.host_keys.unwrap_or_default());
-    let (peer, host_keys) = session.look("look at peer, host keys and key", |node| {
+    let (peer, host_keys) = session.inspect("look at peer, host keys and key", |node| {
         if let Some(key) = args.ssh_key.as_ref().filter(|key| !is_check || node.exists(key)) {
             join::user_faults(node, key)?;
         }
@@ -239,7 +239,7 @@ fn ssh(
     };
     let (name, cluster, deadline) = (session.facts.node.clone(), args.cluster_name, session.deadline());
     let how = SshJoin { peer, host_keys, user, key, nodeid: args.nodeid, votes: args.votes };
-    let nodes_before = session.look("ask the member whether it lets this node in", |node| {
+    let nodes_before = session.inspect("ask the member whether it lets this node in", |node| {
         let question = how.question(node, &cluster, &name, links, is_check)?;
         own.look(node, &how.door()?, question, links, deadline)
     })?;
@@ -286,7 +286,7 @@ fn opened(
     sealed: &str,
 ) -> Result<credential::Decrypted, Failure> {
     let name = session.facts.node.clone();
-    session.look("open the credential", |node| credential::open(node, kind, cluster_name, &name, sealed))
+    session.inspect("open the credential", |node| credential::open(node, kind, cluster_name, &name, sealed))
 }
 
 fn given(credential: &Option<String>) -> Option<String> {

@@ -8,9 +8,9 @@ pub mod token_file;
 use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::facts::ClusterState;
 use host::Node;
-use module_support::audit::Audit;
-use module_support::operating::{Session, links_or_own};
-use module_support::vocabulary::SIDE_EFFECTS;
+use module_support::audit::AuditPolicy;
+use module_support::session::{Session, links_or_default};
+use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
 use serde_json::{Value, json};
 use tools::names;
@@ -25,7 +25,7 @@ use spec::{Args, Method, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -40,7 +40,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
 }
 
 /// Makes a key for this join. The key lies below /run and is of use for one hour: no change of the node.
-fn request(node: &Node, is_check: bool, audit: Audit) -> Result<Outcome, Failure> {
+fn request(node: &Node, is_check: bool, audit: AuditPolicy) -> Result<Outcome, Failure> {
     names::is_root(node)?;
     let name = names::own_name(node)?;
     if !is_check {
@@ -65,7 +65,7 @@ fn settle(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> 
         Ok(name) => with_stopped(node, &name, failure),
         Err(_) => failure,
     })?;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     // Its join has failed when some of its guests were in the cluster already.
@@ -98,12 +98,12 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let target = |own: &str| join::target(own, &cluster);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
     session.audit = args.audit;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
-    session.about(&cluster, json!(args.method.value).as_str(), vec![name.clone()]);
-    let mut links = links_or_own(args.links.clone(), &session.facts);
+    session.describe_attempt(&cluster, json!(args.method.value).as_str(), vec![name.clone()]);
+    let mut links = links_or_default(args.links.clone(), &session.facts);
     let wait_for_api = args.wait_for_api;
     let what = format!("node {name:?} can't join cluster {cluster:?}");
     let with_guests = args.with_guests && !session.facts.guests.is_empty();
@@ -175,7 +175,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
 fn guest_import(session: &mut Session<'_>, args: &Args, what: &str) -> Result<GuestImport, Failure> {
     let name = session.facts.node.clone();
     let mut import =
-        session.look("list what the guests need", |node| GuestImport::read(node, &name, Scope::Local))?;
+        session.inspect("list what the guests need", |node| GuestImport::read(node, &name, Scope::Local))?;
     if !matches!(args.method.value, Method::Brokered) {
         import.faults.push("guests come along by the method brokered only: use that".to_owned());
     }

@@ -5,10 +5,10 @@
 use ansible_module::{Choices, Kind, Options, OrDefault, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use host::SecretString;
-use module_support::audit::Audit;
-use module_support::vocabulary::{
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, FINGERPRINT, LINK, MEMBERS, MSG,
-    NODE_IDS, OPERATION, ROOT, SECONDS, STEPS, VOTES,
+    NODE_IDS, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS, VOTES,
 };
 use serde::{Deserialize, Serialize};
 
@@ -109,11 +109,11 @@ pub struct Args {
     #[option(default = "true")]
     pub wait_for_api: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole join. After that it is undone, and the end of corosync's log is in the error.
     ///
     /// Waiting for other joins does not count. Each of those may take a third longer than this, and all of them an hour.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -230,7 +230,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the cluster from every member afterwards."),
         SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Proxmox VE's cluster manager."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_join",

@@ -18,7 +18,7 @@ use fake::fixtures::{
 };
 use fake::{Fake, golden};
 use host::ExposeSecret;
-use host::https::{Ask, Reply};
+use host::https::{Purpose, Reply};
 use operation::Journal;
 use serde_json::{Map, Value, json};
 

@@ -8,7 +8,7 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::corosync_conf::{Links, SHARED_CONF};
 use formats::inventory::{WantedLink, WantedNode, hosts};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 
 use super::pve_inventory_info;
@@ -18,7 +18,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -35,19 +35,19 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| links::target(&cluster_name))?;
     session.audit = args.audit;
-    session.about(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
+    session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let what = format!("the links of {cluster_name:?} were not changed");
-    let seen = session.look("ask every member for its links", |node| links::look(node, &cluster_name))?;
+    let seen = session.inspect("ask every member for its links", |node| links::look(node, &cluster_name))?;
     let wanted = links::wanted(&seen.conf, &seen.running.links, &nodes, &networks)
         .map_err(|faults| session.refusal(&what, &faults))?;
-    let changes = session.look("order the changes", |_| seen.running.changes(&wanted))?;
+    let changes = session.inspect("order the changes", |_| seen.running.changes(&wanted))?;
     let is_due = !changes.is_empty() || seen.is_rejected;
     let steps = Vec::from_iter(changes.iter().map(Change::to_string));
     let steps =
         if steps.is_empty() { "corosync.conf gets the links that run".to_owned() } else { steps.join(", ") };
     let msg = match (is_due, is_check) {
         (false, _) => {
-            session.unsettled.clone().unwrap_or(format!("{cluster_name:?} has the links that are named"))
+            session.unfinished.clone().unwrap_or(format!("{cluster_name:?} has the links that are named"))
         }
         (true, true) => format!("the links of {cluster_name:?} would change: {steps}"),
         (true, false) => {
@@ -65,7 +65,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             format!("the links of {cluster_name:?} have changed: {steps}")
         }
     };
-    let has_settled = session.unsettled.is_some() || session.attached.is_some();
+    let has_settled = session.unfinished.is_some() || session.attached.is_some();
     let outcome = described(session.outcome(is_due || has_settled, msg), &seen, &wanted, &changes)
         .with("is_due", is_check && (is_due || has_settled));
     Ok(if is_due { outcome.diff(diff(&seen, &wanted, changes.len().max(1))) } else { outcome })

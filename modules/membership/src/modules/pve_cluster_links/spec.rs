@@ -3,10 +3,10 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -27,9 +27,9 @@ pub struct Args {
     /// O(hosts[].info) has there.
     pub link_networks: Option<Map<String, Value>>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for all changes. After that they are undone.
-    #[option(default = 300, range = SECONDS)]
+    #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -72,7 +72,7 @@ const TABLE: Spec = Spec {
         "The role P(sddc.pve.links#role) also opens the ports, measures the new links first, and disarms high availability.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Gives the nodes their addresses.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

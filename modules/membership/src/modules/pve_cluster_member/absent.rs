@@ -9,7 +9,7 @@ use formats::finding::Finding;
 use formats::inventory::is_node_name;
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::{Journal, Operation};
 use tools::{ceph, root_access, ssh_keys};
 
@@ -40,7 +40,7 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
             asked.name
         )));
     }
-    let under_way = operation::unended(node).ok().flatten().filter(|journal| is_of(journal, args));
+    let under_way = operation::unfinished(node).ok().flatten().filter(|journal| is_of(journal, args));
     let kind = under_way.as_ref().map_or(removal::Request::KIND, |journal| &journal.kind);
     let target = |own: &str| match &under_way {
         Some(journal) => journal.target.clone(),
@@ -48,19 +48,19 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     };
     let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
     session.audit = args.audit;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let own = session.facts.node.clone();
     let cluster = &args.cluster_name;
     let names: Vec<String> = args.nodes.iter().map(|asked| asked.name.clone()).collect();
-    session.about(cluster, None, names.clone());
+    session.describe_attempt(cluster, None, names.clone());
     let before = observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default();
 
     let reserve = if is_check { Duration::ZERO } else { REMOVAL };
-    let deadline = Deadline::after(node, session.deadline().left(node).saturating_sub(reserve));
+    let deadline = Deadline::after(node, session.deadline().remaining(node).saturating_sub(reserve));
     let observed =
-        session.look("check whether they may go", |node| look_patiently(node, args, &own, deadline))?;
+        session.inspect("check whether they may go", |node| look_patiently(node, args, &own, deadline))?;
     let Observed { steps, faults, notes, diffs, mut removed, clean, key_files, .. } = observed;
     if !faults.is_empty() {
         let texts: Vec<String> = faults.iter().map(Finding::to_string).collect();
@@ -212,7 +212,7 @@ fn look_at_all(
 
 /// Whether the ssh connection of this task was authenticated with one of these keys.
 fn has_logged_in_with(node: &Node, keys: &[String]) -> bool {
-    let connection = operation::audit::connection(node).filter(|_| !keys.is_empty());
+    let connection = operation::audit::ssh_connection(node).filter(|_| !keys.is_empty());
     let login = connection.and_then(|connection| root_access::login_fingerprint(node, &connection));
     login.is_some() && keys.iter().any(|key| ssh_keys::fingerprint_of(key) == login)
 }

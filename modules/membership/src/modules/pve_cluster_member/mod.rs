@@ -6,7 +6,7 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 use serde_json::{Map, Value};
 
@@ -16,7 +16,7 @@ use spec::{Args, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -36,11 +36,11 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     let target = request.target();
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, |_| target)?;
     session.audit = args.audit;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let cluster = &args.cluster_name;
-    session.about(cluster, None, request.names());
+    session.describe_attempt(cluster, None, request.names());
     let what =
         format!("member {:?} can't admit {} to {cluster:?}", session.facts.node, request.names().join(", "));
     let plan = plan::plan(&session.facts, args).map_err(|faults| session.refusal(&what, &faults))?;
@@ -63,7 +63,7 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     let joiners = Vec::from_iter(admitted.chain(&decision.pending).cloned());
     // A node that is online may have been cut off in its join, and must then begin it again: who has a key gets material.
     for (asked, key) in args.nodes.iter().filter_map(|asked| Some((asked, asked.public_key.as_deref()?))) {
-        let sealed = session.look("seal join material", |node| {
+        let sealed = session.inspect("seal join material", |node| {
             admission::sealed_material_among(node, &asked.name, key, &joiners)
         })?;
         material.insert(asked.name.clone(), Value::String(sealed));

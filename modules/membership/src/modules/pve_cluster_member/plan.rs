@@ -2,7 +2,7 @@
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::{ClusterState, NodeFacts};
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 
 use super::spec::{Args, State};
 use crate::admission::{Decision, decide, ha_fault};
@@ -23,7 +23,7 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
     let nodes: Vec<_> = args.nodes.iter().map(super::spec::Asked::newcomer).collect();
     // A pending node may have taken the quorum of a cluster of one; its own completion goes on all the same.
     let is_quorate = facts.state == ClusterState::Member;
-    let standing = facts.cluster.as_ref().map(|cluster| Standing::shown(&conf, cluster, is_quorate));
+    let standing = facts.cluster.as_ref().map(|cluster| MembershipState::from_facts(&conf, cluster, is_quorate));
     let standing = standing.unwrap_or_default();
     let decision = decide(&standing, &nodes)?;
     let mut faults = Vec::new();

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::corosync_conf::{LinkAddress, by_number};
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION, ROOT,
-    SECONDS, STEPS, VOTES,
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION, REQUIRES_ROOT,
+    TIMEOUT_RANGE, STEPS, VOTES,
 };
 use serde::Deserialize;
 
@@ -62,9 +62,9 @@ pub struct Args {
     #[option(default = [], not_secret)]
     pub member_keys: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation. Each admission takes two to three seconds.
-    #[option(default = 120, range = SECONDS)]
+    #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -215,7 +215,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Makes the key, and takes the material."),
         SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Quorum and removal of nodes."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_member",

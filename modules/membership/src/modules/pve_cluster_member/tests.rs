@@ -134,7 +134,7 @@ fn cut_off_while_it_is_reported_how_it_ended_it_is_reported_once_more_and_nothin
     let [first, again] = &lines[..] else { panic!("{log}") };
     assert_eq!((&first["id"], &first["result"]), (&again["id"], &json!("succeeded")));
     assert_eq!(again["result"], "succeeded");
-    assert!(audit::trail::read(&fake.node()).unwrap().ok);
+    assert!(audit::log::read(&fake.node()).unwrap().ok);
     let journals = Journal::all(&fake.node()).unwrap();
     assert!(journals.iter().all(|journal| !journal.marks.contains_key("concluded")), "{journals:?}");
 }

@@ -5,7 +5,7 @@
 use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

@@ -9,7 +9,7 @@ use anyhow::ensure;
 use formats::corosync_conf::SHARED_CONF;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
-use module_support::commas;
+use module_support::comma_list;
 use module_support::steps::Steps;
 use tools::names;
 
@@ -18,18 +18,18 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let ended = go_on(node, &args, is_check, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn go_on(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::is_root(node)?;
-    let (cluster, gone) = (&args.cluster_name, commas::split(&args.gone));
+    let (cluster, gone) = (&args.cluster_name, comma_list::split(&args.gone));
     let refusal = |faults: Vec<String>| format!("nothing has changed:\n- {}", faults.join("\n- "));
     let own = gone::settled(node, &gone)?;
     let plan =
@@ -54,7 +54,7 @@ fn go_on(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow:
         duration: steps.elapsed(node),
         ..Entry::about(cluster, gone.clone())
     };
-    let is_quorate = args.audit.close(node, entry, applied, &mut steps.warnings)?;
+    let is_quorate = args.audit.record_result(node, entry, applied, &mut steps.warnings)?;
     // The members are given up, whether or not their guests can be listed.
     steps.warnings.extend(left_to_do(node, &plan, &gone).unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(outcome(if is_quorate {

@@ -4,9 +4,9 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -20,9 +20,9 @@ pub struct Args {
     /// Names of the members that are gone for good.
     pub gone: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for this node's part.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -48,7 +48,7 @@ const TABLE: Spec = Spec {
         "The files of those nodes stay in C(/etc/pve/nodes), with the configuration of their guests. A quorum device is taken out.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node while there is quorum.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

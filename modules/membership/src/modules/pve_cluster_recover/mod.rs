@@ -9,7 +9,7 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::finding::{Action, Finding};
 use formats::inventory::WantedNode;
 use host::{Deadline, Node};
-use module_support::audit::{Audit, Entry};
+use module_support::audit::{AuditPolicy, Entry};
 use module_support::steps::Steps;
 use tools::names;
 
@@ -18,7 +18,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What this node does itself.
 const OWN: [Action; 5] = [Action::Settle, Action::Adopt, Action::Reload, Action::Start, Action::Restart];
@@ -57,7 +57,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 ..Entry::default()
             };
             // What was repaired stays so, and the next remedy is not kept from the node.
-            match Audit::BestEffort.close(node, entry, done, &mut steps.warnings) {
+            match AuditPolicy::BestEffort.record_result(node, entry, done, &mut steps.warnings) {
                 Ok(text) => applied.push(format!("{own} [{}]: {text}", found.id)),
                 Err(error) => failed.push(format!("{own} [{}]: {error:#}", found.id)),
             }
@@ -82,7 +82,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         true => Ok(Outcome::new(!applied.is_empty(), msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
     };
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 /// An entry of the result `diagnoses`.

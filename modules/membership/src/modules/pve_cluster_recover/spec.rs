@@ -4,9 +4,9 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -22,9 +22,9 @@ pub struct Args {
     #[option(default = false)]
     pub apply: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the remedies of this node.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -82,7 +82,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Proves that the cluster is healthy again."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_recover",

@@ -5,7 +5,7 @@ pub mod spec;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -26,7 +26,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     let cluster = args.confirm.clone();
     let target = |own: &str| reset::target(own, &cluster);
     let mut session = Session::begin(node, args.timeout, is_check, reset::Request::KIND, target)?;
-    if let Some(text) = session.unsettled.take() {
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
@@ -44,7 +44,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     // Without the cluster's configuration only the journal of a reset that failed shows who the others were.
     let earlier = match session.facts.cluster {
         Some(_) => None,
-        None => session.look("look for a reset that failed", |node| reset::failed(node, &target(&name)))?,
+        None => session.inspect("look for a reset that failed", |node| reset::failed(node, &target(&name)))?,
     };
     let planned = match plan {
         Plan::Reset(request) => Some(request),

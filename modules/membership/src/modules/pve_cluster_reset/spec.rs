@@ -4,8 +4,8 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
-use module_support::vocabulary::{
-    ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 
@@ -43,7 +43,7 @@ pub struct Args {
     #[option(choices = ["ceph-services", "shared-storages", "ha-active"], default = [])]
     pub ignore: Vec<String>,
     /// Seconds for the whole operation. What is done by then stays done; a rerun continues.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -104,7 +104,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Makes the node a member again."),
         SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Separate a node without reinstalling."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_reset",

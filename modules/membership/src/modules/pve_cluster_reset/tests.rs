@@ -191,7 +191,7 @@ fn a_reset_that_is_asked_to_end_is_the_next_runs_to_go_on_with() {
     });
     let result = call(&fake, args());
     assert!(result["msg"].as_str().unwrap().contains("SIGTERM"), "{result:?}");
-    assert!(operation::unended(&fake.node()).unwrap().is_some());
+    assert!(operation::unfinished(&fake.node()).unwrap().is_some());
     fake.machine().is_terminating = false;
     let rerun = call(&fake, args());
     assert!(!rerun.contains_key("failed"), "{rerun:?}");
@@ -206,12 +206,12 @@ fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
         let fake = member();
         let is_over =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
-        let unended = operation::unended(&fake.node()).unwrap();
+        let unended = operation::unfinished(&fake.node()).unwrap();
         if let Some(unended) = unended {
             let has_begun = unended.marks.contains_key("separating");
             observed[usize::from(has_begun)] += 1;
             let time = std::time::Duration::from_secs(60);
-            operation::settle_earlier(&fake.node(), "admit", "pve4 into \"oracle\"", time, false).unwrap();
+            operation::recover_previous(&fake.node(), "admit", "pve4 into \"oracle\"", time, false).unwrap();
             let is_member = fake.path("/etc/pve/corosync.conf").exists();
             assert_eq!(is_member, !has_begun, "killed at program {number}");
         }

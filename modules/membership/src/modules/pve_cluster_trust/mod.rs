@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::{Deadline, Node};
-use module_support::audit::{Audit, Entry};
+use module_support::audit::{AuditPolicy, Entry};
 use module_support::steps::Steps;
 use tools::names;
 
@@ -16,7 +16,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -25,14 +25,14 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let audit = args.audit;
     let request = Request::from(args);
     let outcome = check_and_repair(node, is_check, &request, audit, deadline, &mut steps);
-    steps.close(node, outcome)
+    steps.finish(node, outcome)
 }
 
 fn check_and_repair(
     node: &Node,
     is_check: bool,
     request: &Request,
-    audit: Audit,
+    audit: AuditPolicy,
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
@@ -51,7 +51,7 @@ fn check_and_repair(
             duration: steps.elapsed(node),
             ..Entry::default()
         };
-        plan = audit.close(node, entry, repaired, &mut steps.warnings)?;
+        plan = audit.record_result(node, entry, repaired, &mut steps.warnings)?;
     }
     let lines = plan.lines();
     let changed = plan.has_work();

@@ -4,9 +4,9 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
 use crate::trust::Request;
@@ -24,9 +24,9 @@ pub struct Args {
     #[option(default = 30, range = 0..=700)]
     pub renew_days: u32,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for everything.
-    #[option(default = 120, range = SECONDS)]
+    #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -85,7 +85,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers each node's host keys."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports wrong certificates and keys."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_trust",

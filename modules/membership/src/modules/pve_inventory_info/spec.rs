@@ -7,7 +7,7 @@ use formats::facts::NodeFacts;
 use formats::inventory::WantedLink;
 use formats::inventory::hosts::Host;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
 use serde::Deserialize;
 
 /// The validated module arguments.

@@ -8,7 +8,7 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::LOCAL_CONF;
 use formats::dates::utc;
 use host::{ExposeSecret, Node, SecretString};
-use module_support::audit::{self, Audit, Entry};
+use module_support::audit::{self, AuditPolicy, Entry};
 use module_support::steps::Steps;
 use tools::{names, quorumtool};
 
@@ -19,7 +19,7 @@ use spec::{Args, State};
 
 /// The module's specification and entry point.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// The permitted lifetimes of a token, in seconds.
 const TOKEN_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=7 * 86_400;
@@ -41,7 +41,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         let warning = format!("check mode: this node is not in cluster {:?} yet", args.cluster_name);
         let outcome = Outcome::new(true, format!("a {} would be issued", args.r#type.as_str()));
         steps.warnings.push(warning);
-        return steps.close(node, Ok::<_, Failure>(outcome));
+        return steps.finish(node, Ok::<_, Failure>(outcome));
     }
     let mut is_any_revoked = false;
     let outcome =
@@ -71,7 +71,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         }
     });
     let outcome = outcome.map(|outcome| Outcome { changed: outcome.changed || is_any_revoked, ..outcome });
-    steps.close(node, outcome)
+    steps.finish(node, outcome)
 }
 
 /// Revokes tokens that a killed run was issuing on this member, and returns whether there were any. A failure causes
@@ -186,7 +186,7 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
         ttl: lifetime.unwrap_or(if args.r#type == Kind::Token { DEFAULT_TOKEN_TTL } else { DEFAULT_PASSWORD_TTL }),
         from: if args.from.is_empty() { former_from } else { args.from.clone() },
         for_pvecm: args.r#type == Kind::SshKey,
-        is_audit_optional: args.audit == Audit::BestEffort,
+        is_audit_optional: args.audit == AuditPolicy::BestEffort,
     };
     let kind_name = if options.for_pvecm { "key" } else { "token" };
     let problems = steps.attempt(node, "check whether sshd takes keys", || issue::problems(node, &options))?;
@@ -358,8 +358,8 @@ fn remove_tokens(
 }
 
 /// Returns the audit policy. An unwritable audit log never prevents a credential from being revoked.
-fn policy(args: &Args) -> Audit {
-    if args.state == State::Present { args.audit } else { Audit::BestEffort }
+fn policy(args: &Args) -> AuditPolicy {
+    if args.state == State::Present { args.audit } else { AuditPolicy::BestEffort }
 }
 
 /// Records an action in the audit log. Depending on the policy, a failure to do so fails the action.
@@ -370,7 +370,7 @@ fn record(node: &Node, args: &Args, steps: &mut Steps, operation: &str, id: &str
 /// Records completed actions in the audit log. A failure to do so causes only a warning.
 fn record_done(node: &Node, args: &Args, steps: &mut Steps, operation: &str, ids: &[String]) {
     for id in ids {
-        audit::note(node, entry(args, operation, id), &mut steps.warnings);
+        audit::record_or_warn(node, entry(args, operation, id), &mut steps.warnings);
     }
 }
 

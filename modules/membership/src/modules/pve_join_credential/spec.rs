@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Relations, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, ROOT, STEPS};
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
 use crate::credential;
@@ -58,7 +58,7 @@ pub struct Args {
     #[option(default = [])]
     pub replaces: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
 }
 
 /// The desired state of the credential.
@@ -125,7 +125,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_join_credential_info", "Lists credentials, without secrets."),
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Uses the credential to join a node to the cluster."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_join_credential",

@@ -12,7 +12,7 @@ use spec::Args;
 
 /// The module's specification and entry point.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module. It changes nothing, so check mode makes no difference.
 pub fn run(node: &Node, _args: Args, _is_check: bool) -> Result<Outcome, Failure> {

@@ -1,7 +1,7 @@
 //! The return values and documentation of `pve_join_credential_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT};
 use serde::Deserialize;
 
 /// The module's arguments. It has no options.
@@ -43,7 +43,7 @@ const TABLE: Spec = Spec {
     ],
     notes: &["Tickets are not stored, so they cannot be listed. The audit log records which tickets were issued."],
     seealso: &[SeeAlso::Module("sddc.pve.pve_join_credential", "Issues and revokes join credentials.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_join_credential_info",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
 use formats::inventory::WantedNode;
-use module_support::commas;
+use module_support::comma_list;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -53,8 +53,8 @@ pub(super) struct Turn {
 }
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
-    let leavers = commas::split(&args.leave);
-    let ignored = commas::split(&args.ignore);
+    let leavers = comma_list::split(&args.leave);
+    let ignored = comma_list::split(&args.ignore);
     let is_ignored = |id: &str| ignored.iter().any(|ignored| ignored == id);
     let stays = args.nodes.iter().filter(|node| !leavers.contains(&node.name));
     let members: Vec<(&WantedNode, &ClusterConfig)> =

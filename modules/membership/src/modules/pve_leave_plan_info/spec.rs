@@ -5,7 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, MSG, NODE, SECONDS};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, NODE, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -34,7 +34,7 @@ pub struct Args {
     #[option(default = false)]
     pub disarm: bool,
     /// Seconds for the separation of a node, and for its removal.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 

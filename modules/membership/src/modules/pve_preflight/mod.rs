@@ -44,7 +44,7 @@ pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Fail
         true => Ok(Outcome::unchanged(msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
     };
-    steps.close(node, result)
+    steps.finish(node, result)
 }
 
 /// Returns the role to check for. A node that is already in the desired cluster is checked as a member, regardless of

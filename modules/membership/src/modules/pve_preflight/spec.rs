@@ -5,8 +5,8 @@
 use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::limits;
-use module_support::vocabulary::{
-    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, ROOT, SECONDS, STEPS,
+use module_support::shared_spec::{
+    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::{Deserialize, Deserializer};
 
@@ -64,7 +64,7 @@ pub struct Args {
     pub report_only: bool,
     /// The timeout in seconds for each command and each connection. All checks run in parallel, so this is also roughly
     /// the limit for the whole task. On a healthy node, the task takes less than a second.
-    #[option(default = 15, range = SECONDS)]
+    #[option(default = 15, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -125,7 +125,7 @@ const TABLE: Spec = Spec {
         ),
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Returns the facts that the checks evaluate."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     former_name: Some("pve_preflight_info"),
     ..Spec::new(

@@ -8,7 +8,7 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::finding::Finding;
 use host::paths::QDEVICE_PAUSED;
 use host::{Deadline, Node};
-use module_support::audit::{self, Audit, Entry};
+use module_support::audit::{self, AuditPolicy, Entry};
 use module_support::steps::Steps;
 use serde_json::{Map, Value};
 use tools::names;
@@ -34,7 +34,7 @@ struct Run<'a> {
     members: Option<Vec<String>>,
     is_check: bool,
     deadline: Deadline,
-    audit: Audit,
+    audit: AuditPolicy,
     warnings: Vec<String>,
     faults: Vec<Finding>,
 }
@@ -79,7 +79,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         Err(Failure::new(format!("{error:#}")).with("faults", run.texts()).with("refusals", refusals))
     });
     steps.warnings = run.warnings;
-    steps.close(node, came)
+    steps.finish(node, came)
 }
 
 impl Run<'_> {
@@ -212,7 +212,7 @@ impl Run<'_> {
         }
         if !self.is_check {
             let entry = Entry { result: "refused".to_owned(), ..self.entry() };
-            audit::note(self.node, entry, &mut self.warnings);
+            audit::record_or_warn(self.node, entry, &mut self.warnings);
         }
         anyhow::bail!("{}", self.texts().join("; "))
     }
@@ -224,7 +224,7 @@ impl Run<'_> {
         let ended = work();
         let duration = self.node.monotonic().saturating_sub(began).as_secs_f64();
         let entry = Entry { duration, ..self.entry() };
-        self.audit.close(self.node, entry, ended, &mut self.warnings)
+        self.audit.record_result(self.node, entry, ended, &mut self.warnings)
     }
 
     fn entry(&self) -> Entry {

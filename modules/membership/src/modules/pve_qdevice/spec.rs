@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, SECONDS, STEPS};
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -45,9 +45,9 @@ pub struct Args {
     #[option(default = false)]
     pub will_install: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for everything. corosync-qdevice alone takes ten to connect.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 

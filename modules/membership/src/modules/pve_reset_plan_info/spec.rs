@@ -4,7 +4,7 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, MSG, SECONDS};
+use module_support::shared_spec::{AUTHOR, MSG, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// Checked arguments.
@@ -19,7 +19,7 @@ pub struct Args {
     #[option(default = 5)]
     pub forks: usize,
     /// Seconds for the reset of one node.
-    #[option(default = 180, range = SECONDS)]
+    #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 

@@ -18,7 +18,7 @@ pub static MODULE: Module =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    Steps::start(node).close(node, evaluate(args, is_check))
+    Steps::start(node).finish(node, evaluate(args, is_check))
 }
 
 fn evaluate(args: Args, is_check: bool) -> Result<Outcome, Failure> {

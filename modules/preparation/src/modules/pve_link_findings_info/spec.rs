@@ -4,7 +4,7 @@
 
 use ansible_module::{Options, SeeAlso, Spec};
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, MSG, STEPS};
+use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, MSG, STEPS};
 use serde::Deserialize;
 use serde_json::Value;
 

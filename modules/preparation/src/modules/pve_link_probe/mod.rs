@@ -30,7 +30,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         State::Absent => stop_responder(node, is_check, deadline, &mut steps),
         State::Compared => return pve_link_findings_info::run(node, args.into(), is_check),
     };
-    steps.close(node, result)
+    steps.finish(node, result)
 }
 
 fn start_responder(

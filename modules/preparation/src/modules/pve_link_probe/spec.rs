@@ -6,7 +6,7 @@ use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso
 use formats::corosync_conf::LinkAddress;
 use host::SecretString;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CHECKS, ELAPSED, LINK, MSG, ROOT, STEPS};
+use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, LINK, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -94,7 +94,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_preflight", "Runs the checks that do not require another node."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the links once corosync is running."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_link_probe",

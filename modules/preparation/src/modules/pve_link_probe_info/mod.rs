@@ -24,7 +24,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let result = probe(node, args, is_check, deadline, &mut steps);
-    steps.close(node, result)
+    steps.finish(node, result)
 }
 
 fn probe(

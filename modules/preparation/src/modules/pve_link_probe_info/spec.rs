@@ -5,7 +5,7 @@
 use ansible_module::{Options, SeeAlso, Spec};
 use host::SecretString;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, ELAPSED, MSG, ROOT, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ const TABLE: Spec = Spec {
         "sddc.pve.pve_link_probe",
         "Starts the responders. Its documentation has an example of the whole procedure.",
     )],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(

@@ -25,7 +25,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let result = inspect_and_apply(node, is_check, args, &mut steps);
-    steps.close(node, result)
+    steps.finish(node, result)
 }
 
 fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
@@ -57,7 +57,7 @@ fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps)
             if is_trial {
                 steps.attempt(node, "put the open ports on trial", || firewall_plan.begin_trial(node))?;
             }
-            steps.attempt(node, "open the ports", || firewall_plan.apply(node, deadline.left(node)))?;
+            steps.attempt(node, "open the ports", || firewall_plan.apply(node, deadline.remaining(node)))?;
         }
     }
     let on_trial = if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();

@@ -5,7 +5,7 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::limits;
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, SECONDS, STEPS};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::{Deserialize, Serialize};
 
 use crate::prepare::firewall::Ports;
@@ -83,7 +83,7 @@ pub struct Args {
     #[option(default = false)]
     pub trial: bool,
     /// Overall timeout in seconds. Allow time for downloading packages.
-    #[option(default = 600, range = SECONDS)]
+    #[option(default = 600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -168,7 +168,7 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_inventory_info", "Builds O(nodes) from an inventory."),
         SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node without changing it."),
     ],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_node_prepare",

@@ -176,7 +176,7 @@ impl FirewallPlan {
     fn move_to_pve_firewall(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
         let deadline = Deadline::after(node, LOADED_WITHIN);
         if self.changes.iter().any(|change| change.path == pve_firewall::PATH) {
-            let _lock = ClusterLock::take(node, pve_firewall::LOCK, deadline)?;
+            let _lock = ClusterLock::acquire(node, pve_firewall::LOCK, deadline)?;
             // Edit the current content, because another member may have changed the file since the inspection.
             pve_firewall::edit(node, |text| cluster_fw::with_rules(text, &self.rules))?;
         }

@@ -32,7 +32,7 @@ struct Caller {
 impl Caller {
     /// Returns `None` if the process was not started over SSH.
     fn detect(node: &Node, group: &BTreeSet<Source>, timeout: Duration) -> Option<Self> {
-        let connection = audit::connection(node)?;
+        let connection = audit::ssh_connection(node)?;
         let fields: Vec<&str> = connection.split(' ').collect();
         let [address, _, own, port] = fields.as_slice() else { return None };
         let address = address.parse::<IpAddr>().ok()?.to_canonical();

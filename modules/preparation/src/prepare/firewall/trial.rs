@@ -23,10 +23,10 @@ const TRIAL_SECONDS: u64 = 120;
 const ROLLBACK: Deferred = Deferred {
     unit: "sddc-pve-undo-firewall",
     command: COMMAND,
-    does: "Load the former rules of the firewall again",
-    ends: "End of the trial of new firewall rules",
-    order: "",
-    service: "Type=oneshot\nRestartSec=15\n",
+    service_description: "Load the former rules of the firewall again",
+    timer_description: "End of the trial of new firewall rules",
+    unit_lines: "",
+    service_lines: "Type=oneshot\nRestartSec=15\n",
 };
 const TIMEOUT: Duration = Duration::from_secs(50);
 
@@ -43,19 +43,19 @@ struct Trial {
 /// it needs no trial.
 pub(super) fn begin(node: &Node, former: &str) -> anyhow::Result<()> {
     confirm(node)?;
-    let Some(connection) = audit::connection(node) else { return Ok(()) };
+    let Some(connection) = audit::ssh_connection(node) else { return Ok(()) };
     // If a trial is already in progress, keep its rollback state, because the current rules are still unconfirmed.
     let former = read(node)?.map_or_else(|| former.to_owned(), |trial| trial.former);
     let text = serde_json::to_vec(&Trial { connection, former }).context("cannot serialise the state of the firewall trial")?;
     node.create_private_dir(STATE_DIR)?;
     node.write(STATE_FILE, &text, FileMode::Private)?;
-    ROLLBACK.set(node, unix_seconds(node) + TRIAL_SECONDS, TRIAL_SECONDS)
+    ROLLBACK.schedule(node, unix_seconds(node) + TRIAL_SECONDS, TRIAL_SECONDS)
 }
 
 /// Confirms the new rules if this process was started over a new connection from the same address. On the original
 /// connection, returns a description of the connection that still has to succeed.
 pub fn confirm(node: &Node) -> anyhow::Result<Option<String>> {
-    let (Some(trial), Some(current)) = (read(node)?, audit::connection(node)) else { return Ok(None) };
+    let (Some(trial), Some(current)) = (read(node)?, audit::ssh_connection(node)) else { return Ok(None) };
     let parts = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let (original, current) = (parts(&trial.connection), parts(&current));
     if original.first() != current.first() {

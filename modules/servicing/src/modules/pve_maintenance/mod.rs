@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 use operation::journal::unix_seconds;
 use serde_json::json;
@@ -22,7 +22,7 @@ const LOOK: Duration = Duration::from_secs(2);
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -38,13 +38,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         }
     };
     if let Some(id) = args.resume.as_ref().and_then(|resume| resume.operation.as_ref()) {
-        return follow(Session::watching(node, args.timeout), &args, &own, &action, id);
+        return follow(Session::for_following(node, args.timeout), &args, &own, &action, id);
     }
     let target = |own: &str| maintenance::target(own, &action);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
     session.audit = args.audit;
-    session.about(&args.cluster_name, None, vec![args.node.clone()]);
-    if let Some(text) = session.unsettled.take() {
+    session.describe_attempt(&args.cluster_name, None, vec![args.node.clone()]);
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let mut request = Request {
@@ -58,7 +58,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         ignore: args.ignore.clone(),
         ..Request::default()
     };
-    session.look("look at the cluster", |node| {
+    session.inspect("look at the cluster", |node| {
         let cluster = observe::shared_conf(node)?;
         let name = cluster.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned();
         anyhow::ensure!(
@@ -80,12 +80,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if let Some(interim) = wait_for_tasks(&mut session, &args, &request, is_check)? {
         return Ok(interim);
     }
-    let facts = session.look("look at the guests", |node| maintenance::look(node, &args.nodes, &action))?;
+    let facts = session.inspect("look at the guests", |node| maintenance::look(node, &args.nodes, &action))?;
     // Before a node that is out of service already: who asks again is about to switch it off.
     let plan = plan(&mut session, &facts, &request)?;
     session.warnings.extend(plan.warnings);
     request.stays = plan.stays;
-    if session.look("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
+    if session.inspect("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
             Action::Leave if !request.stays.is_empty() => {
                 format!("{own} is out of service: only guests that can't move run there")
@@ -130,7 +130,7 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<P
             )
         }),
         Action::Return { .. } => Ok(Plan::default()),
-        Action::SendHome { to } => session.look("plan the way back", |node| {
+        Action::SendHome { to } => session.inspect("plan the way back", |node| {
             Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_of(node, to, own)?))
         }),
     }
@@ -148,7 +148,7 @@ fn wait_for_tasks(
     is_check: bool,
 ) -> Result<Option<Outcome>, Failure> {
     let (node, own) = (session.node, &request.own);
-    let work = session.look("look at the tasks", |node| match &request.action {
+    let work = session.inspect("look at the tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
         Action::SendHome { to } if maintenance::guests_of(node, to, own)?.is_empty() => Ok(Vec::new()),
         _ => busy::work(node, own),
@@ -201,7 +201,7 @@ fn follow(
     let result = match session.follow(id, interval(args))? {
         Progress::Done(result) => result,
         Progress::Pending(step) => {
-            let work = session.look("look at the tasks", |node| busy::work(node, own))?;
+            let work = session.inspect("look at the tasks", |node| busy::work(node, own))?;
             let text = [vec![format!("{own} is at {step}")], work].concat().join(": ");
             return Ok(interim(&session, &text, Resume { operation: Some(id.to_owned()), until: None }));
         }

@@ -4,10 +4,10 @@
 
 use ansible_module::{Choices, Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
-use module_support::audit::Audit;
+use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::vocabulary::{
-    ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, ROOT, STEPS,
+use module_support::shared_spec::{
+    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::{Deserialize, Serialize};
 
@@ -54,13 +54,13 @@ pub struct Args {
     #[option(default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds to wait for backups and other tasks, and as many for all that follows. The time of a migration does not count
     /// while it makes progress, nor that of a shutdown, for which a guest gets the C(down) of its option C(startup), or three minutes.
-    #[option(default = 3600, range = ANY_SECONDS)]
+    #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
     /// Internal: seconds after which an interim result is returned. The action plugin shows it as progress.
-    #[option(range = ANY_SECONDS)]
+    #[option(range = LONG_TIMEOUT_RANGE)]
     pub interim: Option<u64>,
     /// Internal: what an interim result has returned.
     #[option(kind = Dict)]
@@ -133,7 +133,7 @@ const TABLE: Spec = Spec {
          the next run starts over.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_maintenance",

@@ -8,7 +8,7 @@ use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::paths::RUNTIME_DIR;
 use host::{Deadline, Node};
-use module_support::operating::Session;
+use module_support::session::Session;
 use module_support::steps::Steps;
 use operation::Operation;
 use tools::names;
@@ -20,7 +20,7 @@ use spec::{Args, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 const FORCE: &str = "to go on anyway, set force (pve_shutdown_force=true)";
 
@@ -29,7 +29,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     names::is_root(node)?;
     ensure_cluster(node, &args.cluster_name)?;
     match args.state {
-        State::Ready => Steps::start(node).close(node, get_ready(node, &args, is_check)),
+        State::Ready => Steps::start(node).finish(node, get_ready(node, &args, is_check)),
         State::Off => lead(node, args, is_check),
     }
 }
@@ -71,10 +71,10 @@ fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| shutdown::target(&cluster))?;
     session.audit = args.audit;
-    session.about(&cluster, None, Vec::new());
+    session.describe_attempt(&cluster, None, Vec::new());
     let is_forced = args.force || shutdown::has_begun(node);
     if !is_forced && session.attached.is_none() {
-        let faults = session.look("check the cluster", shutdown::refusals)?;
+        let faults = session.inspect("check the cluster", shutdown::refusals)?;
         if !faults.is_empty() {
             return Err(session.refusal(&format!("nothing was shut down; {FORCE}"), &faults));
         }

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -21,7 +21,7 @@ pub struct Args {
     #[option(default = false)]
     pub force: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds until the nodes are off. A guest that has not shut down a minute before that is stopped by force.
     #[option(default = 600, range = 60..=86400)]
     pub timeout: u64,
@@ -61,7 +61,7 @@ const TABLE: Spec = Spec {
         "At its next boot each node waits for the cluster and for Ceph, and starts the guests that ran on it.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_start", "Starts the guests again.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

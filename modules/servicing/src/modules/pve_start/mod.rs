@@ -7,8 +7,8 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::{Context, ensure};
 use host::{Deadline, Node};
-use module_support::commas;
-use module_support::operating::Session;
+use module_support::comma_list;
+use module_support::session::Session;
 use module_support::steps::Steps;
 use tools::{names, sdn};
 
@@ -19,13 +19,13 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::is_root(node)?;
     let id = |word: &String| word.parse().with_context(|| format!("{word:?} is not the id of a guest"));
-    let skip = commas::split(&args.skip).iter().map(id).collect::<anyhow::Result<Vec<u32>>>()?;
+    let skip = comma_list::split(&args.skip).iter().map(id).collect::<anyhow::Result<Vec<u32>>>()?;
     let (own, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
     let acts = !is_check && start::is_due(node, true)?;
     if acts {
@@ -36,7 +36,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         let mut steps = Steps::start(node);
         let ended = begin(node, &args, &own, &skip, &mut steps)
             .map(|outcome| outcome.with("started", [0; 0]).with("attached", false));
-        return steps.close(node, ended);
+        return steps.finish(node, ended);
     }
     let deadline = Deadline::after(node, timeout);
     let missing = if acts { start::await_cluster(node, deadline)? } else { Vec::new() };
@@ -57,7 +57,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             session.outcome(session.attached.is_some(), format!("{own} has no guest left to start"));
         return Ok(outcome.with("started", [0; 0]));
     }
-    let selection = session.look("choose the guests", |node| Selection::of(node, &own, &skip))?;
+    let selection = session.inspect("choose the guests", |node| Selection::of(node, &own, &skip))?;
     session.warnings.extend(selection.notes.iter().cloned());
     if is_check {
         let sdn = if sdn::is_outdated(node)? { "reload its network for SDN, and " } else { "" };
@@ -71,7 +71,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let request = Request {
         cluster_name: args.cluster_name,
         own: own.clone(),
-        patience: deadline.left(node),
+        patience: deadline.remaining(node),
         is_last: false,
     };
     let mut result = session.perform(request)?;

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, SECONDS, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
 };
 use serde::Deserialize;
 
@@ -22,9 +22,9 @@ pub struct Args {
     #[option(default = true)]
     pub wait: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds to wait for quorum, and then for members, OSDs and storages. Without quorum it fails; without the others it goes on.
-    #[option(default = 600, range = SECONDS)]
+    #[option(default = 600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -54,7 +54,7 @@ const TABLE: Spec = Spec {
         "After a shutdown each node does the same by itself at its boot; the module then only waits for that.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_shutdown", "Shuts the cluster down.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(

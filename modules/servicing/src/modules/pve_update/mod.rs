@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use operation::Operation;
 use serde_json::json;
 use tools::ceph;
@@ -17,7 +17,7 @@ use spec::{Args, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -26,21 +26,21 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut session = Session::begin(node, args.timeout, is_look, Request::KIND, update::target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
-    session.about(&args.cluster_name, None, vec![own.clone()]);
+    session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
     if args.state == State::Idle {
         let deadline = session.deadline();
-        session.look("wait until all has settled", |node| idle::wait_until_idle(node, deadline))?;
+        session.inspect("wait until all has settled", |node| idle::wait_until_idle(node, deadline))?;
         return Ok(session.outcome(false, "HA and Ceph are idle"));
     }
     let limit = Duration::from_secs(args.timeout);
-    let due = session.look("look for updates", |node| {
+    let due = session.inspect("look for updates", |node| {
         crate::upgrade::ensure_not_under_way(node)?;
         update::look(node, limit)
     })?;
     let is_out =
-        session.look("look at the node", |node| Ok(maintenance::in_maintenance(node)?.contains(&own)))?;
+        session.inspect("look at the node", |node| Ok(maintenance::in_maintenance(node)?.contains(&own)))?;
     let has_monitor = session
-        .look("look at Ceph", |node| Ok(ceph::here(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
+        .inspect("look at Ceph", |node| Ok(ceph::here(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
     for reason in &due.reboot.vain {
         session.warnings.push(format!(
             "{own} was rebooted, but the reason remains: {reason}. \"cat /proc/cmdline\" shows what it booted, and \
@@ -55,7 +55,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             due.kept_back[0]
         ));
     }
-    let unsettled = session.unsettled.take();
+    let unsettled = session.unfinished.take();
     let is_behind = !due.packages.is_empty() || !due.unfinished.is_empty() || unsettled.is_some();
     let is_due = is_behind || !due.reboot.due.is_empty() || is_out;
     let with_fields = |outcome: Outcome, due: &Due, reboot: &serde_json::Value| {
@@ -78,7 +78,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             (count, None) => format!("{count} packages of {own} have updates"),
         };
         if args.state == State::Present && !is_check {
-            session.look("record the reasons for the reboot", |node| reboots::expect(node, &due.reboot))?;
+            session.inspect("record the reasons for the reboot", |node| reboots::expect(node, &due.reboot))?;
         }
         let is_changed = args.state == State::Present && (is_behind || session.attached.is_some());
         return Ok(with_fields(session.outcome(is_changed, msg), &due, &json!(due.reboot.due)));

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -22,9 +22,9 @@ pub struct Args {
     #[option(default = "looked")]
     pub state: State,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation.
-    #[option(default = 3600, range = ANY_SECONDS)]
+    #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -57,7 +57,7 @@ const TABLE: Spec = Spec {
         "Waits up to ten minutes for another program that installs packages, then fails and names it.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_update",

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Options, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, CLUSTER_NAME, ROOT, SECONDS};
+use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::modules::pve_update::spec::RETURNS;
@@ -14,7 +14,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// Seconds after which it gives up.
-    #[option(default = 3600, range = SECONDS)]
+    #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -28,7 +28,7 @@ const TABLE: Spec = Spec {
     returns: RETURNS,
     notes: &["Refreshes apt's lists of packages, also in check mode."],
     seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Installs the updates.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(

@@ -7,8 +7,8 @@ mod tests;
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::ensure;
 use host::Node;
-use module_support::operating::Session;
-use module_support::{commas, settings};
+use module_support::session::Session;
+use module_support::{comma_list, settings};
 use operation::Operation;
 use tools::names;
 
@@ -20,7 +20,7 @@ use spec::{Args, State};
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// The operations of a run of the upgrade.
 const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Request::KIND];
@@ -28,7 +28,7 @@ const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Reque
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let release = releases::find(args.to)?;
-    let accepted = commas::split(&args.accept);
+    let accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
     names::is_root(node)?;
     // While pmxcfs is down in the middle of an upgrade, the node's own record says that it is the right one.
@@ -38,15 +38,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         settings::ensure_member(node, &args.cluster_name)?;
     }
     // Whichever of them an earlier run has left is waited for.
-    let earlier = operation::unended(node)?.filter(|journal| KINDS.contains(&journal.kind.as_str()));
+    let earlier = operation::unfinished(node)?.filter(|journal| KINDS.contains(&journal.kind.as_str()));
     let kind = earlier.as_ref().map_or(Request::KIND, |journal| &journal.kind);
     let target = |own: &str| earlier.as_ref().map_or_else(|| install::target(own), |it| it.target.clone());
     let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
-    session.about(&args.cluster_name, None, vec![own.clone()]);
-    let stage = session.look("look at the upgrade", upgrade::stage)?;
-    let (changed, msg, left) = match (session.unsettled.take(), args.state) {
+    session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
+    let stage = session.inspect("look at the upgrade", upgrade::stage)?;
+    let (changed, msg, left) = match (session.unfinished.take(), args.state) {
         (Some(text), _) => (true, text, Vec::new()),
         (None, State::Finished) => close(&mut session, release, stage, is_check)?,
         (None, State::Complete) => complete(&mut session, release, is_check)?,
@@ -56,7 +56,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 Some(Stage::Installed | Stage::Rebooted) => false,
                 None | Some(Stage::Fetching) => {
                     args.state == State::Present
-                        && session.look("look at the node", |node| may_begin(node, &args, is_check))?
+                        && session.inspect("look at the node", |node| may_begin(node, &args, is_check))?
                 }
             };
             if is_due && !is_check {
@@ -72,7 +72,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             (is_due || session.attached.is_some(), msg, Vec::new())
         }
     };
-    let stage = session.look("look at the result", upgrade::stage)?;
+    let stage = session.inspect("look at the result", upgrade::stage)?;
     Ok(session.outcome(changed, msg).with("stage", stage).with("left", left))
 }
 
@@ -103,12 +103,12 @@ type Ended = Result<(bool, String, Vec<String>), Failure>;
 
 fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_check: bool) -> Ended {
     let limit = session.timeout();
-    let left = session.look("list what is left", |node| {
+    let left = session.inspect("list what is left", |node| {
         upgrade::ensure_not_under_way(node)?;
         finish::left_on_node(node, release, limit)
     })?;
     if !is_check {
-        session.look("close the upgrade", finish::close)?;
+        session.inspect("close the upgrade", finish::close)?;
     }
     Ok((stage.is_some(), format!("{} things are left to see to", left.len()), left))
 }
@@ -116,8 +116,8 @@ fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_
 fn complete(session: &mut Session<'_>, release: &Release, is_check: bool) -> Ended {
     let deadline = session.deadline();
     if !is_check {
-        session.look("wait for high availability", |node| finish::wait_for_rules(node, release, deadline))?;
+        session.inspect("wait for high availability", |node| finish::wait_for_rules(node, release, deadline))?;
     }
-    let left = session.look("list what is left", |node| finish::left_in_cluster(node, release))?;
+    let left = session.inspect("list what is left", |node| finish::left_in_cluster(node, release))?;
     Ok((false, format!("the cluster has Proxmox VE {}", release.major), left))
 }

@@ -6,7 +6,7 @@ mod tests;
 
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
-use module_support::operating::Session;
+use module_support::session::Session;
 use module_support::settings;
 use operation::Operation;
 
@@ -15,7 +15,7 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -23,12 +23,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut session = Session::begin(node, timeout, is_check, Request::KIND, ceph::target)?;
     session.audit = audit;
     let own = session.facts.node.clone();
-    session.about(&cluster_name, None, vec![own.clone()]);
-    if let Some(text) = session.unsettled.take() {
+    session.describe_attempt(&cluster_name, None, vec![own.clone()]);
+    if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let request = Request { cluster_name, own: own.clone(), to, part, may_pause };
-    let is_due = session.look("look at Ceph", |node| {
+    let is_due = session.inspect("look at Ceph", |node| {
         settings::ensure_member(node, &request.cluster_name)?;
         request.is_due(node)
     })?;
@@ -40,6 +40,6 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             (true, format!("{own} has done its part for Ceph {to}"))
         }
     };
-    let left = if part == Part::Require { session.look("look at Ceph", ceph::left)? } else { Vec::new() };
+    let left = if part == Part::Require { session.inspect("look at Ceph", ceph::left)? } else { Vec::new() };
     Ok(session.outcome(changed, msg).with("left", left))
 }

@@ -3,9 +3,9 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::audit::Audit;
-use module_support::vocabulary::{
-    ANY_SECONDS, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, ROOT, STEPS,
+use module_support::audit::AuditPolicy;
+use module_support::shared_spec::{
+    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -31,9 +31,9 @@ pub struct Args {
     #[option(default = false)]
     pub may_pause: bool,
     #[option(like = AUDIT)]
-    pub audit: Audit,
+    pub audit: AuditPolicy,
     /// Seconds for the whole operation.
-    #[option(default = 3600, range = ANY_SECONDS)]
+    #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -61,7 +61,7 @@ const TABLE: Spec = Spec {
          rank and no standby-replay.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade_plan_info", "Lists the turns of all nodes.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_upgrade_ceph",

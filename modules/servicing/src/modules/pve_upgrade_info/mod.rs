@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
 use module_support::steps::Steps;
-use module_support::{commas, settings};
+use module_support::{comma_list, settings};
 use tools::names;
 
 use crate::maintenance::{self, RELEASE_FORECAST};
@@ -17,20 +17,20 @@ use spec::Args;
 
 /// The module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::needs::on_proxmox(call, run) };
+    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let ended = look(node, args, &mut steps);
-    steps.close(node, ended)
+    steps.finish(node, ended)
 }
 
 fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let release = releases::find(args.to)?;
     let only_ceph =
         args.ceph.as_deref().map(ceph::releases::named).transpose()?.map(|release| release.number);
-    let mut accepted = commas::split(&args.accept);
+    let mut accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
     settings::ensure_member(node, &args.cluster_name)?;
     let (own, stage) = (names::own_name(node)?, upgrade::stage(node)?);

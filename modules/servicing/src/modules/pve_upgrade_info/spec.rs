@@ -5,8 +5,8 @@
 use ansible_module::{Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::WantedNode;
 use module_support::limits;
-use module_support::vocabulary::{
-    ANY_SECONDS, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, ROOT, STEPS,
+use module_support::shared_spec::{
+    LONG_TIMEOUT_RANGE, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -41,7 +41,7 @@ pub struct Args {
     #[option(default = [])]
     pub ignore: Vec<String>,
     /// Seconds for each reading of package lists, and for Proxmox's checklist.
-    #[option(default = 900, range = ANY_SECONDS)]
+    #[option(default = 900, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
@@ -82,7 +82,7 @@ const TABLE: Spec = Spec {
          containers that are off, to look into them. Further EFI partitions are mounted read-only for a moment.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade", "Installs the release.")],
-    requirements: &[ROOT],
+    requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_upgrade_info",

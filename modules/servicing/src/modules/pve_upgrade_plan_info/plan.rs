@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 use formats::finding::{Finding, Status, fatal_lines, warning_lines};
-use module_support::commas;
+use module_support::comma_list;
 use serde::{Deserialize, Serialize};
 
 use super::spec::Args;
@@ -64,7 +64,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
             || format!("option \"nodes\": {name} has no result of a successful sddc.pve.pve_upgrade_info");
         nodes.insert(name, Seen::deserialize(result).with_context(wrong)?);
     }
-    let only = commas::split(&args.only);
+    let only = comma_list::split(&args.only);
     if let Some(named) = &args.ceph {
         ensure!(
             only.is_empty(),

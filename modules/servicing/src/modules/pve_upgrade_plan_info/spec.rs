@@ -1,7 +1,7 @@
 //! The table of `pve_upgrade_plan_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::vocabulary::{AUTHOR, MSG};
+use module_support::shared_spec::{AUTHOR, MSG};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

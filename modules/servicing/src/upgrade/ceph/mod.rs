@@ -170,7 +170,7 @@ operation::register!(Request);
 
 impl Operation for Request {
     const KIND: &'static str = "ceph_upgrade";
-    const GOES_ON_AFTER_A_CRASH: bool = true;
+    const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
         target(&self.own)
@@ -187,7 +187,7 @@ impl Operation for Request {
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let read = |text| serde_json::from_str(text).context("the journal's mark \"ceph_upgrade\"");
-        let request: Option<Self> = run.marked(MARK).map(read).transpose()?;
+        let request: Option<Self> = run.mark_value(MARK).map(read).transpose()?;
         request.map(|request| phases(run, &request)).transpose()
     }
 }
@@ -258,7 +258,7 @@ fn prepare_managers(run: &Run<'_>, to: u32) -> anyhow::Result<String> {
 fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     run.step("switch the source of Ceph", |run| {
         let changed = sources::write(run.node, &sources::for_ceph(&sources::read(run.node)?, to))?;
-        apt::refresh(run.node, run.deadline.left(run.node))?;
+        apt::refresh(run.node, run.deadline.remaining(run.node))?;
         Ok(((), changed.join(", ")))
     })?;
     run.step("install the packages of Ceph", |run| {
@@ -267,7 +267,7 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     // As `pveceph install` ends.
     run.step("let Proxmox VE load the new library", |run| {
         let args = [&["try-reload-or-restart"][..], &CLIENTS].concat();
-        services::systemctl(run.node, &args, run.deadline.left(run.node)).map(|_| ((), String::new()))
+        services::systemctl(run.node, &args, run.deadline.remaining(run.node)).map(|_| ((), String::new()))
     })
 }
 
@@ -320,7 +320,7 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
             // Ceph's units allow three starts in half an hour.
             for verb in ["reset-failed", "restart"] {
                 let args: Vec<&str> = [verb].into_iter().chain(units.iter().map(String::as_str)).collect();
-                services::systemctl(run.node, &args, run.deadline.left(run.node))?;
+                services::systemctl(run.node, &args, run.deadline.remaining(run.node))?;
             }
             Ok(((), String::new()))
         })?;

@@ -1,5 +1,5 @@
-//! TLS to one pinned certificate, for the real host. The certificate is judged in the handshake, so a request leaves this
-//! node only to who holds the pinned certificate's key.
+//! The TLS client of the real host, with certificate pinning. The certificate is verified during the handshake, so a
+//! request is only ever sent to a server that holds the key of the pinned certificate.
 
 mod p521;
 
@@ -14,55 +14,55 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
 use sha2::{Digest, Sha256};
 
-use crate::https::{Ask, Exchange, Fingerprint, HttpsError, Reply, Request, date_of, parse_answer};
+use crate::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request, parse_date_header, parse_response};
 
-/// The longest answer that is read: node lists are a few kilobytes.
-const ANSWER_LIMIT: u64 = 1 << 20;
+/// Maximum size of a response. Node lists take only a few kilobytes.
+const MAX_RESPONSE_SIZE: u64 = 1 << 20;
 
-/// Connects, and sends the request if the certificate is the pinned one.
+/// Connects to the server and performs the exchange. A request with a pin is sent only if the certificate matches.
 pub fn exchange(exchange: &Exchange) -> Result<Reply, HttpsError> {
     let deadline = Instant::now() + exchange.timeout;
     let peer = Peer { address: exchange.address, deadline };
-    match &exchange.ask {
-        Ask::Certificate => {
+    match &exchange.purpose {
+        Purpose::Certificate => {
             let (mut stream, certificate) = peer.connect(None)?;
-            // The peer need not be notified; one that is does not log a broken connection.
+            // The notification is optional, but stops the peer from logging a broken connection.
             stream.conn.send_close_notify();
             let _ = stream.flush();
             Ok(Reply { certificate, status: None, date: None, body: String::new() })
         }
-        Ask::Date => {
+        Purpose::Date => {
             let (mut stream, certificate) = peer.connect(None)?;
-            let question =
+            let date_request =
                 Request { method: "GET", path: "/api2/json/access/ticket".to_owned(), ..Request::default() };
-            let date = date_of(&peer.ask(&mut stream, &question)?);
+            let date = parse_date_header(&peer.send_request(&mut stream, &date_request)?);
             Ok(Reply { certificate, status: None, date, body: String::new() })
         }
-        Ask::Request { pin, request } => {
+        Purpose::Request { pin, request } => {
             let (mut stream, certificate) = peer.connect(Some(*pin))?;
-            let answer = peer.ask(&mut stream, request)?;
-            match parse_answer(&answer) {
+            let response = peer.send_request(&mut stream, request)?;
+            match parse_response(&response) {
                 Ok(Some((status, body))) => Ok(Reply { certificate, status: Some(status), date: None, body }),
-                Ok(None) => Err(peer.protocol(format!("the connection ended after {} bytes", answer.len()))),
+                Ok(None) => Err(peer.protocol(format!("the connection was closed after {} bytes", response.len()))),
                 Err(error) => Err(peer.protocol(format!("{error:#}"))),
             }
         }
     }
 }
 
-type Stream = StreamOwned<ClientConnection, Timed>;
+type Stream = StreamOwned<ClientConnection, DeadlineSocket>;
 
-/// The other end, and until when it is talked to.
+/// The server's address and the deadline for the whole exchange.
 struct Peer {
     address: SocketAddr,
     deadline: Instant,
 }
 
 impl Peer {
-    /// A connection whose handshake is over, and the certificate that was shown in it.
+    /// Connects and completes the handshake. Returns the stream and the fingerprint of the presented certificate.
     fn connect(&self, pin: Option<Fingerprint>) -> Result<(Stream, Fingerprint), HttpsError> {
         let provider = Arc::new(ring::default_provider());
-        let judge = Arc::new(Judge {
+        let verifier = Arc::new(PinVerifier {
             algorithms: provider.signature_verification_algorithms,
             pin,
             shown: OnceLock::new(),
@@ -71,40 +71,41 @@ impl Peer {
             .with_safe_default_protocol_versions()
             .map_err(|error| self.tls(error.to_string()))?
             .dangerous()
-            .with_custom_certificate_verifier(judge.clone())
+            .with_custom_certificate_verifier(verifier.clone())
             .with_no_client_auth();
         let mut connection =
             ClientConnection::new(Arc::new(config), ServerName::IpAddress(self.address.ip().into()))
                 .map_err(|error| self.tls(error.to_string()))?;
-        let socket = left(self.deadline)
-            .and_then(|left| TcpStream::connect_timeout(&self.address, left))
+        let socket = time_remaining(self.deadline)
+            .and_then(|remaining| TcpStream::connect_timeout(&self.address, remaining))
             .map_err(|error| HttpsError::Unreachable { address: self.address, reason: reason(&error) })?;
-        let mut socket = Timed { socket, deadline: self.deadline };
-        let greeted = connection.complete_io(&mut socket);
-        match (judge.shown.get().copied(), pin, greeted) {
+        let mut socket = DeadlineSocket { socket, deadline: self.deadline };
+        let handshake = connection.complete_io(&mut socket);
+        match (verifier.shown.get().copied(), pin, handshake) {
             (Some(shown), Some(pinned), _) if shown != pinned => {
-                Err(HttpsError::OtherCertificate { address: self.address, shown, pinned })
+                Err(HttpsError::CertificateMismatch { address: self.address, shown, pinned })
             }
             (_, _, Err(error)) => Err(self.tls(reason(&error))),
-            (None, ..) => Err(self.tls("it shows no certificate".to_owned())),
+            (None, ..) => Err(self.tls("the server presented no certificate".to_owned())),
             (Some(shown), ..) => Ok((StreamOwned::new(connection, socket), shown)),
         }
     }
 
-    /// Sends a request and reads until the peer closes. Only after the handshake: what is written earlier is kept by
-    /// rustls in memory that nobody clears (`CommonState::send_plain`).
-    fn ask(&self, stream: &mut Stream, request: &Request) -> Result<Vec<u8>, HttpsError> {
-        let mut answer = Vec::new();
+    /// Sends a request and reads until the peer closes the connection. Call this only after the handshake, because
+    /// rustls buffers earlier writes in memory that is never zeroed (`CommonState::send_plain`).
+    fn send_request(&self, stream: &mut Stream, request: &Request) -> Result<Vec<u8>, HttpsError> {
+        let mut response = Vec::new();
         let sent = stream.write_all(&request.to_bytes(&self.address));
-        let read = sent.and_then(|()| stream.take(ANSWER_LIMIT + 1).read_to_end(&mut answer));
+        let read = sent.and_then(|()| stream.take(MAX_RESPONSE_SIZE + 1).read_to_end(&mut response));
         match read {
-            // Some peers close without a word; the length in the answer's head returns whether it is whole.
+            // Some peers close the connection without a TLS notification. The content length shows whether the response
+            // is complete.
             Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(self.tls(reason(&error))),
-            _ if answer.is_empty() => Err(self.tls("the connection ended without an answer".to_owned())),
-            _ if answer.len() as u64 > ANSWER_LIMIT => {
-                Err(self.protocol(format!("it is longer than {ANSWER_LIMIT} bytes")))
+            _ if response.is_empty() => Err(self.tls("the connection was closed without a response".to_owned())),
+            _ if response.len() as u64 > MAX_RESPONSE_SIZE => {
+                Err(self.protocol(format!("the response is larger than {MAX_RESPONSE_SIZE} bytes")))
             }
-            _ => Ok(answer),
+            _ => Ok(response),
         }
     }
 
@@ -119,8 +120,8 @@ impl Peer {
 
 fn reason(error: &io::Error) -> String {
     match error.kind() {
-        ErrorKind::TimedOut => "no answer in time".to_owned(),
-        ErrorKind::UnexpectedEof => "the connection ended in the handshake".to_owned(),
+        ErrorKind::TimedOut => "no response within the timeout".to_owned(),
+        ErrorKind::UnexpectedEof => "the connection was closed during the handshake".to_owned(),
         _ => {
             let text = error.to_string();
             text.split(" (os error").next().unwrap_or(&text).to_owned()
@@ -128,33 +129,34 @@ fn reason(error: &io::Error) -> String {
     }
 }
 
-fn left(deadline: Instant) -> io::Result<Duration> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
+fn time_remaining(deadline: Instant) -> io::Result<Duration> {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    if remaining.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(remaining) }
 }
 
-/// rustls takes `WouldBlock` for a pause, and says that all is well where some of the handshake came before it.
-fn over(error: io::Error) -> io::Error {
+/// Converts `WouldBlock` to `TimedOut`. rustls treats `WouldBlock` as a pause, and reports success if part of the
+/// handshake arrived before it.
+fn would_block_as_timeout(error: io::Error) -> io::Error {
     if error.kind() == ErrorKind::WouldBlock { ErrorKind::TimedOut.into() } else { error }
 }
 
-/// A socket on which nothing lasts longer than until the deadline of the whole exchange.
-struct Timed {
+/// A socket whose reads and writes time out at the deadline of the whole exchange.
+struct DeadlineSocket {
     socket: TcpStream,
     deadline: Instant,
 }
 
-impl Read for Timed {
+impl Read for DeadlineSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.socket.set_read_timeout(Some(left(self.deadline)?))?;
-        self.socket.read(buffer).map_err(over)
+        self.socket.set_read_timeout(Some(time_remaining(self.deadline)?))?;
+        self.socket.read(buffer).map_err(would_block_as_timeout)
     }
 }
 
-impl Write for Timed {
+impl Write for DeadlineSocket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.socket.set_write_timeout(Some(left(self.deadline)?))?;
-        self.socket.write(bytes).map_err(over)
+        self.socket.set_write_timeout(Some(time_remaining(self.deadline)?))?;
+        self.socket.write(bytes).map_err(would_block_as_timeout)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -162,21 +164,22 @@ impl Write for Timed {
     }
 }
 
-/// Takes the pinned certificate and no other, whatever its name, dates and authority are; any where none is pinned.
+/// Accepts only the pinned certificate, regardless of its name, validity period and CA. Without a pin, accepts any
+/// certificate.
 #[derive(Debug)]
-struct Judge {
+struct PinVerifier {
     algorithms: WebPkiSupportedAlgorithms,
     pin: Option<Fingerprint>,
     shown: OnceLock<Fingerprint>,
 }
 
-impl Judge {
+impl PinVerifier {
     fn algorithms(&self, scheme: SignatureScheme) -> &WebPkiSupportedAlgorithms {
         if scheme == p521::SCHEME { &p521::ALGORITHMS } else { &self.algorithms }
     }
 }
 
-impl ServerCertVerifier for Judge {
+impl ServerCertVerifier for PinVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

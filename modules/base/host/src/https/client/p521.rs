@@ -1,4 +1,5 @@
-//! Signatures by keys on the curve P-521, for which ring has no code. Knows nothing of TLS but their name there.
+//! Verification of signatures on the P-521 curve, which ring does not implement. The only TLS detail here is the name
+//! of the signature scheme.
 
 use p521::ecdsa::signature::Verifier;
 use p521::ecdsa::{Signature, VerifyingKey};
@@ -6,13 +7,13 @@ use rustls::SignatureScheme;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, alg_id};
 
-/// As a TLS peer offers it. TLS 1.2 and 1.3 name it alike.
+/// The signature scheme as offered by a TLS peer. It is the same in TLS 1.2 and 1.3.
 pub const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
-/// What judges it.
+/// The algorithm that verifies signatures of [`SCHEME`].
 pub const ALGORITHMS: WebPkiSupportedAlgorithms =
     WebPkiSupportedAlgorithms { all: &[&P521], mapping: &[(SCHEME, &[&P521])] };
 
-/// ECDSA over SHA-512.
+/// ECDSA on P-521 with SHA-512.
 #[derive(Debug)]
 struct P521;
 

@@ -1,4 +1,5 @@
-//! The pinned client against a real TLS server on the loopback, with a key made for this test only.
+//! Tests of the certificate-pinning client against a real TLS server on the loopback interface, with keys generated
+//! only for these tests.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -14,9 +15,9 @@ use rustls::{
 use sha2::{Digest, Sha256};
 
 use super::exchange;
-use crate::https::{Ask, Exchange, Fingerprint, HttpsError, Reply, Request};
+use crate::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request};
 
-/// A certificate and a key.
+/// A certificate and a private key.
 #[derive(Clone, Copy)]
 struct Identity(&'static [u8], &'static [u8]);
 
@@ -24,61 +25,63 @@ const RSA: Identity = Identity(
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/cert.der")),
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/key.der")),
 );
-/// Of another kind, and valid for a day that is long over: the pin says which certificate, not its dates.
+/// A different key type, with a certificate that expired long ago. The pin identifies the certificate regardless of its
+/// validity period.
 const EXPIRED_ECDSA: Identity = Identity(
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/ec-cert.der")),
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/ec-key.der")),
 );
-/// The certificate of another's key.
+/// A certificate combined with a key that does not belong to it.
 const STOLEN: Identity = Identity(
     RSA.0,
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/other-key.der")),
 );
-/// Of a kind that ring can't sign with: the key is the bare number.
+/// A key type that ring cannot sign with. The key is stored as a raw scalar.
 const P521: Identity = Identity(
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/p521-cert.der")),
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/p521-key.bin")),
 );
 const STOLEN_P521: Identity = Identity(P521.0, &[1; 66]);
-const ANSWER: &str = "HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"data\":{}}";
+const RESPONSE: &str = "HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"data\":{}}";
 
-/// A TLS server on the loopback, one connection after the other.
+/// A TLS server on the loopback interface that handles one connection at a time.
 struct Server {
     address: SocketAddr,
-    sent: Arc<Mutex<String>>,
+    received: Arc<Mutex<String>>,
 }
 
 impl Server {
-    fn start(identity: Identity, answer: &'static str) -> Self {
-        Self::start_with(&rustls::version::TLS13, identity, answer)
+    fn start(identity: Identity, response: &'static str) -> Self {
+        Self::start_with(&rustls::version::TLS13, identity, response)
     }
 
     fn start_with(
         version: &'static SupportedProtocolVersion,
         identity: Identity,
-        answer: &'static str,
+        response: &'static str,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let server = Self { address: listener.local_addr().unwrap(), sent: Arc::default() };
-        let (sent, config) = (Arc::clone(&server.sent), Arc::new(config(version, identity)));
+        let server = Self { address: listener.local_addr().unwrap(), received: Arc::default() };
+        let (received, config) = (Arc::clone(&server.received), Arc::new(config(version, identity)));
         std::thread::spawn(move || {
             for socket in listener.incoming() {
-                answer_one(socket.unwrap(), &config, answer, &mut sent.lock().unwrap());
+                serve_one(socket.unwrap(), &config, response, &mut received.lock().unwrap());
             }
         });
         server
     }
 
-    /// What all connections so far sent: one more is served only after them.
-    fn sent(&self) -> String {
+    /// Returns the data received on all previous connections. It opens one more connection, which is served only after
+    /// those have finished.
+    fn received(&self) -> String {
         let mut last = TcpStream::connect(self.address).unwrap();
         last.shutdown(Shutdown::Write).unwrap();
         let _ = last.read(&mut [0; 64]);
-        self.sent.lock().unwrap().clone()
+        self.received.lock().unwrap().clone()
     }
 }
 
-/// A key of a server, for rustls.
+/// A P-521 server key for rustls.
 #[derive(Clone)]
 struct P521Key(p521::ecdsa::SigningKey);
 
@@ -123,17 +126,17 @@ fn config(version: &'static SupportedProtocolVersion, Identity(certificate, key)
         .with_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(certified)))
 }
 
-fn answer_one(socket: TcpStream, config: &Arc<ServerConfig>, answer: &str, sent: &mut String) {
+fn serve_one(socket: TcpStream, config: &Arc<ServerConfig>, response: &str, received: &mut String) {
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(config)).unwrap(), socket);
     let mut buffer = [0; 4096];
-    while !sent.ends_with("\r\n\r\n") && !sent.ends_with("secret") {
+    while !received.ends_with("\r\n\r\n") && !received.ends_with("secret") {
         match stream.read(&mut buffer) {
-            Ok(count @ 1..) => sent.push_str(&String::from_utf8_lossy(&buffer[..count])),
+            Ok(count @ 1..) => received.push_str(&String::from_utf8_lossy(&buffer[..count])),
             _ => return,
         }
     }
-    let _ = stream.write_all(answer.as_bytes());
+    let _ = stream.write_all(response.as_bytes());
     stream.conn.send_close_notify();
     let _ = stream.flush();
 }
@@ -145,81 +148,81 @@ fn pin(Identity(certificate, _): Identity) -> Fingerprint {
 fn post(address: SocketAddr, pin: Fingerprint) -> Result<Reply, HttpsError> {
     let form = Some("password=secret".into());
     let request = Request { method: "POST", path: "/x".to_owned(), form, ..Request::default() };
-    exchange(&Exchange { address, ask: Ask::Request { pin, request }, timeout: Duration::from_secs(60) })
+    exchange(&Exchange { address, purpose: Purpose::Request { pin, request }, timeout: Duration::from_secs(60) })
 }
 
 #[test]
-fn the_pinned_certificate_gets_the_request_and_answers() {
+fn a_server_with_the_pinned_certificate_receives_the_request() {
     for identity in [RSA, EXPIRED_ECDSA, P521] {
-        let server = Server::start(identity, ANSWER);
+        let server = Server::start(identity, RESPONSE);
         let reply = post(server.address, pin(identity)).unwrap();
         assert_eq!(reply.status, Some((200, "OK".to_owned())));
         assert_eq!((reply.body.as_str(), reply.certificate), ("{\"data\":{}}", pin(identity)));
-        let sent = server.sent();
-        assert!(sent.starts_with("POST /x HTTP/1.1\r\n"), "{sent}");
-        assert!(sent.ends_with("\r\n\r\npassword=secret"), "{sent}");
+        let received = server.received();
+        assert!(received.starts_with("POST /x HTTP/1.1\r\n"), "{received}");
+        assert!(received.ends_with("\r\n\r\npassword=secret"), "{received}");
     }
 }
 
 #[test]
-fn another_certificate_gets_nothing() {
-    let server = Server::start(RSA, ANSWER);
+fn nothing_is_sent_to_a_server_with_a_different_certificate() {
+    let server = Server::start(RSA, RESPONSE);
     let error = post(server.address, Fingerprint([0xAA; 32])).unwrap_err();
-    assert!(matches!(error, HttpsError::OtherCertificate { shown, .. } if shown == pin(RSA)), "{error}");
-    assert_eq!(server.sent(), "");
+    assert!(matches!(error, HttpsError::CertificateMismatch { shown, .. } if shown == pin(RSA)), "{error}");
+    assert_eq!(server.received(), "");
 }
 
-/// With TLS 1.2 the server proves that it has the key at another point of the handshake.
+/// In TLS 1.2, the server proves possession of the key at a different point in the handshake.
 #[test]
-fn an_older_tls_is_as_strict() {
-    let server = Server::start_with(&rustls::version::TLS12, RSA, ANSWER);
+fn pinning_is_equally_strict_with_tls_1_2() {
+    let server = Server::start_with(&rustls::version::TLS12, RSA, RESPONSE);
     assert_eq!(post(server.address, pin(RSA)).unwrap().body, "{\"data\":{}}");
-    let server = Server::start_with(&rustls::version::TLS12, P521, ANSWER);
+    let server = Server::start_with(&rustls::version::TLS12, P521, RESPONSE);
     assert_eq!(post(server.address, pin(P521)).unwrap().body, "{\"data\":{}}");
     for (identity, pinned) in [(RSA, Fingerprint([0xAA; 32])), (STOLEN, pin(RSA)), (STOLEN_P521, pin(P521))] {
-        let server = Server::start_with(&rustls::version::TLS12, identity, ANSWER);
+        let server = Server::start_with(&rustls::version::TLS12, identity, RESPONSE);
         post(server.address, pinned).unwrap_err();
-        assert_eq!(server.sent(), "");
+        assert_eq!(server.received(), "");
     }
 }
 
 #[test]
-fn a_stolen_certificate_without_its_key_gets_nothing() {
+fn nothing_is_sent_to_a_server_that_lacks_the_key_of_the_certificate() {
     for identity in [STOLEN, STOLEN_P521] {
-        let server = Server::start(identity, ANSWER);
+        let server = Server::start(identity, RESPONSE);
         let error = post(server.address, pin(identity)).unwrap_err();
         assert!(matches!(error, HttpsError::Tls { .. }), "{error}");
-        assert_eq!(server.sent(), "");
+        assert_eq!(server.received(), "");
     }
 }
 
 #[test]
-fn looking_at_a_certificate_sends_nothing() {
-    let server = Server::start(RSA, ANSWER);
+fn fetching_a_certificate_sends_no_request() {
+    let server = Server::start(RSA, RESPONSE);
     let timeout = Duration::from_secs(60);
-    let reply = exchange(&Exchange { address: server.address, ask: Ask::Certificate, timeout }).unwrap();
+    let reply = exchange(&Exchange { address: server.address, purpose: Purpose::Certificate, timeout }).unwrap();
     assert_eq!((reply.certificate, reply.status), (pin(RSA), None));
-    assert_eq!(server.sent(), "");
+    assert_eq!(server.received(), "");
 }
 
 #[test]
-fn a_silent_peer_ends_at_the_time_out() {
+fn a_peer_that_does_not_respond_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let timeout = Duration::from_millis(500);
-    let ask = Exchange { address: listener.local_addr().unwrap(), ask: Ask::Certificate, timeout };
-    let error = exchange(&ask).unwrap_err();
-    assert!(matches!(&error, HttpsError::Tls { reason, .. } if reason == "no answer in time"), "{error}");
+    let probe = Exchange { address: listener.local_addr().unwrap(), purpose: Purpose::Certificate, timeout };
+    let error = exchange(&probe).unwrap_err();
+    assert!(matches!(&error, HttpsError::Tls { reason, .. } if reason == "no response within the timeout"), "{error}");
 }
 
-/// Each byte comes in time and the whole does not; or the handshake begins and stops.
+/// Either every byte arrives in time but the whole message does not, or the handshake starts and then stalls.
 #[test]
-fn a_peer_that_is_too_slow_ends_at_the_time_out_too() {
+fn a_slow_peer_times_out() {
     for pause in [20, 600_000] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         std::thread::spawn(move || {
             let mut socket = listener.accept().unwrap().0;
-            // The head of a long handshake message.
+            // The header of a long handshake message.
             socket.write_all(&[22, 3, 3, 0x3f, 0xff, 2, 0, 0x3f, 0xfb]).unwrap();
             while socket.write_all(&[0]).is_ok() {
                 std::thread::sleep(Duration::from_millis(pause));
@@ -227,38 +230,38 @@ fn a_peer_that_is_too_slow_ends_at_the_time_out_too() {
         });
         let started = Instant::now();
         let timeout = Duration::from_millis(500);
-        let error = exchange(&Exchange { address, ask: Ask::Certificate, timeout }).unwrap_err();
-        assert!(error.to_string().ends_with("no answer in time"), "{error}");
+        let error = exchange(&Exchange { address, purpose: Purpose::Certificate, timeout }).unwrap_err();
+        assert!(error.to_string().ends_with("no response within the timeout"), "{error}");
         assert!(started.elapsed() < Duration::from_secs(120));
     }
 }
 
 #[test]
-fn the_date_is_taken_of_any_peer_and_nothing_is_sent_to_it() {
+fn the_date_is_fetched_from_any_peer_without_sending_credentials() {
     let server = Server::start(RSA, "HTTP/1.1 401 No ticket\r\nDate: Sun, 22 Nov 2026 15:00:00 GMT\r\n\r\n");
     let timeout = Duration::from_secs(60);
-    let reply = exchange(&Exchange { address: server.address, ask: Ask::Date, timeout }).unwrap();
+    let reply = exchange(&Exchange { address: server.address, purpose: Purpose::Date, timeout }).unwrap();
     assert_eq!(reply.date.as_deref(), Some("Sun, 22 Nov 2026 15:00:00 GMT"));
-    let sent = server.sent();
+    let received = server.received();
     assert!(
-        sent.starts_with("GET /api2/json/access/ticket HTTP/1.1\r\n") && !sent.contains("Cookie"),
-        "{sent}"
+        received.starts_with("GET /api2/json/access/ticket HTTP/1.1\r\n") && !received.contains("Cookie"),
+        "{received}"
     );
 }
 
 #[test]
 fn a_peer_that_does_not_listen_is_unreachable() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    // A port that stays taken, by a socket that does not listen.
+    // Keep the port reserved with a socket that does not listen.
     let taken = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     let address = taken.local_addr().unwrap();
-    let ask = Exchange { address, ask: Ask::Certificate, timeout: Duration::from_secs(60) };
-    let error = exchange(&ask).unwrap_err();
+    let probe = Exchange { address, purpose: Purpose::Certificate, timeout: Duration::from_secs(60) };
+    let error = exchange(&probe).unwrap_err();
     assert_eq!(error.to_string(), format!("cannot connect to {address}: Connection refused"));
 }
 
 #[test]
-fn an_answer_cut_short_is_an_error() {
+fn a_truncated_response_is_an_error() {
     let server = Server::start(RSA, "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nshort");
     assert!(matches!(post(server.address, pin(RSA)).unwrap_err(), HttpsError::Protocol { .. }));
 }

@@ -205,7 +205,7 @@ fn no_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
         format!(
             "the cluster has no quorum ({online} of {expected} votes): bring the other members up\n  \
              only if they are off for good: sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
-            facts.standing.absent().join(",")
+            facts.standing.offline_members().join(",")
         ),
     )
 }

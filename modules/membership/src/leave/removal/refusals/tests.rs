@@ -1,7 +1,7 @@
 //! Each reason alone, and which of them may be ignored.
 
 use formats::corosync_conf::ConfNode;
-use observe::standing::Standing;
+use observe::membership_state::MembershipState;
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn listed(number: u32) -> ConfNode {
 fn facts() -> Facts {
     let online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let nodes = (1..=4).map(listed).collect();
-    let standing = Standing { nodes, online, is_quorate: true, ..Standing::default() };
+    let standing = MembershipState { nodes, online, is_quorate: true, ..MembershipState::default() };
     Facts { listed: Some(listed(4)), standing, ..Facts::default() }
 }
 

@@ -122,7 +122,7 @@ fn a_temporary_password_joins_at_a_terminal_and_is_gone_afterwards() {
     assert!(again["msg"].as_str().unwrap().contains("not stacked"), "{again:?}");
     // The peer takes any password here: that it is the right one is proved before, in the lab.
     joiner.on_https(|_, exchange| {
-        let Ask::Request { request, .. } = &exchange.ask else { return None };
+        let Purpose::Request { request, .. } = &exchange.purpose else { return None };
         let is_login = request.path == "/api2/json/access/ticket";
         let body =
             json!({"data": {"ticket": "PVE:root@pam:X", "CSRFPreventionToken": "6A61F1E0:csrf"}}).to_string();

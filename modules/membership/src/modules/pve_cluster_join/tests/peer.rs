@@ -104,7 +104,7 @@ pub(super) fn serve(
     let shared = Arc::new(Mutex::new(cluster));
     let cluster = shared.clone();
     fake.on_https(move |machine, exchange| {
-        let Ask::Request { request, .. } = &exchange.ask else { return None };
+        let Purpose::Request { request, .. } = &exchange.purpose else { return None };
         if exchange.address.to_string() != "10.88.0.11:8006" {
             return None;
         }

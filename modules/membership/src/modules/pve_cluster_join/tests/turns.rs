@@ -100,7 +100,7 @@ fn a_member_that_is_busy_with_another_join_may_fail_any_one_request() {
         let (fake, _) = beside(&[1, 3], &[], |_, _, _| {});
         let mut requests = 0;
         fake.on_https(move |_, exchange| {
-            let Ask::Request { .. } = &exchange.ask else { return None };
+            let Purpose::Request { .. } = &exchange.purpose else { return None };
             requests += 1;
             let (address, certificate) = (exchange.address, FINGERPRINT.parse().unwrap());
             (requests == lost + 1).then(|| match is_dropped {

@@ -177,12 +177,12 @@ fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
         let msg = result["msg"].as_str().unwrap();
         assert!(msg.contains("it was stopped (SIGTERM)"), "{msg}");
         if goes_down {
-            assert!(operation::unended(&fake.node()).unwrap().is_some());
+            assert!(operation::unfinished(&fake.node()).unwrap().is_some());
             fake.machine().online = Some(std::collections::BTreeSet::new());
             // Asked once more while it is settled: that decides nothing.
             let other = json!({"cluster_name": "oracle", "material": "x"});
             assert!(call(&fake, other.clone())["msg"].to_string().contains("SIGTERM"));
-            assert!(operation::unended(&fake.node()).unwrap().is_some());
+            assert!(operation::unfinished(&fake.node()).unwrap().is_some());
             fake.machine().is_terminating = false;
             assert!(call(&fake, other)["warnings"].to_string().contains("this node was restored first"));
         } else {
@@ -246,7 +246,7 @@ fn cut_off(is_api: bool, number: usize) -> (Option<Fake>, bool) {
     let fake = if is_api { api_joiner() } else { joiner() };
     let args = if is_api { api() } else { brokered(&fake) };
     let ended = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
-    let left = operation::unended(&fake.node()).unwrap();
+    let left = operation::unfinished(&fake.node()).unwrap();
     let was_member = left.is_some_and(|left| left.marks.contains_key("member"));
     (was_member.then_some(fake), ended)
 }
@@ -285,7 +285,7 @@ fn such_a_member_may_leave_but_not_another_cluster_and_not_with_guests() {
     let settle = |cluster: &str| {
         let time = std::time::Duration::from_secs(60);
         let target = crate::leave::reset::target("pve2", cluster);
-        operation::settle_earlier(&fake.node(), "reset", &target, time, false)
+        operation::recover_previous(&fake.node(), "reset", &target, time, false)
     };
     let none = r#"{"ids": {}}"#;
     fake.write("/etc/pve/.vmlist", none);

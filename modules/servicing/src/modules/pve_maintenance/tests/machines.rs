@@ -173,7 +173,7 @@ fn migrations_may_take_longer_than_the_time_out() {
     let fake = with(&["", ""]);
     fake.on(|machine, cmd| {
         if cmd.line().starts_with("qm migrate") {
-            assert!(cmd.is_timed_by_silence);
+            assert!(cmd.has_idle_timeout);
             machine.clock += Duration::from_secs(7200);
         }
         None

@@ -1,5 +1,5 @@
-//! What the modules that run operations have in common: settling what an earlier run left, facts before and
-//! after it, and the result or failure with all steps.
+//! The common flow of modules that run operations: recovering an unfinished operation, gathering facts, and building
+//! the result or failure with all steps.
 
 use std::time::Duration;
 
@@ -8,41 +8,41 @@ use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
 use host::{Deadline, Node, Progress};
 use observe::gather::gather;
-use operation::{Failed, Report, Standing, State};
+use operation::{Failed, Report, PreviousOperation, State};
 use serde_json::{Value, json};
 use tools::names;
 
-use crate::audit::{self, Audit, Entry};
+use crate::audit::{self, AuditPolicy, Entry};
 use crate::steps::Steps;
 
-/// How long each small program may take while facts are gathered.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for each program that is run to gather facts.
+const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One run of a module over a node.
+/// One run of a module on a node.
 pub struct Session<'a> {
-    /// The node.
+    /// The node on which the module runs.
     pub node: &'a Node,
-    /// Facts of the node.
+    /// The facts gathered at the start of the session.
     pub facts: NodeFacts,
-    /// What is to be shown with the result.
+    /// The warnings to return with the result.
     pub warnings: Vec<String>,
-    /// The same operation was under way and has ended well.
+    /// The report of an operation that an earlier run started and that has since succeeded.
     pub attached: Option<Report>,
-    /// What an audit trail that can't be written means.
-    pub audit: Audit,
-    /// In check mode: an operation of an earlier run that has not ended, so that facts mean little.
-    pub unsettled: Option<String>,
-    /// What the audit log says of an attempt that is refused; nothing in check mode.
+    /// What to do if the audit log cannot be written.
+    pub audit: AuditPolicy,
+    /// In check mode, a description of an earlier run's unfinished operation. If set, the facts are unreliable.
+    pub unfinished: Option<String>,
+    /// The audit entry to write if the attempt is refused. `None` in check mode.
     attempt: Option<Entry>,
     steps: Steps,
-    done: Vec<Value>,
+    operation_steps: Vec<Value>,
     timeout: Duration,
     deadline: Deadline,
 }
 
 impl<'a> Session<'a> {
-    /// Settles what an earlier run left of the operation, then gathers facts. The operation's target may depend
-    /// on the node's name, so it is asked for with it.
+    /// Waits for or recovers an unfinished operation, then gathers facts. `target` receives the node name, because the
+    /// operation's target may depend on it.
     pub fn begin(
         node: &'a Node,
         timeout: u64,
@@ -50,39 +50,39 @@ impl<'a> Session<'a> {
         kind: &str,
         target: impl FnOnce(&str) -> String,
     ) -> Result<Self, Failure> {
-        let mut session = Self::watching(node, timeout);
+        let mut session = Self::for_following(node, timeout);
         let timeout = session.timeout;
         session.attempt = (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
-        let settled = names::is_root(node)
+        let previous = names::is_root(node)
             .and_then(|()| names::own_name(node))
-            .and_then(|name| operation::settle_earlier(node, kind, &target(&name), timeout, is_check));
-        match settled.map_err(|error| session.failure(error))? {
-            Standing::Clear => {}
-            Standing::Recovered(text) => session.warnings.push(text),
-            Standing::Unsettled(text) => session.unsettled = Some(text),
-            Standing::Attached(report) => session.attach(report),
-            Standing::Finished(report, text) => {
+            .and_then(|name| operation::recover_previous(node, kind, &target(&name), timeout, is_check));
+        match previous.map_err(|error| session.failure(error))? {
+            PreviousOperation::Clear => {}
+            PreviousOperation::Recovered(text) => session.warnings.push(text),
+            PreviousOperation::Unfinished(text) => session.unfinished = Some(text),
+            PreviousOperation::Attached(report) => session.attach(report),
+            PreviousOperation::Finished(report, text) => {
                 session.warnings.push(text);
                 session.attach(report);
             }
         }
-        session.facts = session.steps.run(node, "gather facts", || gather(node, TOOL_LIMIT));
+        session.facts = session.steps.run(node, "gather facts", || gather(node, TOOL_TIMEOUT));
         Ok(session)
     }
 
-    /// One that only follows an operation: it settles nothing, and has no facts.
-    pub fn watching(node: &'a Node, timeout: u64) -> Self {
+    /// Creates a session that only follows an operation. It recovers nothing and gathers no facts.
+    pub fn for_following(node: &'a Node, timeout: u64) -> Self {
         let timeout = Duration::from_secs(timeout);
         Self {
             node,
             facts: NodeFacts::default(),
             warnings: Vec::new(),
             attached: None,
-            audit: Audit::Required,
-            unsettled: None,
+            audit: AuditPolicy::Required,
+            unfinished: None,
             attempt: None,
             steps: Steps::start(node),
-            done: Vec::new(),
+            operation_steps: Vec::new(),
             timeout,
             deadline: Deadline::after(node, timeout),
         }
@@ -93,8 +93,8 @@ impl<'a> Session<'a> {
         self.attached = Some(report);
     }
 
-    /// Says what is attempted, for the audit log.
-    pub fn about(&mut self, cluster: &str, method: Option<&str>, subjects: Vec<String>) {
+    /// Describes the attempted change for the audit log.
+    pub fn describe_attempt(&mut self, cluster: &str, method: Option<&str>, subjects: Vec<String>) {
         if let Some(attempt) = &mut self.attempt {
             cluster.clone_into(&mut attempt.cluster);
             attempt.method = method.map(str::to_owned);
@@ -102,82 +102,82 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Runs a step that only reads.
-    pub fn look<T>(
+    /// Runs a read-only step.
+    pub fn inspect<T>(
         &mut self,
         name: &'static str,
         step: impl FnOnce(&Node) -> anyhow::Result<T>,
     ) -> Result<T, Failure> {
         let node = self.node;
-        self.steps.attempt(node, name, || step(node)).map_err(|error| self.refused(error))
+        self.steps.attempt(node, name, || step(node)).map_err(|error| self.audit_refusal(error))
     }
 
-    /// Runs an operation with the time that is left.
+    /// Runs an operation within the remaining time.
     pub fn perform(&mut self, work: impl operation::Operation) -> Result<Value, Failure> {
         self.hand_over()?;
-        let left = self.deadline.left(self.node).max(Duration::from_secs(1));
-        let report = operation::perform(self.node, work, left).map_err(|error| self.failure(error))?;
-        Ok(self.adopt(report))
+        let remaining = self.deadline.remaining(self.node).max(Duration::from_secs(1));
+        let report = operation::perform(self.node, work, remaining).map_err(|error| self.failure(error))?;
+        Ok(self.merge_report(report))
     }
 
-    /// Begins an operation that has all the time for itself, and returns its id.
+    /// Starts an operation with the full timeout, and returns its ID.
     pub fn start(&mut self, work: impl operation::Operation) -> Result<String, Failure> {
         self.hand_over()?;
         operation::begin(self.node, work, self.timeout).map_err(|error| self.failure(error))
     }
 
-    /// The result of an operation if it ends within this time; else the step that it is at.
-    pub fn follow(&mut self, id: &str, patience: Duration) -> Result<Progress<Value>, Failure> {
-        Ok(match operation::follow(self.node, id, patience).map_err(|error| self.failure(error))? {
-            Progress::Done(report) => Progress::Done(self.adopt(report)),
+    /// Returns the result of an operation if it finishes within `timeout`, or otherwise its current step.
+    pub fn follow(&mut self, id: &str, timeout: Duration) -> Result<Progress<Value>, Failure> {
+        Ok(match operation::follow(self.node, id, timeout).map_err(|error| self.failure(error))? {
+            Progress::Done(report) => Progress::Done(self.merge_report(report)),
             Progress::Pending(step) => Progress::Pending(step),
         })
     }
 
-    /// From here on the operation writes its own line of the audit trail.
+    /// Checks that the audit log is writable. From here on, the operation writes its own audit entry.
     fn hand_over(&mut self) -> Result<(), Failure> {
         self.audit.ensure_writable(self.node).map_err(|error| self.failure(error))?;
         self.attempt = None;
         Ok(())
     }
 
-    fn adopt(&mut self, report: Report) -> Value {
-        self.done.extend(report.steps.iter().map(|step| json!(step)));
+    fn merge_report(&mut self, report: Report) -> Value {
+        self.operation_steps.extend(report.steps.iter().map(|step| json!(step)));
         self.warnings.extend(report.warnings);
         report.result
     }
 
-    /// When the whole must have ended.
+    /// Returns the deadline of the whole session.
     pub fn deadline(&self) -> Deadline {
         self.deadline
     }
 
-    /// Seconds of the whole operation.
+    /// Returns the timeout of the whole operation.
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// A failure with every reason and the steps so far.
-    pub fn refusal(&mut self, what: &str, faults: &[String]) -> Failure {
-        let text = match faults {
+    /// Builds a failure that lists all problems and the steps so far.
+    pub fn refusal(&mut self, what: &str, problems: &[String]) -> Failure {
+        let text = match problems {
             [only] => format!("{what}: {only}"),
-            _ => format!("{what}:\n- {}", faults.join("\n- ")),
+            _ => format!("{what}:\n- {}", problems.join("\n- ")),
         };
-        self.refused(anyhow::anyhow!(text)).with("faults", faults)
+        self.audit_refusal(anyhow::anyhow!(text)).with("faults", problems)
     }
 
-    /// A line in the audit log for an attempt that was refused before anything changed: a wrong password is worth one.
-    /// It does not say why, since a reason is free text.
-    fn refused(&mut self, error: anyhow::Error) -> Failure {
+    /// Audits an attempt that was refused before anything changed, for example because of a wrong password, and builds
+    /// the failure. The entry omits the reason, because that is free text.
+    fn audit_refusal(&mut self, error: anyhow::Error) -> Failure {
         if let Some(attempt) = self.attempt.clone() {
             let duration = self.steps.elapsed(self.node);
             let entry = Entry { result: "refused".to_owned(), duration, ..attempt };
-            audit::note(self.node, entry, &mut self.warnings);
+            audit::record_or_warn(self.node, entry, &mut self.warnings);
         }
         self.failure(error)
     }
 
-    /// A failure with the steps of the operation, and what it left.
+    /// Builds a failure that includes the operation's steps and the state that it left behind.
     pub fn failure(&self, error: anyhow::Error) -> Failure {
         let mut steps = self.all_steps();
         let mut failure = Failure::new(format!("{error:#}"));
@@ -187,7 +187,7 @@ impl<'a> Session<'a> {
             failure = failure
                 .with("operation", &journal.id)
                 .with("rolled_back", journal.state == State::RolledBack);
-            if journal.left().is_some() {
+            if journal.remote_leftovers().is_some() {
                 failure = failure.with("cause", failed.cause());
             }
             failure = journal.warnings.iter().fold(failure, Failure::warn);
@@ -196,7 +196,7 @@ impl<'a> Session<'a> {
         self.warnings.iter().fold(failure, Failure::warn)
     }
 
-    /// The outcome with the steps and warnings of this run.
+    /// Builds the outcome, including the steps and warnings of this run.
     pub fn outcome(&self, changed: bool, msg: impl Into<String>) -> Outcome {
         let mut steps = self.all_steps();
         let mut outcome = Outcome::new(changed, msg);
@@ -212,17 +212,18 @@ impl<'a> Session<'a> {
     }
 
     fn all_steps(&self) -> Vec<Value> {
-        self.steps.done().iter().map(|step| json!(step)).chain(self.done.iter().cloned()).collect()
+        self.steps.recorded().iter().map(|step| json!(step)).chain(self.operation_steps.iter().cloned()).collect()
     }
 }
 
-/// The address of the node's own name.
+/// Returns the address to which the node's name resolves.
 pub fn own_address(facts: &NodeFacts) -> String {
     facts.name_addresses.first().cloned().unwrap_or_default()
 }
 
-/// The links that are asked for; link 0 on the address of the node's own name where none are given.
-pub fn links_or_own(links: Option<Vec<LinkAddress>>, facts: &NodeFacts) -> Vec<LinkAddress> {
+/// Returns the requested links, sorted by number. The default is link 0 on the address to which the node's name
+/// resolves.
+pub fn links_or_default(links: Option<Vec<LinkAddress>>, facts: &NodeFacts) -> Vec<LinkAddress> {
     let mut links = links.unwrap_or_default();
     if links.is_empty() {
         links.push(LinkAddress { number: 0, address: own_address(facts), priority: None });

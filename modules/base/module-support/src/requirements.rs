@@ -1,32 +1,35 @@
-//! What a module needs of its host, said before it does anything: in a role of somebody else, no check of ours comes first.
+//! Checks that the host meets a module's requirements before the module does anything. A third-party role may call the
+//! module without running our checks first.
 
 use ansible_module::{Failure, Invocation, Options, Outcome};
 use host::Node;
 use tools::packages::{self, SUPPORTED};
 
-/// What a module does on a node, given its arguments and whether it only checks.
+/// The entry point of a module that runs on a node. It takes the node, the arguments, and whether check mode is
+/// enabled.
 pub type Run<A> = fn(&Node, A, bool) -> Result<Outcome, Failure>;
 
-/// Runs a module that needs Proxmox VE on this host.
+/// Runs a module that requires Proxmox VE on this host.
 pub fn on_proxmox<A: Options>(call: &Invocation, run: Run<A>) -> Result<Outcome, Failure> {
     let node = Node::real();
     with_proxmox(&node, || run(&node, call.args()?, call.check_mode))
 }
 
-/// Does work that needs Proxmox VE on this node.
+/// Runs `work` if Proxmox VE is installed on this node, and adds a warning if its version is unsupported.
 pub fn with_proxmox(
     node: &Node,
     work: impl FnOnce() -> Result<Outcome, Failure>,
 ) -> Result<Outcome, Failure> {
-    let needs = format!("this module needs Proxmox VE {} to {}", SUPPORTED.start(), SUPPORTED.end());
+    let requirement = format!("this module needs Proxmox VE {} to {}", SUPPORTED.start(), SUPPORTED.end());
     match packages::unpacked(node, "pve-manager")? {
         None => Err(Failure::new(format!(
-            "Proxmox VE is not installed on this host: {needs}. Run it on a node, or install one with sddc.pve.provision"
+            "Proxmox VE is not installed on this host: {requirement}. Run the module on a Proxmox VE node, or install \
+             Proxmox VE with sddc.pve.provision"
         ))),
         Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED.contains(&major)) => work(),
-        // Users may ignore the check pve-version-supported.
+        // Only warn, because users may ignore the pve-version-supported check.
         Some(version) => {
-            let warning = format!("{needs}, and this host has {version}");
+            let warning = format!("{requirement}, but this host has version {version}");
             work().map(|outcome| outcome.warn(&warning)).map_err(|failure| failure.warn(&warning))
         }
     }
@@ -40,7 +43,7 @@ mod tests {
 
     use super::*;
 
-    fn with(status: &str, version: &str) -> Map<String, Value> {
+    fn run_with_package(status: &str, version: &str) -> Map<String, Value> {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let text = format!(
             "Package: apt\nStatus: install ok installed\nVersion: 3\n\nPackage: pve-manager\nStatus: {status}\nVersion: {version}\n"
@@ -50,22 +53,22 @@ mod tests {
     }
 
     #[test]
-    fn a_host_without_proxmox_ve_is_refused_and_another_version_named() {
-        let refused = with("deinstall ok config-files", "9.1.9");
+    fn missing_proxmox_ve_is_refused_and_an_unsupported_version_warns() {
+        let refused = run_with_package("deinstall ok config-files", "9.1.9");
         assert!(refused["msg"].to_string().contains("needs Proxmox VE 7 to 9") && refused["failed"] == true);
-        let other = with("install ok installed", "10.0.1");
+        let other = run_with_package("install ok installed", "10.0.1");
         assert_eq!(
             other["warnings"],
-            json!(["this module needs Proxmox VE 7 to 9, and this host has 10.0.1"])
+            json!(["this module needs Proxmox VE 7 to 9, but this host has version 10.0.1"])
         );
     }
 
     #[test]
-    fn a_node_in_the_middle_of_an_upgrade_is_a_node() {
+    fn proxmox_ve_counts_as_installed_during_an_upgrade() {
         for status in
             ["install ok installed", "install reinstreq half-installed", "install ok triggers-pending"]
         {
-            assert_eq!(Value::from(with(status, "9.1.9")), json!({"changed": false, "msg": "ran"}));
+            assert_eq!(Value::from(run_with_package(status, "9.1.9")), json!({"changed": false, "msg": "ran"}));
         }
     }
 }
