@@ -112,7 +112,7 @@ impl Archive {
                 if content.is_some() { (EntryType::Regular, 0o600) } else { (EntryType::Directory, 0o700) };
             header.set_entry_type(kind);
             header.set_mode(mode);
-            header.set_mtime(formats::dates::seconds(&self.manifest.created).unwrap_or(0));
+            header.set_mtime(formats::dates::parse_utc(&self.manifest.created).unwrap_or(0));
             header.set_size(bytes.len() as u64);
             tar.append_data(&mut header, path, bytes).with_context(|| format!("cannot pack {path:?}"))?;
         }

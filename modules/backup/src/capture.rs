@@ -10,7 +10,7 @@ use formats::base64;
 use formats::corosync_conf::AUTHKEY;
 use host::paths::NONCES;
 use host::{Deadline, Node, Progress};
-use operation::audit::utc;
+use operation::audit::format_utc;
 use operation::journal::unix_seconds;
 use tools::{member_ssh, names, packages};
 
@@ -69,7 +69,7 @@ pub fn take(node: &Node, cluster: &str, deadline: Deadline) -> anyhow::Result<(A
     entries.insert(archive::AUTHKEY.to_owned(), Some(key));
     entries.extend(of_members);
     let version = packages::pve_version(node)?.unwrap_or_default().manager;
-    let manifest = Manifest::new(cluster, utc(unix_seconds(node)), names::own_name(node)?, version);
+    let manifest = Manifest::new(cluster, format_utc(unix_seconds(node)), names::own_name(node)?, version);
     Ok((Archive { manifest, entries }, lacking))
 }
 

@@ -10,7 +10,7 @@ pub fn own(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut keys = Vec::new();
     for name in node.list("/root/.ssh")?.iter().filter(|name| name.ends_with(".pub")) {
         let text = node.read(&format!("/root/.ssh/{name}"))?.unwrap_or_default();
-        keys.extend(root_keys::lines(&text).iter().map(|line| line.key.to_owned()));
+        keys.extend(root_keys::effective_lines(&text).iter().map(|line| line.key.to_owned()));
     }
     Ok(keys)
 }

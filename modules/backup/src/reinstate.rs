@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress};
 use formats::facts::{ClusterState, NodeFacts};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use membership::join::check::node_faults;
 use observe::membership_state::MembershipState;
 use serde::Serialize;
@@ -13,7 +13,7 @@ use serde::Serialize;
 /// What is asked for.
 pub struct Request<'a> {
     /// All nodes of the inventory.
-    pub nodes: &'a [WantedNode],
+    pub nodes: &'a [DesiredNode],
     /// Those that were reinstalled.
     pub names: &'a [String],
     /// How many hosts the controller speaks with at once.
@@ -45,7 +45,7 @@ pub fn plan(
     let standing = MembershipState::from_facts(&conf, cluster, member.state == ClusterState::Member);
     let (mut joins, mut faults) = (Vec::new(), Vec::new());
     for name in request.names {
-        let Some(facts) = request.nodes.iter().find(|node| node.name == *name).and_then(WantedNode::facts)
+        let Some(facts) = request.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts)
         else {
             faults.push(format!("{name} does not answer. If ssh refuses its new host key, remove the old one from your known_hosts"));
             continue;

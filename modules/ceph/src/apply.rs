@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ceph::{Disk, Status, WantedOsd, WantedPool};
-use formats::storages::OwnCeph;
+use formats::ceph::{Disk, Status, DesiredOsd, DesiredPool};
+use formats::storages::LocalCeph;
 use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;
 use serde_json::Value;
@@ -33,7 +33,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
         for step in stage(run.node, request)? {
             did.step(run, step.line(), |run| carry_out(run, request, &step))?;
             match &step {
-                Step::Pool(WantedPool { name, storage: true, .. }) | Step::Storage(name) => {
+                Step::Pool(DesiredPool { name, storage: true, .. }) | Step::Storage(name) => {
                     try_storage(run, name)
                 }
                 _ => {}
@@ -124,7 +124,7 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
             let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
             let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-            let own = OwnCeph { monitors: &ceph::monitors(run.node)? };
+            let own = LocalCeph { monitors: &ceph::monitors(run.node)? };
             ensure!(own.has_pool(&text, name), "pvesm added no storage: {}", last_lines(&output));
             Ok(String::new())
         }
@@ -153,7 +153,7 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
             let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
             let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-            let own = OwnCeph { monitors: &ceph::monitors(run.node)? };
+            let own = LocalCeph { monitors: &ceph::monitors(run.node)? };
             ensure!(own.has_filesystem(&text, name), "pvesm added no storage: {}", last_lines(&output));
             Ok(String::new())
         }
@@ -208,7 +208,7 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     Ok(version)
 }
 
-fn make_osd(run: &mut Run<'_>, request: &Request, osd: &WantedOsd, disk: &Disk) -> anyhow::Result<String> {
+fn make_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) -> anyhow::Result<String> {
     let own = &request.own;
     // Time has passed since the look, and what comes now overwrites the disk.
     if let Some(fault) = disks::fault_now(run.node, own, disk)? {
@@ -218,7 +218,7 @@ fn make_osd(run: &mut Run<'_>, request: &Request, osd: &WantedOsd, disk: &Disk) 
         succession::note(run.node, *id)?;
     }
     let heir =
-        WantedOsd { class: osd.class.clone().or(inherited(run.node, &request.replaces)?), ..osd.clone() };
+        DesiredOsd { class: osd.class.clone().or(inherited(run.node, &request.replaces)?), ..osd.clone() };
     let osd = &heir;
     let count = osd.osds.unwrap_or(1);
     // More than one have no common number.
@@ -247,7 +247,7 @@ fn inherited(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<String>> {
 fn create_osd(
     run: &Run<'_>,
     own: &str,
-    osd: &WantedOsd,
+    osd: &DesiredOsd,
     disk: &Disk,
     place: Option<&Place>,
 ) -> anyhow::Result<String> {
@@ -295,8 +295,8 @@ fn create_osd(
     Ok(new.join(", "))
 }
 
-fn make_pool(run: &mut Run<'_>, request: &Request, pool: &WantedPool) -> anyhow::Result<String> {
-    let (size, min_size) = (pool.new_size().to_string(), pool.new_min_size().to_string());
+fn make_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyhow::Result<String> {
+    let (size, min_size) = (pool.initial_size().to_string(), pool.initial_min_size().to_string());
     let (pg_num, autoscale) =
         (pool.pg_num.unwrap_or(32).to_string(), pool.autoscale.as_deref().unwrap_or("on"));
     let ratio = pool.target_ratio.map(|ratio| ratio.to_string());

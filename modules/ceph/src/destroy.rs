@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use formats::ceph::Disk;
 use formats::guest_config;
-use formats::storages::OwnCeph;
+use formats::storages::LocalCeph;
 use host::{Cmd, Node};
 use operation::Run;
 use serde::{Deserialize, Serialize};
@@ -82,7 +82,7 @@ pub fn faults(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
             let folder = format!("/etc/pve/nodes/{host}/{}", kind.directory());
             for file in node.pmxcfs().list(&folder)? {
                 let config = node.pmxcfs().read(&format!("{folder}/{file}"))?.unwrap_or_default();
-                if own.iter().any(|id| guest_config::has_on(&config, id)) {
+                if own.iter().any(|id| guest_config::uses_storage(&config, id)) {
                     users.push(file.trim_end_matches(".conf").to_owned());
                 }
             }
@@ -112,7 +112,7 @@ fn elsewhere(node: &Node, nodes: &[String]) -> anyhow::Result<Vec<String>> {
 
 /// Ids of the storages on this Ceph.
 fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
-    let own = OwnCeph { monitors: &ceph::monitors(node)? };
+    let own = LocalCeph { monitors: &ceph::monitors(node)? };
     Ok(own.storages(&node.pmxcfs().read(STORAGES)?.unwrap_or_default()))
 }
 

@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn who_lets_ceph_in_already_needs_no_rule() {
-        let networks = Network::list("10.98.0.0/24 10.99.0.0/24").unwrap();
+        let networks = Network::parse_list("10.98.0.0/24 10.99.0.0/24").unwrap();
         let lacks = |rules: &str| {
             let text = format!("[OPTIONS]\nenable: 1\n[RULES]\n{rules}\n");
             lacking(&networks, &let_in(&text)).iter().map(Network::to_string).collect::<Vec<_>>().join(" ")

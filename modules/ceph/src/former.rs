@@ -82,7 +82,7 @@ fn runs(status: &Status, daemon: &str, own: &str) -> bool {
     let mut services = [Service::Mon, Service::Mgr, Service::Mds].into_iter();
     match services.find(|service| daemon.starts_with(service.word())) {
         Some(service) => has(status, service, own),
-        None => osd(daemon).is_some_and(|id| status.runs(id)),
+        None => osd(daemon).is_some_and(|id| status.is_up(id)),
     }
 }
 

@@ -24,7 +24,7 @@ mod succession;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use formats::ceph::{WantedOsd, WantedPool};
+use formats::ceph::{DesiredOsd, DesiredPool};
 use host::{Cmd, Node, Output};
 use operation::audit::Entry;
 use operation::{Operation, Run};
@@ -188,11 +188,11 @@ pub struct Request {
     /// Daemons.
     pub services: Vec<Service>,
     /// Disks with OSDs.
-    pub osds: Vec<WantedOsd>,
+    pub osds: Vec<DesiredOsd>,
     /// OSDs whose data these take over.
     pub replaces: Vec<u32>,
     /// Pools.
-    pub pools: Vec<WantedPool>,
+    pub pools: Vec<DesiredPool>,
     /// Name of a CephFS.
     pub filesystem: Option<String>,
 }

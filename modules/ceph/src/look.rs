@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::ceph::{CephFacts, Conf, Disk, Status, default_copies, parse_conf};
+use formats::ceph::{CephFacts, GlobalConf, Disk, Status, default_pool_size, parse_conf};
 use formats::inventory::node_name;
 use host::Node;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
     let on_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
         own_copies: own_pools.into_iter().map(on_nodes).collect(),
-        default_copies: node.pmxcfs().read(CONF)?.and_then(|text| default_copies(&text)),
+        default_copies: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
         copies: pools
@@ -59,7 +59,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
 /// OSDs of the node that do not run, and are on none of its disks.
 fn silent(status: &Status, own: &str, disks: &[Disk]) -> Vec<u32> {
     let of_node = status.osds.get(own).into_iter().flatten().copied();
-    of_node.filter(|id| !status.runs(*id) && !disks.iter().any(|disk| disk.osds.contains(id))).collect()
+    of_node.filter(|id| !status.is_up(*id) && !disks.iter().any(|disk| disk.osds.contains(id))).collect()
 }
 
 /// Version of the daemons, and packages that are missing.
@@ -73,7 +73,7 @@ pub(super) fn installed(node: &Node) -> anyhow::Result<(Option<String>, Vec<Stri
 }
 
 /// `[global]` of the cluster's ceph.conf.
-pub(super) fn conf(node: &Node) -> anyhow::Result<Option<Conf>> {
+pub(super) fn conf(node: &Node) -> anyhow::Result<Option<GlobalConf>> {
     Ok(node.pmxcfs().read(CONF)?.as_deref().and_then(parse_conf))
 }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use formats::ceph::{Disk, Status, WantedOsd, WantedPool};
+use formats::ceph::{Disk, Status, DesiredOsd, DesiredPool};
 use formats::network::Network;
-use formats::storages::OwnCeph;
+use formats::storages::LocalCeph;
 use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks};
@@ -30,9 +30,9 @@ pub enum Step {
     /// A daemon.
     Service(Service),
     /// OSDs on a disk.
-    Osd(WantedOsd, Disk),
+    Osd(DesiredOsd, Disk),
     /// A pool.
-    Pool(WantedPool),
+    Pool(DesiredPool),
     /// Settings of a pool that is there.
     Settings(String, Vec<(&'static str, String)>),
     /// The storage of a pool.
@@ -92,7 +92,7 @@ fn ports(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
             [&request.network, &request.cluster_network].map(|network| network.clone().unwrap_or_default())
         }
     };
-    let networks = Network::list(&texts.join(","))?;
+    let networks = Network::parse_list(&texts.join(","))?;
     Ok(if firewall::is_due(node, &networks)? { vec![Step::Firewall(networks)] } else { Vec::new() })
 }
 
@@ -171,7 +171,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
     let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
-    let own = OwnCeph { monitors: &monitors };
+    let own = LocalCeph { monitors: &monitors };
     for wanted in &request.pools {
         let Some(pool) =
             pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == wanted.name.as_str())
@@ -202,7 +202,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
 }
 
 /// Settings that a pool has not as it should. How many placement groups it began with is of no account later.
-fn differing(node: &Node, wanted: &WantedPool, pool: &Value) -> anyhow::Result<Vec<(&'static str, String)>> {
+fn differing(node: &Node, wanted: &DesiredPool, pool: &Value) -> anyhow::Result<Vec<(&'static str, String)>> {
     let mut changes = Vec::new();
     for (key, value) in [("size", wanted.size), ("min_size", wanted.min_size)] {
         if let Some(value) = value.filter(|value| pool[key].as_u64() != Some(u64::from(*value))) {

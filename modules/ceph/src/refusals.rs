@@ -4,7 +4,7 @@ use formats::check::Check;
 
 /// Every refusal to remove OSDs, a lost node or all of Ceph.
 pub const REFUSALS: &[Check] = &[
-    Check::guard(
+    Check::mandatory(
         "ceph-node",
         "An OSD to be removed is under its own node in the CRUSH map. A node that is removed as lost has no \
          running monitor or OSD.",
@@ -12,46 +12,46 @@ pub const REFUSALS: &[Check] = &[
          running, add it to the inventory so that its data can be moved first.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-flags",
         "None of the flags C(norebalance), C(nobackfill) and C(norecover) prevents the data from moving.",
         "Clear the flag with `ceph osd unset FLAG` when it is no longer needed.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-hosts",
         "Enough nodes with OSDs remain to hold every copy of the data.",
         "Add OSDs on another node first, or reduce the size of the pool. To [replace a \
          disk](../collection/roles/ceph/README.md#replace-a-disk), add the new one to `pve_ceph_osds` first.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-space",
         "The remaining OSDs have enough free space for the data.",
         "Add disks first, or delete data.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-data",
         "All data can be read without the disks of a lost node.",
         "Bring the node online, or move its disks to another node. `ceph health detail` lists the affected \
          data.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-fsid",
         "The ID given for the removal of all of Ceph is that of this cluster's Ceph.",
         "Check that this is the right cluster, and set `pve_ceph_destroy` to the output of `ceph fsid`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-nodes",
         "When all of Ceph is removed, no monitor or OSD is on a host outside the cluster.",
         "Remove lost nodes with `pve_ceph_drain` first. If the hosts are still in use, they may store other \
          data in this Ceph cluster.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-guests",
         "When all of Ceph is removed, no guest has a disk or an image on it, including unused disks and \
          snapshots.",

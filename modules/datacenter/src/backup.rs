@@ -142,7 +142,7 @@ impl Config {
     }
 
     fn wanted(&self, job: &Job) -> BTreeMap<&'static str, String> {
-        let usual = (!storages::decides_retention(&self.storages, &job.storage)).then_some(KEPT);
+        let usual = (!storages::controls_retention(&self.storages, &job.storage)).then_some(KEPT);
         let kept = if self.job.is_some() { self.value("prune-backups") } else { usual };
         let kept = job.keep.as_deref().or(kept).map(|kept| ("prune-backups", kept));
         let all = [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];

@@ -68,7 +68,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "Use NFS, SMB or a Proxmox Backup Server if you can.",
         backup_shared,
     ),
-    Check::guard(
+    Check::mandatory(
         "backup-kept",
         "The node can read a storage that is new to the job. If that storage already has backups, another \
          job or its own retention settings, a retention is specified, because the job prunes all other \
@@ -150,12 +150,12 @@ fn backup_schedule(&Subject { node, wanted, .. }: &Subject<'_>) -> anyhow::Resul
 fn backup_storage(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
     let (list, id) = (storage_list(node)?, job.storage.as_str());
-    let usable = storages::of_node(&list, name).into_iter().map(|(id, _)| id);
-    let usable: Vec<String> = usable.filter(|id| storages::takes(&list, id, "backup")).collect();
+    let usable = storages::used_by(&list, name).into_iter().map(|(id, _)| id);
+    let usable: Vec<String> = usable.filter(|id| storages::accepts_content(&list, id, "backup")).collect();
     let text = match id {
         _ if usable.iter().any(|one| one == id) => return Finding::passed(""),
-        _ if !storages::has(&list, id) => format!("there is no storage {id:?}"),
-        _ if !storages::takes(&list, id, "backup") => format!("the storage {id} does not take backups"),
+        _ if !storages::is_defined(&list, id) => format!("there is no storage {id:?}"),
+        _ if !storages::accepts_content(&list, id, "backup") => format!("the storage {id} does not take backups"),
         _ => format!("the storage {id} is not enabled on {name}"),
     };
     let others =
@@ -165,7 +165,7 @@ fn backup_storage(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::
 
 fn backup_shared(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
-    if storages::of_node(&storage_list(node)?, name).contains(&(job.storage.clone(), false)) {
+    if storages::used_by(&storage_list(node)?, name).contains(&(job.storage.clone(), false)) {
         let text = format!(
             "the storage {} is not shared: a node that is lost may take its guests' backups with it",
             job.storage

@@ -94,14 +94,14 @@ fn problem(node: &Node, facts: &NodeFacts, job: &Section, guests: &[u32]) -> any
     // A guest that has moved has left its backups on the disk of another node.
     let list = storage_list(node)?;
     for other in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
-        let has_own = storages::of_node(&list, other).contains(&(storage.to_owned(), false));
+        let has_own = storages::used_by(&list, other).contains(&(storage.to_owned(), false));
         if !late.is_empty() && has_own {
             backups.extend(backup::stored(node, other, storage)?);
             late = overdue(node, schedule, guests, &backups)?;
         }
     }
     let word = |(vmid, last): (&u32, &Option<u64>)| match last {
-        Some(last) => format!("{vmid} (last {})", dates::utc(*last)),
+        Some(last) => format!("{vmid} (last {})", dates::format_utc(*last)),
         None => format!("{vmid} (none yet)"),
     };
     let named: Vec<String> = late.iter().map(word).collect();

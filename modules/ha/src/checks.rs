@@ -8,9 +8,9 @@ use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
 use formats::guest_config::GuestConfig;
-use formats::ha_config::{Rules, Section};
+use formats::ha_config::{RuleIndex, Section};
 use formats::network::Network;
-use formats::room::Room;
+use formats::capacity::NodeCapacity;
 use formats::{ceph, timeouts, votequorum};
 use host::Node;
 use tools::guests::{self, Kind};
@@ -113,7 +113,7 @@ pub struct Subject<'a> {
     /// High availability as it is, or as it is to be.
     pub config: &'a Config,
     /// What each node has for guests, as far as that is known.
-    pub rooms: BTreeMap<String, Room>,
+    pub rooms: BTreeMap<String, NodeCapacity>,
     /// Time for each small program.
     pub timeout: Duration,
 }
@@ -242,7 +242,7 @@ struct Placed<'a> {
 fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
     let known = cluster_of(subject)?;
     let placement = subject.config.placement();
-    let (rules, mut placed) = (Rules::of(&placement), Vec::new());
+    let (rules, mut placed) = (RuleIndex::new(&placement), Vec::new());
     for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
         let sid = resource.sid();
         // One that does not exist is reported by the check of rules.
@@ -273,8 +273,8 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         for node in &one.places {
             lacking.entry(supplies.lacks_to_start(guest, node)).or_default().push(node);
         }
-        if !one.config.unknown.is_empty() && !one.places.is_empty() {
-            doubts.push(format!("{} has {}", one.resource.sid(), one.config.unknown.join(", ")));
+        if !one.config.unknown_keys.is_empty() && !one.places.is_empty() {
+            doubts.push(format!("{} has {}", one.resource.sid(), one.config.unknown_keys.join(", ")));
         }
         for (missing, nodes) in lacking.iter().filter(|(missing, _)| !missing.is_empty()) {
             let (sid, nodes) = (one.resource.sid(), nodes.join(", "));
@@ -391,7 +391,7 @@ mod tests {
         let config =
             Config { resources: parse(b"vm: 100\n\n"), rules: parse(rules.as_bytes()), ..Config::default() };
         let room =
-            |(name, memory): (&str, u64)| (name.to_owned(), Room { memory: Some(memory), ..Room::default() });
+            |(name, memory): (&str, u64)| (name.to_owned(), NodeCapacity { memory: Some(memory), ..NodeCapacity::default() });
         let rooms = [("pve1", 9999), ("pve2", 3000), ("pve3", 1000)].map(room).into();
         let cluster = facts.cluster.as_ref().unwrap();
         let subject = Subject { node: &node, facts: &facts, cluster, config: &config, rooms, timeout: LIMIT };

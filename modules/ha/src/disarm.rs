@@ -9,7 +9,7 @@ use anyhow::{bail, ensure};
 use host::paths::HA_DISARMED;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use operation::Deferred;
-use operation::audit::{self, Entry, utc};
+use operation::audit::{self, Entry, format_utc};
 use operation::journal::unix_seconds;
 use tools::lrm::{self, DISARM, Manager, UNFREEZE};
 use tools::{names, packages, services};
@@ -125,7 +125,7 @@ fn rest(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
     node.create_private_dir("/etc/pve/priv/sddc-pve")?;
     let mut members = disarmed_members(node)?;
     members.extend(online(node)?);
-    let mark = format!("{}\n{}\n", utc(expires), Vec::from_iter(members).join(" "));
+    let mark = format!("{}\n{}\n", format_utc(expires), Vec::from_iter(members).join(" "));
     node.write(HA_DISARMED, mark.as_bytes(), FileMode::Private)?;
     if !Manager::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "freeze"])?;

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ha_config::{self, Section, WantedResource, WantedRule};
+use formats::ha_config::{self, Section, DesiredResource, DesiredRule};
 use host::Node;
 
 pub use apply::apply;
@@ -61,7 +61,7 @@ impl Config {
 
     /// All that says where resources may run, as rules.
     pub fn placement(&self) -> Vec<Section> {
-        let of_groups = ha_config::rules_of_groups(&self.groups, &self.resources);
+        let of_groups = ha_config::groups_to_rules(&self.groups, &self.resources);
         self.rules.iter().cloned().chain(of_groups).collect()
     }
 }
@@ -70,9 +70,9 @@ impl Config {
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
     /// Resources.
-    pub resources: Vec<WantedResource>,
+    pub resources: Vec<DesiredResource>,
     /// Rules.
-    pub rules: Vec<WantedRule>,
+    pub rules: Vec<DesiredRule>,
     /// What becomes of resources when their node is shut down.
     pub shutdown_policy: Option<String>,
 }
@@ -82,7 +82,7 @@ impl Wanted {
     pub fn check(&self) -> anyhow::Result<()> {
         let mut seen = BTreeSet::new();
         for rule in &self.rules {
-            rule.check()?;
+            rule.validate()?;
             ensure!(seen.insert(rule.name.as_str()), "rule {} is named twice", rule.name);
         }
         for resource in &self.resources {

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use formats::guest_config::{GuestConfig, IdMap, Volume};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use formats::mappings::Mappings;
 use formats::replication::{self, Job};
-use formats::room::Room;
+use formats::capacity::NodeCapacity;
 use formats::{processor, storages};
 use host::Node;
 use tools::guests::Kind;
@@ -22,7 +22,7 @@ pub struct Supplies {
     /// Devices and folders that guests know by one name on all nodes.
     pub mappings: Mappings,
     /// What the nodes have reported.
-    pub rooms: BTreeMap<String, Room>,
+    pub rooms: BTreeMap<String, NodeCapacity>,
 }
 
 /// A guest on its node.
@@ -39,13 +39,13 @@ pub struct Resident<'a> {
 }
 
 /// What the nodes of a module's arguments have reported.
-pub fn rooms(nodes: &[WantedNode]) -> BTreeMap<String, Room> {
-    nodes.iter().filter_map(|node| Some((node.name.clone(), Room::from(node.facts()?)))).collect()
+pub fn rooms(nodes: &[DesiredNode]) -> BTreeMap<String, NodeCapacity> {
+    nodes.iter().filter_map(|node| Some((node.name.clone(), NodeCapacity::from(node.facts()?)))).collect()
 }
 
 impl Supplies {
     /// Reads the cluster's configuration.
-    pub fn read(node: &Node, rooms: BTreeMap<String, Room>) -> anyhow::Result<Self> {
+    pub fn read(node: &Node, rooms: BTreeMap<String, NodeCapacity>) -> anyhow::Result<Self> {
         Ok(Self {
             storages: observe::storage_list(node)?,
             jobs: observe::replicas::jobs(node)?,
@@ -61,7 +61,7 @@ impl Supplies {
         let used = config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.home).is_some());
         let mut lacks: Vec<String> = used.filter_map(|id| self.lacks_storage(id, node)).collect();
         let devices = config.devices.iter().filter(|device| {
-            (self.mappings.of(device).is_some() || self.has_device(device, guest.home))
+            (self.mappings.for_device(device).is_some() || self.has_device(device, guest.home))
                 && !self.has_device(device, node)
         });
         lacks.extend(devices.cloned());
@@ -85,16 +85,16 @@ impl Supplies {
     /// Files of cloud-init without which a machine migrates to a node, and does not start there again (PVE/QemuServer.pm,
     /// `vm_start_nolock`).
     pub fn lacks_snippets(&self, guest: Resident<'_>, node: &str) -> Vec<String> {
-        let has_drive = guest.config.volumes.iter().any(|volume| volume.is_renewed);
+        let has_drive = guest.config.volumes.iter().any(|volume| volume.is_regenerated);
         let snippets = guest.config.snippets.iter().filter(|file| has_drive && !self.has_snippet(file, node));
         snippets.cloned().collect()
     }
 
     /// What a machine that sees its processor as it is would miss, going from one node to another.
     pub fn lacks_of_processor(&self, guest: Resident<'_>, from: &str, to: &str) -> Option<String> {
-        let model = Some(&guest.config.processor).filter(|model| processor::is_passed_through(model))?;
+        let model = Some(&guest.config.cpu_type).filter(|model| processor::is_passed_through(model))?;
         let of = |node: &str| self.rooms.get(node)?.processor.as_deref();
-        processor::lacks_of(model, of(from)?, of(to)?)
+        processor::missing_for_migration(model, of(from)?, of(to)?)
     }
 
     /// Whether a job copies the disks of a guest to a node.
@@ -111,26 +111,26 @@ impl Supplies {
 
     /// Whether a storage is shared; `None` where it is not for this node.
     pub fn is_shared(&self, id: &str, node: &str) -> Option<bool> {
-        storages::of_node(&self.storages, node).into_iter().find(|(own, _)| own == id).map(|(_, is)| is)
+        storages::used_by(&self.storages, node).into_iter().find(|(own, _)| own == id).map(|(_, is)| is)
     }
 
     /// Whether a node has a device by the same name or path.
     pub fn has_device(&self, device: &str, node: &str) -> bool {
         let path = device.strip_prefix("lxc.mount.entry: ").or_else(|| device.strip_prefix("args: "));
-        match self.mappings.of(device) {
-            Some(mapped) => mapped.is_on(node),
-            None => path.is_some_and(|path| storages::has_path(&self.storages, node, path)),
+        match self.mappings.for_device(device) {
+            Some(mapped) => mapped.is_available_on(node),
+            None => path.is_some_and(|path| storages::is_shared_path(&self.storages, node, path)),
         }
     }
 
     fn lacks_either_way(&self, guest: Resident<'_>, node: &str) -> Vec<String> {
-        let (config, unreported) = (guest.config, Room::default());
+        let (config, unreported) = (guest.config, NodeCapacity::default());
         let room = self.rooms.get(node).unwrap_or(&unreported);
         let has = |bridge: &&String| room.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
         let mut lacks: Vec<String> = config.bridges.iter().filter(|bridge| !has(bridge)).cloned().collect();
         lacks.extend(config.hook_script.iter().filter(|script| !self.has_snippet(script, node)).cloned());
         lacks.extend(
-            room.processor.as_ref().and_then(|own| processor::lacks_for_type(&config.processor, own)),
+            room.processor.as_ref().and_then(|own| processor::missing_for_cpu_type(&config.cpu_type, own)),
         );
         // `config_to_command` of PVE/QemuServer.pm refuses more.
         let cpus = room.cpus.filter(|cpus| guest.kind == Kind::Qemu && *cpus < config.cpus);
@@ -153,7 +153,7 @@ impl Supplies {
         if self.lacks_storage(&volume.storage, node).is_some() {
             return Some(format!("{name} (that storage is not active there)"));
         }
-        match (is_shared || volume.is_renewed, volume.is_replicated && self.has_replica(guest, node)) {
+        match (is_shared || volume.is_regenerated, volume.is_replicated && self.has_replica(guest, node)) {
             (true, _) => None,
             (false, true) => self.fault_of_replica(guest, node).map(|fault| format!("{name} ({fault})")),
             (false, false) => Some(name),
@@ -169,7 +169,7 @@ impl Supplies {
     }
 
     /// Without them a container does not start (newuidmap(1)).
-    fn lacks_ids(&self, guest: Resident<'_>, room: &Room) -> Option<String> {
+    fn lacks_ids(&self, guest: Resident<'_>, room: &NodeCapacity) -> Option<String> {
         let (own, other) = (self.rooms.get(guest.home)?.id_ranges.as_ref()?, room.id_ranges.as_ref()?);
         let missing =
             guest.config.id_maps.iter().find(|map| is_within(map, own) && !is_within(map, other))?;
@@ -198,7 +198,7 @@ fn is_within(map: &IdMap, ranges: &[String]) -> bool {
 #[cfg(test)]
 mod tests {
     use formats::guest_config::parse;
-    use formats::room::Space;
+    use formats::capacity::StorageSpace;
 
     use super::*;
 
@@ -251,7 +251,7 @@ mod tests {
         let mut supplies = supplies();
         assert_eq!(missing(&supplies, 101, "rootfs: tank:subvol-101-disk-0\n"), ["rootfs on tank"]);
         let stale_replicas = [("100-0".to_owned(), "has made no replica yet".to_owned())].into();
-        supplies.rooms.insert("pve1".to_owned(), Room { stale_replicas, ..Room::default() });
+        supplies.rooms.insert("pve1".to_owned(), NodeCapacity { stale_replicas, ..NodeCapacity::default() });
         assert_eq!(
             missing(&supplies, 100, "scsi0: tank:a\n"),
             ["scsi0 on tank (replication job 100-0 has made no replica yet)"]
@@ -261,12 +261,12 @@ mod tests {
     #[test]
     fn a_start_needs_snippets_bridges_a_processor_and_storages_that_are_active() {
         let mut supplies = supplies();
-        let room = Room {
+        let room = NodeCapacity {
             interfaces: Some(vec!["vmbr0".to_owned()]),
             snippets: Some(vec!["local:snippets/there.yml".to_owned()]),
             processor: Some(vec!["GenuineIntel".to_owned()]),
-            storages: Some(["local", "nas"].map(|id| (id.to_owned(), Space::default())).into()),
-            ..Room::default()
+            storages: Some(["local", "nas"].map(|id| (id.to_owned(), StorageSpace::default())).into()),
+            ..NodeCapacity::default()
         };
         supplies.rooms.insert("pve2".to_owned(), room);
         let drive =

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ha_config::{Section, WantedResource, WantedRule};
+use formats::ha_config::{Section, DesiredResource, DesiredRule};
 
 use super::{Config, Wanted};
 
@@ -69,9 +69,9 @@ fn words(words: &[&str]) -> Vec<String> {
 }
 
 /// Rules that are not to be, and those of another kind: that can't be changed.
-fn drop_rule(plan: &mut Plan, wanted: &WantedRule) {
+fn drop_rule(plan: &mut Plan, wanted: &DesiredRule) {
     let name = &wanted.name;
-    let kind = wanted.section().kind;
+    let kind = wanted.to_section().kind;
     let is_gone = |rule: &Section| rule.id == *name && (wanted.is_absent() || rule.kind != kind);
     if plan.after.rules.iter().any(is_gone) {
         plan.after.rules.retain(|rule| !is_gone(rule));
@@ -84,7 +84,7 @@ fn drop_rule(plan: &mut Plan, wanted: &WantedRule) {
 }
 
 /// What differs of a resource, a value each; an empty one is taken away.
-fn differing(there: Option<&Section>, wanted: &WantedResource) -> BTreeMap<&'static str, String> {
+fn differing(there: Option<&Section>, wanted: &DesiredResource) -> BTreeMap<&'static str, String> {
     let number = |value: Option<u32>| value.map(|value| value.to_string());
     let failback = wanted.failback.map(|value| u8::from(value).to_string());
     let settings = [
@@ -128,7 +128,7 @@ fn replace_or_add(sections: &mut Vec<Section>, section: Section) {
 }
 
 /// `place` is where it stands among the resources, unless it is new.
-fn plan_resource(plan: &mut Plan, wanted: &WantedResource, place: Option<usize>) {
+fn plan_resource(plan: &mut Plan, wanted: &DesiredResource, place: Option<usize>) {
     let sid = &wanted.name;
     let there = place.map(|at| plan.after.resources[at].clone());
     let changes = differing(there.as_ref(), wanted);
@@ -166,9 +166,9 @@ fn plan_resource(plan: &mut Plan, wanted: &WantedResource, place: Option<usize>)
     }
 }
 
-fn plan_rule(plan: &mut Plan, wanted: &WantedRule) {
+fn plan_rule(plan: &mut Plan, wanted: &DesiredRule) {
     let name = &wanted.name;
-    let mut after = wanted.section();
+    let mut after = wanted.to_section();
     let there = plan.after.rules.iter().find(|rule| rule.id == *name).cloned();
     // What is not said of the comment leaves it as it is.
     let comment = match &wanted.comment {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     fn wanted(resources: &Value, rules: &Value) -> Wanted {
-        let resources = resources.as_array().unwrap().iter().map(|one| WantedResource::read(one).unwrap());
+        let resources = resources.as_array().unwrap().iter().map(|one| DesiredResource::parse(one).unwrap());
         Wanted {
             resources: resources.collect(),
             rules: serde_json::from_value(rules.clone()).unwrap(),

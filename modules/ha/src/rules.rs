@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ha_config::{Rules, Section};
+use formats::ha_config::{RuleIndex, Section};
 
 use super::Config;
 
@@ -43,7 +43,7 @@ pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
         if rule.kind == "resource-affinity" && resources.len() < 2 {
             faults.push(format!("rule {name} needs two resources"));
         }
-        if let Some(unknown) = rule.unknown() {
+        if let Some(unknown) = rule.unrecognised() {
             faults.push(format!(
                 "rule {name} has {unknown}, which this version of the collection does not know"
             ));
@@ -59,13 +59,13 @@ pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
 
 fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<String> {
     let mut faults = Vec::new();
-    let by_resource = Rules::of(&config.rules);
+    let by_resource = RuleIndex::new(&config.rules);
     let list =
         |rules: &[&Section]| rules.iter().map(|rule| rule.id.as_str()).collect::<Vec<_>>().join(" and ");
     let mut seen = BTreeSet::new();
     for resource in &config.resources {
-        let group = by_resource.together(&resource.sid());
-        let found = by_resource.about_nodes(&group);
+        let group = by_resource.colocated(&resource.sid());
+        let found = by_resource.node_affinity_rules(&group);
         if found.len() > 1 && seen.insert(group.clone()) {
             let group: Vec<String> = group.into_iter().collect();
             faults.push(format!(
@@ -77,7 +77,7 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
     }
     for rule in rules.iter().filter(|rule| rule.kind == "resource-affinity") {
         let resources: BTreeSet<String> = rule.list("resources").into_iter().map(str::to_owned).collect();
-        let found = by_resource.about_nodes(&resources);
+        let found = by_resource.node_affinity_rules(&resources);
         let is_graded = |rule: &&Section| rule.nodes().values().collect::<BTreeSet<_>>().len() > 1;
         if let Some(graded) = found.iter().copied().find(is_graded) {
             faults.push(format!(
@@ -89,7 +89,7 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
             continue;
         }
         let is_together = |sid: &&String| {
-            let others = by_resource.together(sid);
+            let others = by_resource.colocated(sid);
             resources.iter().filter(|other| others.contains(*other)).count() > 1
         };
         if let Some(sid) = resources.iter().find(is_together) {

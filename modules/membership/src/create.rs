@@ -237,7 +237,7 @@ fn conclude(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result
 fn hand_on_no_refusal(run: &mut Run<'_>) -> anyhow::Result<()> {
     let own = run.node.read(sshd::OWN_KEYS)?.unwrap_or_default();
     let shared = run.node.read(root_keys::SHARED)?.unwrap_or_default();
-    let mut refusals = root_keys::lines(&shared);
+    let mut refusals = root_keys::effective_lines(&shared);
     refusals.retain(|line| line.is_cloud_init_refusal() && own.lines().any(|kept| kept.trim() == line.text));
     if refusals.is_empty() {
         return Ok(());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use formats::facts::{ClusterNode, NodeFacts};
 use formats::guest_config;
-use formats::storages::{self, OwnCeph};
+use formats::storages::{self, LocalCeph};
 use host::Node;
 use tools::ceph;
 
@@ -35,7 +35,7 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
     let mut found = Dependents::default();
     let listed = |name: &str| cluster.nodes.iter().find(|listed| listed.name == name);
     let mut guests = observe::all_guests(node)?;
-    found.listed_as = facts.listed_as().map(|former| {
+    found.listed_as = facts.entry_under_former_name().map(|former| {
         let guests = guests.remove(&former.name).unwrap_or_default();
         (former.name.clone(), guests.into_iter().map(|guest| guest.vmid).collect())
     });
@@ -51,11 +51,11 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
         let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
         // Guests that stay on it may have their disks there.
         if others_stay && found.ceph.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {
-            let own = OwnCeph { monitors: &ceph::monitors(node)? };
+            let own = LocalCeph { monitors: &ceph::monitors(node)? };
             found.ceph_access = Some(own.storages(&storages));
             storages = own.without(&storages);
         }
-        found.storages = storages::of_the_others(&storages, &facts.node);
+        found.storages = storages::to_remove_on_leave(&storages, &facts.node);
         for guest in &facts.guests {
             let configuration = configuration(node, guest.vmid)?;
             let has_disk = |storage: &&String| guest_config::has_disk_on(&configuration, storage);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{ConfNode, CorosyncConf, SHARED_CONF};
-use formats::pmxcfs::certificate;
+use formats::pmxcfs::certificate_path;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use observe::membership_state::MembershipState;
 use tools::{cmapctl, quorumtool};
@@ -23,7 +23,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(2);
 /// holds PVE's lock on it.
 pub(crate) fn write_next(node: &Node, mut conf: CorosyncConf, known: &[String]) -> anyhow::Result<()> {
     conf.increase_version();
-    let new: Vec<String> = conf.findings().into_iter().filter(|found| !known.contains(found)).collect();
+    let new: Vec<String> = conf.problems().into_iter().filter(|found| !known.contains(found)).collect();
     ensure!(new.is_empty(), "corosync.conf would be wrong, and was not changed: {}", new.join("; "));
     node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)
 }
@@ -52,7 +52,7 @@ pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline
             let version = conf.config_version().context("corosync.conf has no config_version")?;
             let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
             let is_member = |listed: &ConfNode| {
-                quorum.members.contains(&listed.nodeid) || node.exists(&certificate(&listed.name))
+                quorum.members.contains(&listed.nodeid) || node.exists(&certificate_path(&listed.name))
             };
             let is_first_wave = quorum.members.len() == 1
                 && (conf.nodes().len() == 2

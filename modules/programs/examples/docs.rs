@@ -32,7 +32,7 @@ fn as_json(table: &Table) -> Value {
 
 fn severity(check: &Check) -> &'static str {
     match check.severity {
-        Severity::Error if check.is_guard => "error, cannot be ignored",
+        Severity::Error if check.is_mandatory => "error, cannot be ignored",
         Severity::Error => "error",
         Severity::Warning => "warning",
         Severity::Info => "info",

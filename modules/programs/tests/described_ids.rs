@@ -108,7 +108,7 @@ fn the_page_has_one_section_for_each_playbook() {
 #[test]
 fn a_refusal_is_documented_as_ignorable_exactly_if_it_can_be_ignored() {
     let ignorable = |table: &[Check]| -> BTreeSet<&'static str> {
-        table.iter().filter(|check| !check.is_guard).map(|check| check.id).collect()
+        table.iter().filter(|check| !check.is_mandatory).map(|check| check.id).collect()
     };
     let of_removal = BTreeSet::from(membership::leave::removal::IGNORABLE);
     assert_eq!(ignorable(membership::leave::removal::REFUSALS), of_removal);

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use fake::{Fake, golden};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use health::validate::{self, Expected};
 use host::Output;
 use membership::credential::{issue, password, registry, ticket};
@@ -157,7 +157,7 @@ fn among_known() -> (Fake, Wanted) {
     let node = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.1{number}"));
         let info = (number > 1).then(|| Box::new(gather(&Fake::standalone(&name, &address).node(), TIMEOUT)));
-        WantedNode { name, address, info, ..WantedNode::default() }
+        DesiredNode { name, address, info, ..DesiredNode::default() }
     };
     let wanted = Wanted {
         cluster_name: "prod".to_owned(),

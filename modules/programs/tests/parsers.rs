@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use formats::corosync_conf::CorosyncConf;
-use formats::{base64, certificate, pasted, pmxcfs};
+use formats::{base64, certificate, pasted_text, pmxcfs};
 use host::https;
 use membership::credential::{self, seal};
 use proptest::prelude::*;
@@ -46,11 +46,11 @@ const PARSERS: &[Parser] = &[
     ("timedatectl show", |text| _ = time_sync::parse_timedatectl(text)),
     ("a host key", |text| _ = ssh_keys::parse(text)),
     ("host keys to pin", |text| _ = ssh_keys::pins(&[text.to_owned()])),
-    ("a file of any encoding", |text| _ = pasted::decode(text.as_bytes())),
+    ("a file of any encoding", |text| _ = pasted_text::decode(text.as_bytes())),
     ("a version", |text| _ = packages::major(text)),
     ("base64", |text| _ = base64::decode(text)),
     ("a certificate", |text| _ = certificate::fingerprint_of_pem(text)),
-    ("the end of a certificate", |text| _ = certificate::end_of_der(text.as_bytes())),
+    ("the end of a certificate", |text| _ = certificate::expiry_of_der(text.as_bytes())),
     ("a fingerprint", |text| _ = text.parse::<https::Fingerprint>()),
     ("a public key", |text| _ = seal::parse_public_key(text)),
     ("an HTTP answer", |text| _ = https::parse_response(text.as_bytes())),

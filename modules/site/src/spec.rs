@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::excerpts::{ComparedFacts, PublicFacts};
-use formats::inventory::Described;
+use formats::inventory::NodeWithFacts;
 use host::SecretString;
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
@@ -55,10 +55,10 @@ pub(crate) struct Args {
     pub plan: Option<Plan>,
     /// For steps that prepare a node or repair its keys: RV(nodes) of that plan.
     #[option(kind = Dict, most = limits::NODES)]
-    pub nodes: Option<Vec<Described<PublicFacts>>>,
+    pub nodes: Option<Vec<NodeWithFacts<PublicFacts>>>,
     /// For the step V(recheck): RV(peers) of that plan.
     #[option(kind = Dict, most = limits::NODES)]
-    pub peers: Option<Vec<Described<ComparedFacts>>>,
+    pub peers: Option<Vec<NodeWithFacts<ComparedFacts>>>,
     /// For a plan: as O(sddc.pve.pve_inventory_info#module:hosts).
     #[option(most = limits::NODES)]
     pub hosts: Option<Vec<HostEntry>>,

@@ -3,7 +3,7 @@
 use ansible_module::{Failure, Invocation, Outcome};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use health::validate::View;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -70,7 +70,7 @@ impl<'a> Step<'a> {
     }
 
     /// All nodes of the inventory.
-    pub fn nodes(&self) -> Result<Vec<WantedNode>, Failure> {
+    pub fn nodes(&self) -> Result<Vec<DesiredNode>, Failure> {
         let nodes =
             self.args.nodes.as_ref().ok_or_else(|| Failure::new("this step needs the option \"nodes\""))?;
         Ok(nodes.iter().map(Into::into).collect())

@@ -149,7 +149,7 @@ impl Operation for Request {
             run.step("pvecm updatecerts --force", |run| {
                 let output =
                     node.run(&Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(node)))?;
-                let has_certificate = node.exists(&pmxcfs::certificate(&self.own));
+                let has_certificate = node.exists(&pmxcfs::certificate_path(&self.own));
                 ensure!(
                     has_certificate,
                     "this node got no certificate: {}",

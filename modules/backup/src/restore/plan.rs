@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::NodeFacts;
-use formats::inventory::WantedNode;
-use formats::network::is_same;
+use formats::inventory::DesiredNode;
+use formats::network::addresses_equal;
 use membership::recovery::gone;
 use observe::membership_state::MembershipState;
 use tools::packages;
@@ -20,7 +20,7 @@ pub struct Request<'a> {
     /// It has got some of it already.
     pub has_begun: bool,
     /// All nodes of the inventory.
-    pub nodes: &'a [WantedNode],
+    pub nodes: &'a [DesiredNode],
     /// Members that do not come back.
     pub gone: &'a [String],
     /// How many hosts the controller speaks with at once.
@@ -43,7 +43,7 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
     let former = archive.conf().map_err(|error| vec![format!("{error:#}")])?;
     let (mut conf, mut faults, mut notes) = (former.clone(), Vec::new(), Vec::new());
     gone::leave_out(&mut conf, request.gone);
-    let known = || request.nodes.iter().filter_map(WantedNode::facts);
+    let known = || request.nodes.iter().filter_map(DesiredNode::facts);
     for facts in known() {
         if let Some(cluster) = &facts.cluster {
             faults.push(format!(
@@ -83,7 +83,7 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
         conf.put_node(&placed);
     }
     if faults.is_empty() {
-        faults.extend(conf.findings());
+        faults.extend(conf.problems());
         let first = MembershipState { online: [request.own.to_owned()].into(), ..MembershipState::from_conf(&conf) };
         let others =
             Vec::from_iter(conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own));
@@ -100,15 +100,15 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
     let taken =
         BTreeSet::from_iter(known().flat_map(|facts| &facts.addresses).map(|own| own.address.as_str()));
     let vacant =
-        former.addresses().into_iter().filter(|(address, _)| !taken.iter().any(|own| is_same(own, address)));
+        former.addresses().into_iter().filter(|(address, _)| !taken.iter().any(|own| addresses_equal(own, address)));
     Ok(Plan { conf, vacant: vacant.map(|(address, (name, _))| (name, address)).collect(), notes })
 }
 
 /// A link keeps its address where the new node has it, and else takes the inventory's.
-fn placed(listed: &ConfNode, node: &WantedNode, facts: &NodeFacts) -> ConfNode {
+fn placed(listed: &ConfNode, node: &DesiredNode, facts: &NodeFacts) -> ConfNode {
     let (mut placed, wanted) = (listed.clone(), node.addresses());
     for (number, address) in &mut placed.links {
-        let is_own = facts.addresses.iter().any(|own| is_same(&own.address, address));
+        let is_own = facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
         if let Some(other) = wanted.get(number).filter(|_| !is_own) {
             other.clone_into(address);
         }

@@ -9,7 +9,7 @@ mod single;
 use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, golden};
 use formats::base64;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::{Output, SecretString};
 use serde_json::{Map, Value, json};
 
@@ -92,7 +92,7 @@ fn new(number: u8) -> Fake {
     fake::fixtures::fresh_node(&format!("pve{number}"), &format!("10.88.0.1{number}"))
 }
 
-fn wanted(fakes: &[&Fake]) -> Vec<WantedNode> {
+fn wanted(fakes: &[&Fake]) -> Vec<DesiredNode> {
     fakes.iter().map(|fake| serde_json::from_value(described(fake)).unwrap()).collect()
 }
 

@@ -267,7 +267,7 @@ impl Machine {
     pub fn start(&mut self, unit: &str) -> bool {
         let outcome = match unit {
             "corosync.service" if self.path("/etc/corosync/corosync.conf").exists() => {
-                let is_valid = self.local_conf().is_some_and(|local| local.conf.findings().is_empty());
+                let is_valid = self.local_conf().is_some_and(|local| local.conf.problems().is_empty());
                 self.corosync_started = is_valid.then_some(self.clock);
                 Some(is_valid)
             }

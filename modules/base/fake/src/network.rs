@@ -71,7 +71,7 @@ fn links(file: &Interfaces) -> Value {
         let addresses = addresses.map(|own| json!({"local": own.addr(), "prefixlen": own.prefix_len()}));
         json!({
             "ifname": name, "link_type": "ether", "address": format!("52:54:00:00:00:{index:02}"), "flags": ["UP"],
-            "mtu": interface.mtu().unwrap_or(1500), "master": file.holder(name), "addr_info": Value::from_iter(addresses),
+            "mtu": interface.mtu().unwrap_or(1500), "master": file.master(name), "addr_info": Value::from_iter(addresses),
             "linkinfo": {"info_kind": kind, "info_data": {"mode": interface.settings.get("bond-mode")}},
         })
     };
@@ -82,7 +82,7 @@ fn routes(file: &Interfaces, family: usize) -> Value {
     let interface_routes = |(name, interface): (&String, &Interface)| {
         let default = interface.gateways[family]
             .map(|via| json!({"dst": "default", "protocol": "kernel", "gateway": via, "dev": name}));
-        let additional = [interface.routes.concat(), interface.own_routes(name)].concat().into_iter();
+        let additional = [interface.routes.concat(), interface.custom_routes(name)].concat().into_iter();
         let additional = additional.filter(|route| interfaces::family(route.to.addr()) == family);
         let additional =
             additional.map(|route| json!({"dst": route.to.to_string(), "gateway": route.via, "dev": name}));

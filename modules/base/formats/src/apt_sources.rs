@@ -1,34 +1,35 @@
-//! Package sources of apt (sources.list(5)), one-line files and deb822, read as apt 2.6 to 3.0 read them: of a field that
-//! stands twice the last counts, and a line of blanks ends nothing. A file of somebody else's is given back byte for byte, but for
-//! the one entry that is switched off. Pure.
+//! Parses and edits APT sources (sources.list(5)) in the one-line and deb822 formats.
+//!
+//! Parsing follows apt 2.6 to 3.0: if a field is repeated, the last occurrence wins, and a line that contains only
+//! whitespace does not end a stanza. Disabling an entry preserves the rest of the file byte for byte.
 
 use std::ops::Range;
 
-/// Words of `Enabled` that switch an entry off; with any other one it is in use, as in `no # for now`.
-const OFF: [&str; 6] = ["no", "false", "without", "off", "disable", "0"];
+/// The values of `Enabled` that disable an entry. Any other value, even `no # for now`, leaves it enabled.
+const DISABLED_VALUES: [&str; 6] = ["no", "false", "without", "off", "disable", "0"];
 
-/// One entry: a line, or a paragraph.
+/// A source entry: a line in the one-line format, or a deb822 stanza.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Source {
-    /// Whether apt uses it.
+    /// Whether apt uses the entry.
     pub is_enabled: bool,
-    /// Where packages come from.
+    /// The repository URIs.
     pub uris: Vec<String>,
-    /// As in `trixie-updates`.
+    /// The suites, such as `trixie-updates`.
     pub suites: Vec<String>,
-    /// As in `main`.
+    /// The components, such as `main`.
     pub components: Vec<String>,
-    /// Whose signature counts; `None` where every key of apt does.
+    /// The key that must have signed the repository, or `None` if any key that apt trusts is accepted.
     pub signed_by: Option<String>,
-    /// Lines of the file.
+    /// The lines that the entry occupies in its file.
     lines: Range<usize>,
-    /// The line of `Enabled`, and that of the first field: only a paragraph has them.
-    enabled_at: Option<usize>,
-    field_at: Option<usize>,
+    /// The indices of the `Enabled` line and of the first field. Both are `None` in the one-line format.
+    enabled_line: Option<usize>,
+    first_field_line: Option<usize>,
 }
 
 impl Source {
-    /// One that is in use, with one address.
+    /// Creates an enabled entry with a single URI.
     pub fn new(uri: String, suite: &str, component: String, signed_by: Option<String>) -> Self {
         Self {
             is_enabled: true,
@@ -40,20 +41,20 @@ impl Source {
         }
     }
 
-    /// Whether one of its addresses is on that host.
-    pub fn is_on(&self, host: &str) -> bool {
+    /// Returns whether any of the entry's URIs points to `host`.
+    pub fn uses_host(&self, host: &str) -> bool {
         self.uris.iter().any(|uri| host_of(uri) == host)
     }
 
-    /// Whether it has this component for packages of this release.
-    pub fn offers(&self, release: &str, component: &str) -> bool {
+    /// Returns whether the entry is enabled and provides `component` for `release`.
+    pub fn provides(&self, release: &str, component: &str) -> bool {
         self.is_enabled
             && self.suites.iter().any(|suite| suite == release)
             && self.components.iter().any(|own| own == component)
     }
 }
 
-/// The host of an address: neither scheme, nor user, nor port.
+/// Returns the host of a URI, without the scheme, user or port.
 pub fn host_of(uri: &str) -> &str {
     let rest = uri.split_once("://").map_or(uri, |(_, rest)| rest);
     let authority = rest.split('/').next().unwrap_or_default();
@@ -61,84 +62,87 @@ pub fn host_of(uri: &str) -> &str {
     host.split(':').next().unwrap_or_default()
 }
 
-/// Host and path: two entries of which these and the suite are the same must agree in `Signed-By`, or apt reads no source at all.
-pub fn place_of(uri: &str) -> &str {
+/// Returns a URI without its scheme and trailing slashes. Entries with the same host, path and suite must have the same
+/// `Signed-By`; otherwise apt rejects all sources.
+pub fn host_and_path(uri: &str) -> &str {
     uri.split_once("://").map_or(uri, |(_, rest)| rest).trim_end_matches('/')
 }
 
-/// Whether apt reads a file of `sources.list.d` that has this name.
-pub fn is_read(name: &str) -> bool {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
+/// Returns whether apt reads a file with this name in `sources.list.d`.
+pub fn is_source_file_name(name: &str) -> bool {
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "_-.".contains(character);
     (name.ends_with(".list") || name.ends_with(".sources")) && name.chars().all(is_plain)
 }
 
-/// The entries of a file, in use or not. What is no entry is passed over: apt itself says what it can't read.
+/// Parses all entries of a file, including disabled ones. Malformed entries are skipped, because apt reports them
+/// itself.
 pub fn parse(path: &str, text: &str) -> Vec<Source> {
     let lines: Vec<&str> = text.lines().collect();
     match path.ends_with(".sources") {
-        true => paragraphs(&lines).filter_map(|range| paragraph(&lines, range)).collect(),
-        false => lines.iter().enumerate().filter_map(|(at, line)| one_line(at, line)).collect(),
+        true => stanza_ranges(&lines).filter_map(|range| parse_stanza(&lines, range)).collect(),
+        false => lines.iter().enumerate().filter_map(|(index, line)| parse_line(index, line)).collect(),
     }
 }
 
-/// The same file with one entry switched off.
-pub fn switched_off(text: &str, source: &Source) -> String {
-    let mut after = String::with_capacity(text.len() + 16);
-    for (at, line) in text.split_inclusive('\n').enumerate() {
+/// Returns the file's text with `source` disabled.
+pub fn disable_entry(text: &str, source: &Source) -> String {
+    let mut edited = String::with_capacity(text.len() + 16);
+    for (index, line) in text.split_inclusive('\n').enumerate() {
         let end = if line.ends_with("\r\n") { "\r\n" } else { "\n" };
-        let is_first_field = source.enabled_at.is_none() && source.field_at == Some(at);
-        if source.enabled_at == Some(at) || is_first_field {
-            after.push_str("Enabled: no");
-            after.push_str(end);
+        let is_first_field = source.enabled_line.is_none() && source.first_field_line == Some(index);
+        if source.enabled_line == Some(index) || is_first_field {
+            edited.push_str("Enabled: no");
+            edited.push_str(end);
         }
-        match source.field_at {
-            None if source.lines.contains(&at) => after.extend(["# ", line]),
-            Some(_) if source.enabled_at == Some(at) => {}
-            _ => after.push_str(line),
+        match source.first_field_line {
+            None if source.lines.contains(&index) => edited.extend(["# ", line]),
+            Some(_) if source.enabled_line == Some(index) => {}
+            _ => edited.push_str(line),
         }
     }
-    after
+    edited
 }
 
-/// The same file with other words in the entries that are in use. Remarks and blanks stay.
-pub fn reworded(path: &str, text: &str, other: impl Fn(&str) -> Option<String>) -> String {
+/// Returns the file's text with each token of the enabled entries replaced by the result of `replacement`, if there is
+/// one. Comments and whitespace are preserved.
+pub fn replace_tokens(path: &str, text: &str, replacement: impl Fn(&str) -> Option<String>) -> String {
     let sources = parse(path, text);
-    let mut after = String::with_capacity(text.len());
-    for (at, line) in text.split_inclusive('\n').enumerate() {
-        let source = sources.iter().find(|source| source.is_enabled && source.lines.contains(&at));
+    let mut edited = String::with_capacity(text.len());
+    for (index, line) in text.split_inclusive('\n').enumerate() {
+        let source = sources.iter().find(|source| source.is_enabled && source.lines.contains(&index));
         let end = source.map_or(0, |_| line.find('#').unwrap_or(line.len()));
-        // No blank has to follow the name of a field.
+        // The colon after a field name does not have to be followed by a space.
         let is_field =
-            source.is_some_and(|source| source.field_at.is_some()) && !line.starts_with([' ', '\t']);
+            source.is_some_and(|source| source.first_field_line.is_some()) && !line.starts_with([' ', '\t']);
         let begin = line[..end].find(':').filter(|_| is_field).map_or(0, |colon| colon + 1);
-        after.push_str(&line[..begin]);
+        edited.push_str(&line[..begin]);
         for part in line[begin..end].split_inclusive(char::is_whitespace) {
             let word = part.trim_end();
-            after.push_str(other(word).as_deref().unwrap_or(word));
-            after.push_str(&part[word.len()..]);
+            edited.push_str(replacement(word).as_deref().unwrap_or(word));
+            edited.push_str(&part[word.len()..]);
         }
-        after.push_str(&line[end..]);
+        edited.push_str(&line[end..]);
     }
-    after
+    edited
 }
 
-fn paragraphs(lines: &[&str]) -> impl Iterator<Item = Range<usize>> {
+fn stanza_ranges(lines: &[&str]) -> impl Iterator<Item = Range<usize>> {
     let mut found = Vec::new();
     let mut begin = 0;
-    for (at, line) in lines.iter().chain([&""]).enumerate() {
+    for (index, line) in lines.iter().chain([&""]).enumerate() {
         if line.trim_end_matches('\r').is_empty() {
-            found.push(begin..at);
-            begin = at + 1;
+            found.push(begin..index);
+            begin = index + 1;
         }
     }
     found.into_iter()
 }
 
-fn paragraph(lines: &[&str], range: Range<usize>) -> Option<Source> {
+fn parse_stanza(lines: &[&str], range: Range<usize>) -> Option<Source> {
     let mut fields: Vec<(String, String)> = Vec::new();
-    let (mut enabled_at, mut field_at) = (None, None);
-    for at in range.clone() {
-        let line = lines[at].trim_end_matches('\r');
+    let (mut enabled_line, mut first_field_line) = (None, None);
+    for index in range.clone() {
+        let line = lines[index].trim_end_matches('\r');
         if line.starts_with('#') {
             continue;
         }
@@ -151,9 +155,9 @@ fn paragraph(lines: &[&str], range: Range<usize>) -> Option<Source> {
         }
         let Some((key, value)) = line.split_once(':') else { continue };
         let key = key.trim().trim_start_matches('\u{feff}').to_ascii_lowercase();
-        field_at = field_at.or(Some(at));
+        first_field_line = first_field_line.or(Some(index));
         if key == "enabled" {
-            enabled_at = Some(at);
+            enabled_line = Some(index);
         }
         fields.push((key, value.trim().to_owned()));
     }
@@ -162,18 +166,18 @@ fn paragraph(lines: &[&str], range: Range<usize>) -> Option<Source> {
     let words = |name: &str| field(name).unwrap_or_default().split_whitespace().map(str::to_owned).collect();
     field("uris").or(field("types"))?;
     Some(Source {
-        is_enabled: !field("enabled").is_some_and(|word| OFF.contains(&word.to_ascii_lowercase().as_str())),
+        is_enabled: !field("enabled").is_some_and(|word| DISABLED_VALUES.contains(&word.to_ascii_lowercase().as_str())),
         uris: words("uris"),
         suites: words("suites"),
         components: words("components"),
         signed_by: field("signed-by").map(str::to_owned),
         lines: range,
-        enabled_at,
-        field_at,
+        enabled_line,
+        first_field_line,
     })
 }
 
-fn one_line(at: usize, line: &str) -> Option<Source> {
+fn parse_line(index: usize, line: &str) -> Option<Source> {
     let line = line.split('#').next().unwrap_or_default().trim();
     let rest = line.strip_prefix("deb-src").or_else(|| line.strip_prefix("deb"))?;
     if !rest.starts_with([' ', '\t', '[']) {
@@ -192,20 +196,20 @@ fn one_line(at: usize, line: &str) -> Option<Source> {
         suites: words.next().into_iter().collect(),
         components: words.collect(),
         signed_by: signed_by.map(str::to_owned),
-        lines: at..at + 1,
+        lines: index..index + 1,
         ..Source::default()
     })
 }
 
-/// An entry as one line, for Proxmox VE 8 and earlier.
-pub fn as_line(source: &Source) -> String {
+/// Formats an entry in the one-line format, which Proxmox VE 8 and earlier use.
+pub fn format_line(source: &Source) -> String {
     let options = source.signed_by.as_ref().map_or(String::new(), |key| format!("[signed-by={key}] "));
     let words = source.uris.iter().chain(&source.suites).chain(&source.components);
     format!("deb {options}{}\n", words.map(String::as_str).collect::<Vec<_>>().join(" "))
 }
 
-/// An entry as a paragraph.
-pub fn as_paragraph(source: &Source) -> String {
+/// Formats an entry as a deb822 stanza.
+pub fn format_stanza(source: &Source) -> String {
     let key = source.signed_by.as_ref().map_or(String::new(), |key| format!("Signed-By: {key}\n"));
     format!(
         "Types: deb\nURIs: {}\nSuites: {}\nComponents: {}\n{key}",
@@ -227,14 +231,14 @@ mod tests {
                          # our mirror\r\nTypes: deb\r\nURIs:\r\n http://mirror.example/pve\r\nSuites: trixie\r\nComponents: pve-no-subscription\r\nenabled : False\r\n";
 
     #[test]
-    fn paragraphs_are_read_as_apt_reads_them() {
+    fn stanzas_are_parsed_the_way_apt_parses_them() {
         let found = sources(MIXED);
         assert_eq!(found.len(), 2);
-        assert!(found[0].is_on("enterprise.proxmox.com") && found[0].offers("trixie", "pve-enterprise"));
-        assert!(!found[0].offers("bookworm", "pve-enterprise"));
+        assert!(found[0].uses_host("enterprise.proxmox.com") && found[0].provides("trixie", "pve-enterprise"));
+        assert!(!found[0].provides("bookworm", "pve-enterprise"));
         assert_eq!(found[1].uris, ["http://mirror.example/pve"]);
         assert!(!found[1].is_enabled);
-        // apt 2.6.1 uses both.
+        // apt 2.6.1 treats both of the following entries as enabled.
         let paragraph = "Types: deb\nURIs: http://a.example/x\nSuites: trixie\nComponents: main\n";
         assert!(sources(&format!("{paragraph}Enabled: no # for now\n"))[0].is_enabled);
         assert!(sources(&format!("{paragraph}Enabled: no\nEnabled: yes\n"))[0].is_enabled);
@@ -243,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_read_with_options_and_remarks() {
+    fn one_line_entries_may_have_options_and_comments() {
         let text = "deb [ arch=amd64 signed-by=/x ] http://u@a.example:81/x trixie main contrib # a remark\n\
                     #deb http://b.example/x trixie main\n\tdeb-src http://c.example ./\r\ndebris\ndeb cdrom:[x]/\n";
         let found = parse("/etc/apt/sources.list", text);
@@ -254,33 +258,33 @@ mod tests {
     }
 
     #[test]
-    fn only_the_one_entry_is_switched_off() {
-        let off = switched_off(MIXED, &sources(MIXED)[0]);
+    fn disabling_an_entry_preserves_the_rest_of_the_file() {
+        let off = disable_entry(MIXED, &sources(MIXED)[0]);
         assert_eq!(off, MIXED.replacen("Types: deb\r\n", "Enabled: no\r\nTypes: deb\r\n", 1));
         assert!(!sources(&off)[0].is_enabled);
         let text = "Types: deb\nEnabled: yes\nURIs: http://a.example/x\nSuites: trixie\nComponents: main";
-        assert_eq!(switched_off(text, &sources(text)[0]), text.replace("yes", "no"));
+        assert_eq!(disable_entry(text, &sources(text)[0]), text.replace("yes", "no"));
         let list = "deb http://a.example/x trixie main\ndeb http://b.example/x trixie main\r\n";
         let found = parse("a.list", list);
-        assert_eq!(switched_off(list, &found[1]), list.replace("deb http://b", "# deb http://b"));
+        assert_eq!(disable_entry(list, &found[1]), list.replace("deb http://b", "# deb http://b"));
     }
 
     #[test]
-    fn an_entry_that_is_written_reads_back() {
+    fn formatted_entry_round_trips() {
         let key = Some("/x.gpg".to_owned());
         let source = Source::new("http://a.example/x".to_owned(), "trixie", "main".to_owned(), key);
-        let shown =
+        let summary =
             |found: &[Source]| format!("{:?}", (&found[0].uris, &found[0].suites, &found[0].signed_by));
-        assert_eq!(shown(&sources(&as_paragraph(&source))), shown(std::slice::from_ref(&source)));
-        assert_eq!(shown(&parse("a.list", &as_line(&source))), shown(&[source]));
+        assert_eq!(summary(&sources(&format_stanza(&source))), summary(std::slice::from_ref(&source)));
+        assert_eq!(summary(&parse("a.list", &format_line(&source))), summary(&[source]));
     }
 
     #[test]
-    fn names_that_apt_passes_over() {
-        for (name, is_it) in
+    fn file_names_that_apt_ignores_are_rejected() {
+        for (name, expected) in
             [("a.list", true), ("A_b-1.sources", true), ("a.sources.bak", false), ("a b.list", false)]
         {
-            assert_eq!(is_read(name), is_it, "{name}");
+            assert_eq!(is_source_file_name(name), expected, "{name}");
         }
     }
 }

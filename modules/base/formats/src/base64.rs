@@ -1,4 +1,4 @@
-//! Base64 as PEM and ssh keys use it (RFC 4648), and its form for addresses.
+//! Base64 (RFC 4648) as used in PEM files and SSH keys, and its URL-safe variant.
 
 use ::base64::Engine;
 use ::base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -8,18 +8,20 @@ pub fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Decodes, white space apart; `None` when it is no base64.
+/// Decodes `text`, ignoring whitespace. Returns `None` if it is not valid Base64.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    let letters: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    STANDARD.decode(letters).ok()
+    let stripped: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
+    STANDARD.decode(stripped).ok()
 }
 
-/// Encodes for places where `+`, `/` and `=` are in the way (RFC 4648, section 5, without padding).
+/// Encodes with the URL-safe alphabet and no padding (RFC 4648, section 5), for places where `+`, `/` and `=` are not
+/// allowed.
 pub fn encode_url(bytes: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Decodes what `encode_url` wrote; `None` for anything else, also for another text of the same bytes.
+/// Decodes the output of `encode_url`. Returns `None` for any other input, including a non-canonical encoding of the
+/// same bytes.
 pub fn decode_url(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text).ok()
 }
@@ -31,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_examples_of_rfc_4648() {
+    fn matches_the_rfc_4648_test_vectors() {
         for (plain, text) in
             [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")]
         {
@@ -42,15 +44,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_base64_is_none() {
+    fn invalid_input_is_rejected() {
         for text in ["Zg", "Zg=", "Z===", "Z-==", "Zg==Zg=="] {
             assert_eq!(decode(text), None, "{text}");
         }
     }
 
-    /// The last letter has bits that count for nothing: a text of other ones would be a second name of the same bytes.
+    /// The last character contains unused bits. If they were allowed to be non-zero, the same bytes would have several
+    /// encodings.
     #[test]
-    fn bytes_have_one_text() {
+    fn only_the_canonical_encoding_is_accepted() {
         assert_eq!(decode_url("Zg").unwrap(), b"f");
         for text in ["Zh", "Zg==", "Z g", "+/+/"] {
             assert_eq!(decode_url(text), None, "{text}");
@@ -60,7 +63,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_survive(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_round_trip(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             prop_assert_eq!(decode(&encode(&bytes)).unwrap(), bytes);
         }
     }

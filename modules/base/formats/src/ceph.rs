@@ -1,4 +1,4 @@
-//! What is known of Ceph on one node, and what is wanted there: the shapes that modules hand to each other. Pure.
+//! The observed and the desired state of Ceph on a node, in the form that modules exchange.
 
 use std::collections::BTreeMap;
 
@@ -8,249 +8,252 @@ use serde_json::Value;
 
 use crate::facts::Address;
 
-/// Everything known of Ceph on one node. Reads back leniently, as all facts.
+/// The Ceph facts of one node. Like all facts, they are deserialised leniently.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct CephFacts {
-    /// Node name.
+    /// The node name.
     pub node: String,
-    /// Version of its daemons; `None` where they are not installed.
+    /// The version of the Ceph daemons, or `None` if they are not installed.
     pub version: Option<String>,
-    /// Packages that it lacks.
+    /// The required packages that are not installed.
     pub missing: Vec<String>,
-    /// `[global]` of the cluster's ceph.conf; `None` before `pveceph init`.
-    pub conf: Option<Conf>,
-    /// Daemons on this node, as in `osd.2`.
+    /// The `[global]` section of the cluster's ceph.conf, or `None` before `pveceph init` has run.
+    pub conf: Option<GlobalConf>,
+    /// The daemons on this node, such as `osd.2`.
     pub daemons: Vec<String>,
-    /// Addresses of the node.
+    /// The node's IP addresses.
     pub addresses: Vec<Address>,
-    /// Networks from which Proxmox VE's firewall lets Ceph in; `None` where it filters nothing here.
+    /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or `None` if it does not filter on this
+    /// node.
     pub let_in: Option<Vec<String>>,
-    /// Seconds that its clock is off its reference; `None` where it follows none.
+    /// The offset of the clock from its time source in seconds, or `None` if it has no time source.
     pub clock_offset: Option<f64>,
-    /// MiB of memory.
+    /// The node's memory in MiB.
     pub memory: u64,
-    /// Its disks, as Proxmox VE lists them.
+    /// The node's disks, as listed by Proxmox VE.
     pub disks: Vec<Disk>,
-    /// OSDs of the node whose disks Proxmox VE does not list, as those of multipath and iSCSI.
+    /// The node's OSDs on disks that Proxmox VE does not list, such as multipath and iSCSI disks.
     pub unlisted: Vec<u32>,
-    /// What Ceph says of itself; `None` where it has no monitor, or does not answer.
+    /// The status that Ceph reports, or `None` if it has no monitor or does not respond.
     pub status: Option<Status>,
-    /// Pools, without those that Ceph makes for itself.
+    /// The pools, excluding Ceph's internal pools.
     pub pools: Vec<String>,
-    /// Copies of each pool that must be on different nodes.
+    /// For each pool, the number of replicas that must be on different nodes.
     pub copies: BTreeMap<String, usize>,
-    /// The same of the pools that Ceph makes for itself; 0 where the copies may share a node.
+    /// Like `copies`, but for Ceph's internal pools. The value is 0 if the replicas may share a node.
     pub own_copies: BTreeMap<String, usize>,
-    /// Copies that a pool gets which nobody describes; `None` where ceph.conf does not say.
+    /// The default number of replicas for a new pool, or `None` if ceph.conf does not set it.
     pub default_copies: Option<usize>,
-    /// Clients that have a new key beside their old one.
+    /// The clients that have a new key in addition to their old one.
     pub staged_keys: Vec<String>,
 }
 
-/// `[global]` of ceph.conf.
+/// The `[global]` section of ceph.conf.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct Conf {
-    /// Id of the Ceph cluster.
+pub struct GlobalConf {
+    /// The ID of the Ceph cluster.
     pub fsid: String,
-    /// Network of monitors and clients.
+    /// The network used by monitors and clients.
     pub public_network: String,
-    /// Network of the OSDs among themselves.
+    /// The network used for traffic between OSDs.
     pub cluster_network: String,
-    /// Addresses of the monitors.
+    /// The monitor addresses.
     pub monitors: Vec<String>,
 }
 
-/// A disk of a node.
+/// A disk in a node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Disk {
-    /// The name that stays: below `/dev/disk/by-id`, else `by-path`; that of the kernel where it has none.
+    /// A persistent path: under `/dev/disk/by-id` if there is one, then `by-path`, and otherwise the kernel name.
     pub path: String,
-    /// The kernel's name, which may be another disk's after a boot.
+    /// The kernel name, which may refer to a different disk after a reboot.
     pub device: String,
-    /// All its names.
+    /// All names of the disk.
     pub names: Vec<String>,
-    /// Bytes.
+    /// The size in bytes.
     pub size: u64,
     /// `ssd`, `hdd`, `nvme` or `unknown`.
     pub kind: String,
-    /// What the maker calls it.
+    /// The manufacturer's model name.
     pub model: String,
-    /// OSDs that are on it.
+    /// The OSDs on the disk.
     pub osds: Vec<u32>,
-    /// Databases of OSDs that are on it.
+    /// The number of OSD databases on the disk.
     pub databases: u32,
-    /// Write-ahead logs of OSDs that are on it.
+    /// The number of OSD write-ahead logs on the disk.
     pub logs: u32,
-    /// Why nothing may be put on it; `None` where it is empty.
+    /// The reason why the disk cannot be used, or `None` if it is empty.
     pub fault: Option<String>,
 }
 
-/// What Ceph says of itself.
+/// The cluster status as reported by Ceph.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Status {
-    /// Release that all monitors have, as in 19.
+    /// The major release that all monitors run, such as 19.
     pub release: Option<u32>,
-    /// Hosts of the monitors that have quorum.
+    /// The hosts of the monitors that are in quorum.
     pub quorum: Vec<String>,
-    /// Hosts of all monitors.
+    /// The hosts of all monitors.
     pub monitors: Vec<String>,
-    /// Hosts of managers.
+    /// The hosts that run a manager.
     pub managers: Vec<String>,
-    /// Hosts of metadata servers.
+    /// The hosts that run a metadata server.
     pub metadata_servers: Vec<String>,
-    /// OSDs of each host.
+    /// The OSDs of each host.
     pub osds: BTreeMap<String, Vec<u32>>,
-    /// OSDs that are up and get data.
+    /// The OSDs that are up and receive data.
     pub working: Vec<u32>,
-    /// OSDs that are up and "out": they get no new data, and may still have some.
+    /// The OSDs that are up but marked "out". They receive no new data but may still hold some.
     pub idle: Vec<u32>,
-    /// OSDs that were destroyed, whose places wait for the next disk.
+    /// The destroyed OSDs whose IDs are reserved for a replacement disk.
     pub kept: Vec<u32>,
-    /// The same by host: Ceph's own list of daemons leaves them out.
+    /// The OSDs of `kept`, grouped by host. Ceph omits them from its own list of daemons.
     pub kept_by_host: BTreeMap<String, Vec<u32>>,
-    /// OSDs that are to go, whose successors are there.
+    /// The OSDs that are due for removal and whose replacements already exist.
     pub succeeded: Vec<u32>,
-    /// Nodes and OSDs that an earlier run has taken away for good.
+    /// The nodes and OSDs that an earlier run removed permanently.
     pub gone: Vec<String>,
-    /// How many OSDs are encrypted.
+    /// The number of encrypted OSDs.
     pub encrypted: usize,
 }
 
 impl Status {
-    /// Whether an OSD is up, whether or not it gets data.
-    pub fn runs(&self, id: u32) -> bool {
+    /// Returns whether an OSD is up, regardless of whether it receives data.
+    pub fn is_up(&self, id: u32) -> bool {
         self.working.contains(&id) || self.idle.contains(&id)
     }
 }
 
-/// A disk that is to carry OSDs.
+/// A disk on which OSDs should exist.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
-pub struct WantedOsd {
-    /// A name of the disk below `/dev/disk`.
+pub struct DesiredOsd {
+    /// A path of the disk under `/dev/disk`.
     pub device: String,
-    /// Device class.
+    /// The device class.
     pub class: Option<String>,
-    /// Disk for its database.
+    /// A separate disk for the OSD database.
     pub db_device: Option<String>,
-    /// GiB of the database.
+    /// The size of the database in GiB.
     pub db_size: Option<u32>,
-    /// Whether it is encrypted.
+    /// Whether the OSD is encrypted.
     pub encrypted: bool,
-    /// OSDs on the disk.
+    /// The number of OSDs on the disk.
     pub osds: Option<u32>,
 }
 
-/// A pool. What is not said of one that is there stays as it is.
+/// The desired state of a pool. Settings that are omitted remain unchanged on an existing pool.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
-pub struct WantedPool {
-    /// Its name.
+pub struct DesiredPool {
+    /// The pool name.
     pub name: String,
-    /// Copies of each object.
+    /// The number of replicas of each object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<u32>,
-    /// Copies without which nothing is written.
+    /// The minimum number of replicas required to accept writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_size: Option<u32>,
-    /// `on`, `warn` or `off`.
+    /// The autoscale mode: `on`, `warn` or `off`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscale: Option<String>,
-    /// Placement groups to begin with.
+    /// The initial number of placement groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pg_num: Option<u32>,
-    /// CRUSH rule.
+    /// The CRUSH rule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
-    /// Share of the whole that it is expected to take.
+    /// The pool's expected share of the total capacity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_ratio: Option<f64>,
-    /// Whether Proxmox VE has a storage of it.
+    /// Whether the pool is added to Proxmox VE as a storage.
     pub storage: bool,
 }
 
-impl WantedOsd {
-    /// As a person writes it: the name of a disk, or a mapping.
-    pub fn read(written: &Value) -> anyhow::Result<Self> {
-        let osd = match written.as_str() {
+impl DesiredOsd {
+    /// Parses and validates the user's input, which is either a disk path or a mapping.
+    pub fn parse(input: &Value) -> anyhow::Result<Self> {
+        let osd = match input.as_str() {
             Some(device) => Self { device: device.to_owned(), ..Self::default() },
-            None => serde_json::from_value(written.clone())
-                .with_context(|| format!("no disk for an OSD: {written}"))?,
+            None => serde_json::from_value(input.clone())
+                .with_context(|| format!("invalid OSD specification: {input}"))?,
         };
         ensure!(
             osd.device.starts_with("/dev/"),
-            "{:?} is not a disk: write it as /dev/disk/by-id/NAME",
+            "{:?} is not a disk path: specify it as /dev/disk/by-id/NAME",
             osd.device
         );
         let name = osd.db_device.as_deref().unwrap_or("/dev/");
         ensure!(
             name.starts_with("/dev/"),
-            "{name:?} is not a disk for a database: write it as /dev/disk/by-id/NAME"
+            "db_device {name:?} is not a disk path: specify it as /dev/disk/by-id/NAME"
         );
-        ensure!(osd.osds.is_none_or(|count| (1..=8).contains(&count)), "{} takes 1 to 8 OSDs", osd.device);
+        ensure!(osd.osds.is_none_or(|count| (1..=8).contains(&count)), "{}: the number of OSDs on a disk must be between 1 and 8", osd.device);
         // PVE/API2/Ceph/OSD.pm, `createosd`
         ensure!(
             osd.db_device.is_none() || osd.osds.unwrap_or(1) == 1,
-            "{}: several OSDs on one disk can't have their databases on another: leave out osds or db_device",
+            "{}: a disk with several OSDs cannot use a separate database disk: remove either osds or db_device",
             osd.device
         );
         ensure!(
             osd.db_device.is_some() || osd.db_size.is_none(),
-            "{}: db_size is the size of a database on another disk: name that disk as db_device",
+            "{}: db_size only applies to a database on a separate disk: specify that disk as db_device",
             osd.device
         );
         Ok(osd)
     }
 }
 
-impl WantedPool {
-    /// Copies that a new one gets.
-    pub fn new_size(&self) -> u32 {
+impl DesiredPool {
+    /// Returns the number of replicas that the pool gets if it is created.
+    pub fn initial_size(&self) -> u32 {
         self.size.unwrap_or(3)
     }
 
-    /// Copies without which nothing is written to a new one.
-    pub fn new_min_size(&self) -> u32 {
-        self.min_size.unwrap_or_else(|| self.new_size().min(2))
+    /// Returns the minimum number of replicas for writes that the pool gets if it is created.
+    pub fn initial_min_size(&self) -> u32 {
+        self.min_size.unwrap_or_else(|| self.initial_size().min(2))
     }
 
-    /// Why nobody should want it.
-    pub fn fault(&self) -> Option<String> {
+    /// Returns the reason why the pool's settings are invalid or unsafe, if any.
+    pub fn problem(&self) -> Option<String> {
         let name = &self.name;
-        let is_word = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
-        // As the id of a storage (PVE/JSONSchema.pm, `parse_storage_id`).
-        let has_ends = name.starts_with(|letter: char| letter.is_ascii_alphabetic())
-            && name.ends_with(|letter: char| letter.is_ascii_alphanumeric());
-        if !has_ends || name.len() < 2 || !name.chars().all(is_word) {
+        let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
+        // The name must also be a valid storage ID (PVE/JSONSchema.pm, `parse_storage_id`).
+        let has_valid_ends = name.starts_with(|character: char| character.is_ascii_alphabetic())
+            && name.ends_with(|character: char| character.is_ascii_alphanumeric());
+        if !has_valid_ends || name.len() < 2 || !name.chars().all(is_allowed) {
             return Some(format!(
-                "{name:?} is not a valid pool and storage name: use two or more letters, digits or - _ ., begin with a letter \
-                 and end with a letter or digit"
+                "{name:?} is not a valid pool and storage name: use at least two characters (letters, digits, \"-\", \
+                 \"_\" or \".\"), starting with a letter and ending with a letter or digit"
             ));
         }
-        let (size, min_size) = (self.new_size(), self.new_min_size());
+        let (size, min_size) = (self.initial_size(), self.initial_min_size());
         if !(1..=7).contains(&size) || min_size > size || min_size == 0 {
-            return Some(format!("pool {name}: min_size {min_size} and size {size} do not fit"));
+            return Some(format!("pool {name}: min_size {min_size} with size {size} is invalid: size must be between 1 and 7, and \
+                 min_size between 1 and size"));
         }
-        // What is written once and lost is lost (pveceph.adoc, "Pools").
+        // Data that was written to only one replica is lost if that disk fails (pveceph.adoc, "Pools").
         (min_size == 1 && size > 1).then(|| {
-            format!("pool {name}: with min_size 1 it loses data when one disk fails after another: use 2")
+            format!("pool {name}: min_size 1 risks data loss if disks fail one after another: use 2")
         })
     }
 }
 
-/// `[global]` of a ceph.conf; `None` where it names no cluster. One that was written by hand may have monitors only.
-pub fn parse_conf(text: &str) -> Option<Conf> {
+/// Parses the `[global]` section of a ceph.conf, or returns `None` if it does not identify a cluster. A hand-written
+/// file may list only the monitors.
+pub fn parse_conf(text: &str) -> Option<GlobalConf> {
     Some(parse_global(text)).filter(|conf| !conf.fsid.is_empty() || !conf.monitors.is_empty())
 }
 
-/// `[global]` of a ceph.conf.
-pub fn parse_global(text: &str) -> Conf {
-    let mut conf = Conf::default();
-    for (key, value) in global(text) {
+/// Parses the `[global]` section of a ceph.conf, even if it does not identify a cluster.
+pub fn parse_global(text: &str) -> GlobalConf {
+    let mut conf = GlobalConf::default();
+    for (key, value) in global_settings(text) {
         match key.as_str() {
             "fsid" => value.clone_into(&mut conf.fsid),
             "public_network" => value.clone_into(&mut conf.public_network),
@@ -265,20 +268,20 @@ pub fn parse_global(text: &str) -> Conf {
     conf
 }
 
-/// The copies of a pool that nobody describes, where a ceph.conf says so. `pveceph init` writes that.
-pub fn default_copies(text: &str) -> Option<usize> {
-    global(text).into_iter().rfind(|(key, _)| key == "osd_pool_default_size")?.1.parse().ok()
+/// Returns the default number of replicas for a new pool, if ceph.conf sets it. `pveceph init` writes this setting.
+pub fn default_pool_size(text: &str) -> Option<usize> {
+    global_settings(text).into_iter().rfind(|(key, _)| key == "osd_pool_default_size")?.1.parse().ok()
 }
 
-/// The settings of `[global]`.
-fn global(text: &str) -> Vec<(String, &str)> {
+/// Returns the settings of the `[global]` section with normalised keys.
+fn global_settings(text: &str) -> Vec<(String, &str)> {
     let (mut settings, mut section) = (Vec::new(), "");
     for line in text.lines().map(str::trim) {
         if let Some(heading) = line.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
             section = heading.trim();
         }
         let Some((key, value)) = line.split_once('=').filter(|_| section == "global") else { continue };
-        // Ceph reads `mon host`, `mon-host` and `mon_host` alike (its manual, "Configuring Ceph").
+        // Ceph treats `mon host`, `mon-host` and `mon_host` as the same key (Ceph manual, "Configuring Ceph").
         let words: Vec<&str> = key.split([' ', '\t', '-', '_']).filter(|word| !word.is_empty()).collect();
         settings.push((words.join("_"), value.split([';', '#']).next().unwrap_or_default().trim()));
     }
@@ -290,22 +293,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_pveceph_writes_is_read() {
-        // pve-manager 9.1.10
+    fn generated_and_hand_written_ceph_conf_are_parsed() {
+        // As written by pve-manager 9.1.10.
         let text = "[global]\n\tauth_client_required = cephx\n\tcluster_network = 10.89.0.0/24\n\tfsid = 4d2b8ef2\n\tmon_host = \
                     10.88.0.11 10.88.0.12\n\tpublic_network = 10.88.0.0/24\n\n[client]\n\tkeyring = /x\n\tfsid = of no account\n";
         let conf = parse_conf(text).unwrap();
         assert_eq!((conf.fsid.as_str(), conf.public_network.as_str()), ("4d2b8ef2", "10.88.0.0/24"));
         assert_eq!(conf.monitors, ["10.88.0.11", "10.88.0.12"]);
         assert_eq!(parse_conf("[client]\n\tfsid = 1\n"), None);
-        // By hand, for a Ceph that is elsewhere.
+        // A hand-written file for an external Ceph cluster.
         let by_hand = parse_conf("[global]\nmon-host = 10.0.0.1\npublic  network = 10.0.0.0/24\n").unwrap();
         assert_eq!((by_hand.monitors.len(), by_hand.public_network.as_str()), (1, "10.0.0.0/24"));
     }
 
     #[test]
-    fn a_disk_is_a_name_or_a_mapping() {
-        let read = |text: &str| WantedOsd::read(&serde_json::from_str(text).unwrap());
+    fn osd_is_specified_as_a_path_or_a_mapping() {
+        let read = |text: &str| DesiredOsd::parse(&serde_json::from_str(text).unwrap());
         assert_eq!(read(r#""/dev/disk/by-id/a""#).unwrap().device, "/dev/disk/by-id/a");
         assert_eq!(
             read(r#"{"device": "/dev/disk/by-id/a", "class": "ssd"}"#).unwrap().class.as_deref(),
@@ -324,18 +327,18 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_that_loses_data_is_refused() {
-        let pool = |name: &str, size, min_size| WantedPool {
+    fn invalid_or_unsafe_pool_settings_are_rejected() {
+        let pool = |name: &str, size, min_size| DesiredPool {
             name: name.into(),
             size: Some(size),
             min_size: Some(min_size),
-            ..WantedPool::default()
+            ..DesiredPool::default()
         };
-        assert_eq!(pool("vm", 3, 2).fault(), None);
-        assert_eq!(pool("vm", 1, 1).fault(), None);
-        let single = WantedPool { min_size: None, ..pool("vm", 1, 1) };
-        assert_eq!((single.fault(), single.new_min_size()), (None, 1));
-        for one in [
+        assert_eq!(pool("vm", 3, 2).problem(), None);
+        assert_eq!(pool("vm", 1, 1).problem(), None);
+        let single = DesiredPool { min_size: None, ..pool("vm", 1, 1) };
+        assert_eq!((single.problem(), single.initial_min_size()), (None, 1));
+        for invalid in [
             pool("vm", 3, 1),
             pool("vm", 2, 3),
             pool("1vm", 3, 2),
@@ -344,7 +347,7 @@ mod tests {
             pool("v", 3, 2),
             pool("vm-", 3, 2),
         ] {
-            assert!(one.fault().is_some(), "{one:?}");
+            assert!(invalid.problem().is_some(), "{invalid:?}");
         }
     }
 }

@@ -1,14 +1,16 @@
-//! A check of any subject, and the loop that runs a table of them. A check never stops another one. Knows no subject.
+//! Defines checks and runs tables of them, independently of what they examine. A failing check never prevents the
+//! others from running.
 
 use std::thread;
 
 use super::finding::{Finding, Severity, Status};
 
-/// A row in a table of checks. `Look` is a function from the table's subject to a [`Finding`]. It returns an error if the check
-/// could not be performed, not if the check fails. Without `Look`, the row only describes an ID that other code reports.
+/// A row in a table of checks. `CheckFn` is a function from the table's subject to a [`Finding`]. It returns an error
+/// if the check could not be performed, not if the check fails. Without `CheckFn`, the row only describes an ID that
+/// other code reports.
 #[derive(Clone, Copy, Debug)]
-pub struct Check<Look = ()> {
-    /// Stable kebab-case name.
+pub struct Check<CheckFn = ()> {
+    /// The stable check ID, in kebab case.
     pub id: &'static str,
     /// The condition that must hold, in Ansible's markup. Empty in the binary for the nodes.
     pub doc: &'static str,
@@ -17,68 +19,68 @@ pub struct Check<Look = ()> {
     /// The highest severity that a finding of this check can have.
     pub severity: Severity,
     /// Whether the check is mandatory, so that it can be neither skipped nor ignored.
-    pub is_guard: bool,
-    look: Look,
+    pub is_mandatory: bool,
+    function: CheckFn,
 }
 
-impl<Look: Copy> Check<Look> {
-    /// A check whose failure stops the run unless it is ignored.
-    pub const fn error(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
+impl<CheckFn: Copy> Check<CheckFn> {
+    /// Creates a check whose failure stops the run unless it is ignored.
+    pub const fn error(id: &'static str, doc: &'static str, remedy: &'static str, function: CheckFn) -> Self {
         let (doc, remedy) = if cfg!(any(feature = "docs", test)) { (doc, remedy) } else { ("", "") };
-        Self { id, doc, remedy, severity: Severity::Error, is_guard: false, look }
+        Self { id, doc, remedy, severity: Severity::Error, is_mandatory: false, function }
     }
 
-    /// A check whose failure stops the run and cannot be ignored.
-    pub const fn guard(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
-        Self { is_guard: true, ..Self::error(id, doc, remedy, look) }
+    /// Creates a check whose failure stops the run and cannot be ignored.
+    pub const fn mandatory(id: &'static str, doc: &'static str, remedy: &'static str, function: CheckFn) -> Self {
+        Self { is_mandatory: true, ..Self::error(id, doc, remedy, function) }
     }
 
-    /// A check whose failure is only a warning.
-    pub const fn warning(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
-        Self { severity: Severity::Warning, ..Self::error(id, doc, remedy, look) }
+    /// Creates a check whose failure is only a warning.
+    pub const fn warning(id: &'static str, doc: &'static str, remedy: &'static str, function: CheckFn) -> Self {
+        Self { severity: Severity::Warning, ..Self::error(id, doc, remedy, function) }
     }
 
-    /// A check whose result is only listed.
-    pub const fn info(id: &'static str, doc: &'static str, remedy: &'static str, look: Look) -> Self {
-        Self { severity: Severity::Info, ..Self::error(id, doc, remedy, look) }
+    /// Creates a check whose result is only informational.
+    pub const fn info(id: &'static str, doc: &'static str, remedy: &'static str, function: CheckFn) -> Self {
+        Self { severity: Severity::Info, ..Self::error(id, doc, remedy, function) }
     }
 }
 
-/// Returns the rows of a table without their functions, so that tables of different subjects can be joined.
-pub fn describe<Look>(table: &[Check<Look>]) -> Vec<Check> {
-    let describe = |&Check { id, doc, remedy, severity, is_guard, .. }: &Check<Look>| Check {
+/// Returns the rows of a table without their functions, so that tables with different subjects can be combined.
+pub fn describe<CheckFn>(table: &[Check<CheckFn>]) -> Vec<Check> {
+    let describe = |&Check { id, doc, remedy, severity, is_mandatory, .. }: &Check<CheckFn>| Check {
         id,
         doc,
         remedy,
         severity,
-        is_guard,
-        look: (),
+        is_mandatory,
+        function: (),
     };
     table.iter().map(describe).collect()
 }
 
-/// Which checks the user wants, by id.
+/// The user's choice of checks to run, skip or ignore, by check ID.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Selection<'a> {
-    /// The only checks to report; all if absent.
+    /// The only checks to report, or `None` for all checks.
     pub only: Option<&'a [String]>,
-    /// Checks that are reported as skipped, and do not run.
+    /// The checks that do not run and are reported as skipped.
     pub skip: &'a [String],
-    /// Checks that may fail.
+    /// The checks that are allowed to fail.
     pub ignore: &'a [String],
 }
 
 impl<'a> Selection<'a> {
-    /// All checks, of which these may fail.
+    /// Selects all checks and ignores failures of those in `ignore`.
     pub fn ignoring(ignore: &'a [String]) -> Self {
         Self { ignore, ..Self::default() }
     }
 
-    /// Fails for an id that no check has: a misspelt one would hide something.
-    pub fn ensure_known<Look>(&self, table: &[Check<Look>]) -> anyhow::Result<()> {
+    /// Returns an error if the selection contains an unknown check ID, so that a typo does not go unnoticed.
+    pub fn ensure_known<CheckFn>(&self, table: &[Check<CheckFn>]) -> anyhow::Result<()> {
         let known: Vec<&str> = table.iter().map(|check| check.id).collect();
-        let mut named = self.ignore.iter().chain(self.skip).chain(self.only.into_iter().flatten());
-        match named.find(|id| !known.contains(&id.as_str())) {
+        let mut requested = self.ignore.iter().chain(self.skip).chain(self.only.into_iter().flatten());
+        match requested.find(|id| !known.contains(&id.as_str())) {
             Some(unknown) => {
                 anyhow::bail!("there is no check {unknown:?}: the checks are {}", known.join(", "))
             }
@@ -86,38 +88,38 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Whether no check of the table would run, so that its subject need not be gathered.
-    pub fn skips_all<Look>(&self, table: &[Check<Look>]) -> bool {
-        self.chosen(table).all(|check| self.skips(check))
+    /// Returns whether no check in the table would run, in which case the subject does not need to be gathered.
+    pub fn skips_all<CheckFn>(&self, table: &[Check<CheckFn>]) -> bool {
+        self.selected(table).all(|check| self.skips(check))
     }
 
-    /// Runs the checks one after the other.
-    pub fn run<Subject: ?Sized, Look>(&self, table: &[Check<Look>], subject: &Subject) -> Vec<Finding>
+    /// Runs the checks sequentially.
+    pub fn run<Subject: ?Sized, CheckFn>(&self, table: &[Check<CheckFn>], subject: &Subject) -> Vec<Finding>
     where
-        Look: Fn(&Subject) -> anyhow::Result<Finding>,
+        CheckFn: Fn(&Subject) -> anyhow::Result<Finding>,
     {
-        self.chosen(table).map(|check| self.run_one(check, subject)).collect()
+        self.selected(table).map(|check| self.run_one(check, subject)).collect()
     }
 
-    /// Runs each check in a thread of its own; the findings keep the order of the table.
-    pub fn run_in_parallel<Subject: Sync, Look>(
+    /// Runs each check in its own thread. The findings are returned in table order.
+    pub fn run_in_parallel<Subject: Sync, CheckFn>(
         &self,
-        table: &[Check<Look>],
+        table: &[Check<CheckFn>],
         subject: &Subject,
     ) -> Vec<Finding>
     where
-        Look: Fn(&Subject) -> anyhow::Result<Finding> + Sync,
+        CheckFn: Fn(&Subject) -> anyhow::Result<Finding> + Sync,
     {
         thread::scope(|scope| {
             let running: Vec<_> = self
-                .chosen(table)
+                .selected(table)
                 .map(|check| (check, scope.spawn(move || self.run_one(check, subject))))
                 .collect();
-            let panicked = |check: &Check<Look>| {
+            let panicked = |check: &Check<CheckFn>| {
                 Finding::of_check(
                     check.id,
                     check.severity,
-                    Err(anyhow::anyhow!("the check panicked: please report it")),
+                    Err(anyhow::anyhow!("the check panicked: please report this as a bug")),
                 )
             };
             running
@@ -127,11 +129,12 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// What a check returned, with its id and severity, and ignored if the user wants that and may.
-    pub fn judge<Look>(&self, check: &Check<Look>, found: anyhow::Result<Finding>) -> Finding {
+    /// Converts the result of a check into a finding with the check's ID and severity. A failure is marked as ignored
+    /// if the user requested that and the check is not mandatory.
+    pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, found: anyhow::Result<Finding>) -> Finding {
         let mut found = Finding::of_check(check.id, check.severity, found);
-        if found.is_unmet() && names(self.ignore, check.id) {
-            if check.is_guard {
+        if found.is_unmet() && contains_id(self.ignore, check.id) {
+            if check.is_mandatory {
                 found.hint.push_str("; this check cannot be ignored");
             } else {
                 found.status = Status::Ignored;
@@ -140,37 +143,37 @@ impl<'a> Selection<'a> {
         found
     }
 
-    fn run_one<Subject: ?Sized, Look>(&self, check: &Check<Look>, subject: &Subject) -> Finding
+    fn run_one<Subject: ?Sized, CheckFn>(&self, check: &Check<CheckFn>, subject: &Subject) -> Finding
     where
-        Look: Fn(&Subject) -> anyhow::Result<Finding>,
+        CheckFn: Fn(&Subject) -> anyhow::Result<Finding>,
     {
         let found =
-            if self.skips(check) { Finding::skipped("skipped as requested") } else { (check.look)(subject) };
-        self.judge(check, found)
+            if self.skips(check) { Finding::skipped("skipped as requested") } else { (check.function)(subject) };
+        self.evaluate(check, found)
     }
 
-    fn chosen<'t, Look>(&self, table: &'t [Check<Look>]) -> impl Iterator<Item = &'t Check<Look>> {
-        table.iter().filter(|check| self.only.is_none_or(|only| names(only, check.id)))
+    fn selected<'t, CheckFn>(&self, table: &'t [Check<CheckFn>]) -> impl Iterator<Item = &'t Check<CheckFn>> {
+        table.iter().filter(|check| self.only.is_none_or(|only| contains_id(only, check.id)))
     }
 
-    fn skips<Look>(&self, check: &Check<Look>) -> bool {
-        !check.is_guard && names(self.skip, check.id)
+    fn skips<CheckFn>(&self, check: &Check<CheckFn>) -> bool {
+        !check.is_mandatory && contains_id(self.skip, check.id)
     }
 }
 
-fn names(ids: &[String], id: &str) -> bool {
-    ids.iter().any(|named| named == id)
+fn contains_id(ids: &[String], id: &str) -> bool {
+    ids.iter().any(|candidate| candidate == id)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    type Look = fn(&u32) -> anyhow::Result<Finding>;
+    type CheckFn = fn(&u32) -> anyhow::Result<Finding>;
 
-    const TABLE: &[Check<Look>] = &[
+    const TABLE: &[Check<CheckFn>] = &[
         Check::error("plain", "", "", |number| Finding::failed(number.to_string(), "do it")),
-        Check::guard("guard", "", "", |number| Finding::failed(number.to_string(), "do it")),
+        Check::mandatory("guard", "", "", |number| Finding::failed(number.to_string(), "do it")),
         Check::warning("unread", "", "", |_| anyhow::bail!("no answer")),
     ];
 
@@ -181,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_guard_can_be_neither_skipped_nor_ignored() {
+    fn only_a_mandatory_check_can_be_neither_skipped_nor_ignored() {
         use Status::{CouldNotCheck, Failed, Ignored, Skipped};
         let all = ["plain", "guard", "unread"].map(str::to_owned);
         let skip = Selection { skip: &all, ..Selection::default() };
@@ -193,14 +196,14 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_a_finding_and_stops_no_other_check() {
-        let table: [Check<Look>; 2] = [Check::error("broken", "", "", |_| panic!("a defect")), TABLE[0]];
+    fn panic_becomes_a_finding_and_does_not_stop_other_checks() {
+        let table: [Check<CheckFn>; 2] = [Check::error("broken", "", "", |_| panic!("a defect")), TABLE[0]];
         let lines: Vec<String> =
             Selection::default().run_in_parallel(&table, &7).iter().map(Finding::line).collect();
         assert_eq!(
             lines,
             [
-                "[ERROR broken] could not check: the check panicked: please report it",
+                "[ERROR broken] could not check: the check panicked: please report this as a bug",
                 "[ERROR plain] 7 (do it)"
             ]
         );

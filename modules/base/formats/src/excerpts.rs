@@ -1,4 +1,5 @@
-//! The parts of a node's facts that other nodes get. Each reads as [`NodeFacts`] that lack the rest.
+//! The subsets of a node's facts that are sent to other nodes. Each converts to [`NodeFacts`], with defaults for the
+//! omitted fields.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,7 @@ macro_rules! excerpt {
 }
 
 excerpt! {
-    /// Names, addresses and public host keys: for /etc/hosts and known_hosts.
+    /// The names, addresses and public host keys needed for /etc/hosts and known_hosts.
     PublicFacts {
         node: String,
         hostname: String,
@@ -40,7 +41,7 @@ excerpt! {
 }
 
 excerpt! {
-    /// What the checks before a join compare between nodes.
+    /// The facts that the preflight checks compare between nodes.
     ComparedFacts {
         node: String,
         machine_id: Option<String>,

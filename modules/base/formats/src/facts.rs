@@ -1,5 +1,5 @@
-//! What is known of one node: the shape that `pve_cluster_info` returns and that plan, preflight and
-//! validation take from every node. Gathering fills it; nothing here reads the machine.
+//! The facts of one node, as returned by `pve_cluster_info` and used by planning, preflight and validation. This module
+//! only defines the types; the facts are gathered elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -8,343 +8,353 @@ use serde::{Deserialize, Serialize};
 use crate::corosync_conf::ConfNode;
 use crate::host_key;
 pub use crate::host_key::HostKey;
-use crate::network::is_same;
-use crate::room::Space;
+use crate::network::addresses_equal;
+use crate::capacity::StorageSpace;
 
-/// Everything known of one node.
+/// All facts gathered from one node.
 ///
-/// Reads back leniently: facts may come from a node that has an older or a newer version of this.
+/// Deserialisation is lenient, because the facts may come from a node with an older or newer version of this type.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct NodeFacts {
-    /// Node name: the host name up to the first dot, as PVE takes it (`PVE::INotify::nodename`).
+    /// The node name: the host name up to the first dot, as in Proxmox VE (`PVE::INotify::nodename`).
     pub node: String,
-    /// Host name as the kernel has it.
+    /// The host name reported by the kernel.
     pub hostname: String,
-    /// /etc/machine-id.
+    /// The content of /etc/machine-id.
     pub machine_id: Option<String>,
-    /// Versions; `None` when Proxmox VE is not installed.
+    /// The installed versions, or `None` if Proxmox VE is not installed.
     pub version: Option<PveVersion>,
-    /// What the node is, in one word.
+    /// A summary of the node's cluster membership.
     pub state: ClusterState,
-    /// Addresses of all interfaces, loopback apart.
+    /// The addresses of all interfaces except loopback.
     pub addresses: Vec<Address>,
-    /// What the node's own name resolves to.
+    /// The addresses that the node's own name resolves to.
     pub name_addresses: Vec<String>,
-    /// The address at which others reach it, as far as the node itself can tell.
+    /// The address at which other nodes reach this node, as far as it can determine locally.
     pub address: Option<String>,
-    /// The cluster's configuration as this node has it; `None` on a node that is in no cluster.
+    /// This node's copy of the cluster configuration, or `None` if the node is not in a cluster.
     pub cluster: Option<ClusterConfig>,
-    /// Why the cluster's configuration can't be read; one of `problems`.
+    /// The reason why the cluster configuration cannot be read. It is also listed in `problems`.
     pub cluster_problem: Option<String>,
-    /// corosync's votes; `None` when corosync does not answer.
+    /// The quorum status, or `None` if corosync does not respond.
     pub quorum: Option<Quorum>,
-    /// corosync's links as this node sees them.
+    /// The corosync links as seen from this node.
     pub links: Vec<Link>,
-    /// pmxcfs: mounted, writable, who is online (`/etc/pve/.members`).
+    /// The state of pmxcfs: whether it is mounted and writable, and which nodes are online (`/etc/pve/.members`).
     pub pmxcfs: Pmxcfs,
-    /// SHA-256 of the certificate that the API serves: `pveproxy-ssl.pem`, else `pve-ssl.pem`.
+    /// The SHA-256 fingerprint of the certificate that the API serves: `pveproxy-ssl.pem` if it exists, otherwise
+    /// `pve-ssl.pem`.
     pub fingerprint: Option<String>,
-    /// SHA-256 of `/etc/pve/pve-root-ca.pem`.
+    /// The SHA-256 fingerprint of `/etc/pve/pve-root-ca.pem`.
     pub ca_fingerprint: Option<String>,
-    /// The certificates of this node and of the cluster's authority. Reported, and compared with nobody's: not read back.
+    /// The certificates of this node and of the cluster CA. They are only reported and never compared between nodes, so
+    /// they are not deserialised.
     #[serde(skip_deserializing)]
     pub certificates: Vec<Certificate>,
-    /// Public ssh host keys.
+    /// The public SSH host keys.
     #[serde(deserialize_with = "host_key::deserialize_valid")]
     pub host_keys: Vec<HostKey>,
-    /// Keys that the shared authorized_keys lets run one command only, by fingerprint, with the number of their line.
+    /// The keys that the shared authorized_keys restricts to a forced command, as a map from fingerprint to line
+    /// number.
     pub forced_keys: BTreeMap<String, u32>,
-    /// Fingerprints of the ssh keys with which root logs in from this node.
+    /// The fingerprints of the SSH keys that root uses to log in from this node.
     pub root_keys: Vec<String>,
-    /// Why root@pam cannot log in to the API; `None` if it can.
+    /// The reason why root@pam cannot log in to the API, or `None` if it can.
     pub root_pam_problem: Option<String>,
-    /// Guests configured on this node.
+    /// The guests configured on this node.
     pub guests: Vec<Guest>,
-    /// MiB of memory that guests could still take; `None` where the node does not report.
+    /// The memory still available to guests in MiB, or `None` if the node does not report it.
     pub memory_available: Option<u64>,
-    /// MiB of huge pages that are free, which that leaves out.
+    /// The free huge pages in MiB, which are not included in `memory_available`.
     pub huge_pages: u64,
-    /// Storages that are active; `None` unless they were asked for.
-    pub storages: Option<BTreeMap<String, Space>>,
-    /// Replication jobs of its guests whose replicas can't be relied on, each with the reason; `None` unless they were asked for.
+    /// The active storages, or `None` if they were not requested.
+    pub storages: Option<BTreeMap<String, StorageSpace>>,
+    /// The replication jobs of this node's guests whose replicas are unreliable, each with the reason. `None` if they
+    /// were not requested.
     pub stale_replicas: Option<BTreeMap<String, String>>,
-    /// Network interfaces that guests can be plugged into; `None` where the node does not report.
+    /// The network interfaces that guests can be attached to, or `None` if the node does not report them.
     pub interfaces: Option<Vec<String>>,
-    /// Hook scripts and other snippets on storages of its own, as in `local:snippets/start.sh`; `None` where the node does not report.
+    /// The hook scripts and other snippets on local storages, such as `local:snippets/start.sh`, or `None` if the node
+    /// does not report them.
     pub hook_scripts: Option<Vec<String>>,
-    /// The processor's maker and the sets of instructions that programs use; `None` where the node does not report.
+    /// The CPU vendor followed by the CPU flags that matter to programs, or `None` if the node does not report them.
     pub processor: Option<Vec<String>>,
-    /// How many CPUs it has; `None` where the node does not report.
+    /// The number of CPUs, or `None` if the node does not report it.
     pub cpus: Option<u32>,
-    /// Ids that root may give to containers, as in `u:100000:65536`; `None` where the node does not report.
+    /// The ID ranges that root may assign to containers, such as `u:100000:65536`, or `None` if the node does not
+    /// report them.
     pub id_ranges: Option<Vec<String>>,
-    /// High availability.
+    /// The HA state of this node.
     pub ha: Ha,
-    /// Size of corosync's key; `None` where it is missing.
+    /// The size of the corosync key, or `None` if the key is missing.
     pub authkey_bytes: Option<u64>,
-    /// Units this collection depends on.
+    /// The systemd units that this collection depends on.
     pub services: BTreeMap<String, Service>,
-    /// Traces of an earlier cluster or of a join that did not end.
-    pub remnants: Vec<Remnant>,
-    /// An operation of this collection that has not ended: it goes on, or its process was killed.
-    pub operation: Option<UnendedOperation>,
-    /// What could not be read, each with its reason; empty on a healthy node.
+    /// Leftovers from an earlier cluster or from an unfinished join.
+    pub remnants: Vec<Leftover>,
+    /// An unfinished operation of this collection, which is either still running or was killed.
+    pub operation: Option<UnfinishedOperation>,
+    /// One message for everything that could not be read, with the reason. Empty on a healthy node.
     pub problems: Vec<String>,
-    /// Facts among these that a program was to report and did not, as on a busy node: nothing follows from what is missing.
+    /// The facts that a program failed to report, for example on a busy node, each with the reason. No conclusion may
+    /// be drawn from their absence.
     pub unknown: BTreeMap<String, String>,
 }
 
-/// What a node is.
+/// A summary of a node's cluster membership.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterState {
     /// Proxmox VE is not installed.
     #[default]
     NotInstalled,
-    /// In no cluster, nothing left of one.
+    /// The node is not in a cluster and has no leftovers from one.
     Standalone,
-    /// In no cluster, but with traces of one.
+    /// The node is not in a cluster but has leftovers from one.
     Remnants,
-    /// In a cluster, quorate, pmxcfs answers.
+    /// The node is in a cluster and has quorum, and pmxcfs responds.
     Member,
-    /// In a cluster, without quorum, or with corosync or pmxcfs down.
+    /// The node is in a cluster but has no quorum, or corosync or pmxcfs is down.
     NoQuorum,
 }
 
-/// Installed versions.
+/// The installed versions of the Proxmox VE packages.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct PveVersion {
-    /// pve-manager, as in `9.1.10`.
+    /// The version of pve-manager, such as `9.1.10`.
     pub manager: String,
-    /// Its first number.
+    /// The major version of pve-manager.
     pub major: u32,
-    /// pve-cluster.
+    /// The version of pve-cluster.
     pub pve_cluster: Option<String>,
-    /// corosync.
+    /// The version of corosync.
     pub corosync: Option<String>,
 }
 
-/// An address of the node.
+/// An IP address configured on a node.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Address {
-    /// Interface name.
+    /// The interface name.
     pub interface: String,
-    /// IPv4 or IPv6 address.
+    /// The IPv4 or IPv6 address.
     pub address: String,
-    /// Prefix length.
+    /// The prefix length.
     pub prefix: u8,
-    /// MTU of the interface.
+    /// The MTU of the interface.
     #[serde(default)]
     pub mtu: Option<u32>,
 }
 
-/// The cluster's corosync.conf in short.
+/// A summary of the cluster's corosync.conf.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct ClusterConfig {
-    /// Cluster name.
+    /// The cluster name.
     pub name: String,
-    /// totem.config_version.
+    /// The value of `totem.config_version`.
     pub config_version: u64,
-    /// SHA-256 of the file.
+    /// The SHA-256 digest of the file.
     pub digest: String,
-    /// Nodes, by node id.
+    /// The nodes, sorted by node ID.
     pub nodes: Vec<ClusterNode>,
     /// Whether a quorum device is configured.
     pub qdevice: bool,
-    /// The host that it asks.
+    /// The host that the quorum device connects to.
     pub qdevice_host: Option<String>,
-    /// Votes that it casts for this node's part of the cluster; `None` where corosync reports none.
+    /// The votes that the quorum device casts for this node's partition, or `None` if corosync reports none.
     pub qdevice_votes: Option<u32>,
-    /// The host of a quorum device that was taken out while nodes join or leave, and is not back yet.
+    /// The host of a quorum device that was removed temporarily while nodes join or leave, and has not been restored
+    /// yet.
     pub qdevice_paused: Option<String>,
-    /// The file itself. It holds no secret: that is corosync's authkey.
+    /// The content of the file. It contains no secrets, because corosync keeps its key in a separate file.
     pub text: String,
 }
 
-/// A node of the cluster.
+/// A node in the cluster's node list.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 pub struct ClusterNode {
-    /// Node name.
+    /// The node name.
     pub name: String,
-    /// corosync's node id.
+    /// The corosync node ID.
     pub nodeid: u32,
-    /// Its votes.
+    /// The node's votes.
     pub votes: u32,
-    /// Ring address of each link.
+    /// The node's address on each link.
     pub links: BTreeMap<u8, String>,
-    /// Whether corosync has it in the membership; `None` when corosync does not answer.
+    /// Whether the node is in the current corosync membership, or `None` if corosync does not respond.
     pub online: Option<bool>,
-    /// Config version that its corosync runs with; `None` where it is not in the membership.
+    /// The config version that corosync is using on the node, or `None` if the node is not in the membership.
     pub config_version: Option<u64>,
-    /// Whether the cluster has a certificate of it: without one its join has not ended.
+    /// Whether the cluster has a certificate for the node. If not, the node has not finished joining.
     #[serde(default)]
     pub has_certificate: bool,
-    /// The address of its name: as its pmxcfs announces it, else as /etc/hosts has it.
+    /// The address of the node's name, as announced by its pmxcfs or, failing that, as listed in /etc/hosts.
     #[serde(default)]
     pub address: Option<String>,
 }
 
-/// Votes.
+/// The quorum status reported by corosync.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Quorum {
     /// Whether this node's partition has quorum.
     pub quorate: bool,
-    /// Votes of all listed nodes.
+    /// The total votes of all configured nodes.
     pub expected_votes: u32,
-    /// Votes present.
+    /// The votes currently present.
     pub total_votes: u32,
-    /// Votes needed.
+    /// The votes required for quorum.
     pub quorum: u32,
-    /// Node ids present.
+    /// The IDs of the nodes currently present.
     pub members: Vec<u32>,
 }
 
-/// A corosync link as this node sees it.
+/// A corosync link as seen from this node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Link {
-    /// Link number, 0 to 7.
+    /// The link number, from 0 to 7.
     pub number: u8,
-    /// This node's ring address.
+    /// This node's address on the link.
     pub address: String,
-    /// The other nodes.
+    /// The state of the link to each other node.
     pub peers: Vec<LinkPeer>,
 }
 
-/// The other end of a link.
+/// The state of a link to one other node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct LinkPeer {
-    /// Its node id.
+    /// The peer's node ID.
     pub nodeid: u32,
-    /// Whether the link to it is up.
+    /// Whether the link to the peer is up.
     pub connected: bool,
-    /// corosync's word for it.
+    /// The link status as reported by corosync.
     pub status: String,
-    /// Round trip in microseconds as knet measures it all the time; `None` where nobody asked, or it is not up.
+    /// The round-trip time in microseconds, which knet measures continuously. `None` if it was not requested or the
+    /// link is down.
     #[serde(skip_deserializing)]
     pub latency: Option<u32>,
 }
 
-/// The cluster file system.
+/// The state of the cluster file system.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Pmxcfs {
-    /// Whether /etc/pve is mounted and answers.
+    /// Whether /etc/pve is mounted and responds.
     pub mounted: bool,
-    /// What `.members` says; `None` on a node in no cluster.
+    /// The quorum state according to `.members`, or `None` if the node is not in a cluster.
     pub quorate: Option<bool>,
-    /// Nodes that `.members` shows online.
+    /// The nodes that are online according to `.members`.
     pub online: Vec<String>,
-    /// The address that it gives the other nodes for this one; `None` on a node in no cluster.
+    /// The address that pmxcfs announces for this node, or `None` if the node is not in a cluster.
     #[serde(default)]
     pub address: Option<String>,
-    /// What lies in /etc/pve while it is not mounted: pmxcfs does not start on top of that.
+    /// The entries in /etc/pve while it is not mounted. They prevent pmxcfs from starting.
     #[serde(default)]
     pub in_the_way: Vec<String>,
 }
 
-/// A certificate.
+/// A summary of a certificate on the node.
 #[derive(Clone, Debug, Serialize, PartialEq, Eq)]
 pub struct Certificate {
-    /// Its file: `pveproxy-ssl.pem` (what the API serves where it is there), `pve-ssl.pem`, `pve-root-ca.pem`.
+    /// The file name: `pveproxy-ssl.pem` (served by the API if it exists), `pve-ssl.pem` or `pve-root-ca.pem`.
     pub file: String,
-    /// SHA-256 of it.
+    /// The SHA-256 fingerprint.
     pub fingerprint: String,
-    /// When it ends, as in `2028-11-22T15:00:00Z`; `None` where it does not say so.
+    /// The expiry date, such as `2028-11-22T15:00:00Z`, or `None` if it cannot be read.
     pub ends: Option<String>,
 }
 
-/// A guest.
+/// A virtual machine or container.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Guest {
-    /// Its number.
+    /// The guest ID.
     pub vmid: u32,
     /// `qemu` or `lxc`.
     pub kind: String,
 }
 
-/// High availability on this node.
+/// The HA state of a node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Ha {
-    /// Whether losing quorum would fence this node: its local resource manager (LRM) holds the watchdog.
+    /// Whether the node would be fenced if it lost quorum, because its local resource manager (LRM) holds the watchdog.
     pub active: bool,
-    /// Configured resources, as in `vm:100`.
+    /// The configured HA resources, such as `vm:100`.
     pub resources: Vec<String>,
 }
 
-/// A systemd unit.
+/// The state of a systemd unit.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Service {
-    /// `ActiveState`.
+    /// The unit's `ActiveState`.
     pub active: String,
-    /// `UnitFileState`; empty when the unit is not installed.
+    /// The unit's `UnitFileState`, which is empty if the unit is not installed.
     pub enabled: String,
 }
 
 impl Service {
-    /// Whether it runs.
+    /// Returns whether the unit is running.
     pub fn is_active(&self) -> bool {
         self.active == "active"
     }
 
-    /// Whether systemd reloads it now.
+    /// Returns whether systemd is currently reloading the unit.
     pub fn is_reloading(&self) -> bool {
         self.active == "reloading"
     }
 
-    /// Whether it comes back after a boot.
+    /// Returns whether the unit starts again after a reboot.
     pub fn is_enabled(&self) -> bool {
         matches!(self.enabled.as_str(), "enabled" | "enabled-runtime" | "static" | "alias" | "generated")
     }
 
-    /// Whether there is such a unit.
+    /// Returns whether the unit exists.
     pub fn is_installed(&self) -> bool {
         !self.enabled.is_empty()
     }
 }
 
-/// What to do about traces of an earlier cluster.
-pub const SEPARATE: &str = "if the node is to be in no cluster, stop corosync and remove what is named: pvecm(1), \
-                            \"separate a node without reinstalling\", says how";
+/// The remedy for leftovers from an earlier cluster.
+pub const SEPARATE_NODE_REMEDY: &str = "to make the node standalone, stop corosync and remove the listed leftovers as described in pvecm(1), \"separate \
+     a node without reinstalling\"";
 
-/// Id of a trace that holds guests of this node.
+/// The ID of the leftover that contains this node's guests under a former node name.
 pub const FORMER_NAME: &str = "former-name";
 
-/// What to do about these traces. Guests come first: they are not to be removed with what is named.
-pub fn what_to_do(remnants: &[Remnant]) -> &'static str {
-    match remnants.iter().any(|trace| trace.id == FORMER_NAME) {
-        true => "move the guests as described before anything else, and run this again",
-        false => SEPARATE,
+/// Returns the remedy for the given leftovers. Guests take precedence, so that they are not deleted along with the
+/// leftovers.
+pub fn leftover_remedy(leftovers: &[Leftover]) -> &'static str {
+    match leftovers.iter().any(|leftover| leftover.id == FORMER_NAME) {
+        true => "first move the guests as described, then run this again",
+        false => SEPARATE_NODE_REMEDY,
     }
 }
 
-/// A trace of an earlier cluster.
+/// A leftover from an earlier cluster.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-pub struct Remnant {
-    /// Stable id: `corosync-conf`, `authkey`, `pmxcfs-corosync-conf`, `foreign-nodes`, `former-name`,
-    /// `not-listed`, `unfinished-operation`.
+pub struct Leftover {
+    /// A stable ID: `corosync-conf`, `authkey`, `pmxcfs-corosync-conf`, `foreign-nodes`, `former-name`, `not-listed` or
+    /// `unfinished-operation`.
     pub id: String,
-    /// Where.
+    /// The path at which the leftover was found.
     pub path: String,
-    /// What it means.
+    /// An explanation for the administrator.
     pub detail: String,
 }
 
-/// An operation whose journal says that it has not ended.
+/// An operation that has not finished according to its journal.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct UnendedOperation {
-    /// Its id.
+pub struct UnfinishedOperation {
+    /// The operation ID.
     pub id: String,
     /// `create`, `join`, `admit`, `withdraw`, `remove` or `reset`.
     pub kind: String,
-    /// What it is about.
+    /// The subject of the operation.
     pub target: String,
 }
 
 impl ClusterNode {
-    /// As corosync.conf lists it.
-    pub fn listed(&self) -> ConfNode {
+    /// Converts the node to its entry in corosync.conf.
+    pub fn to_conf_node(&self) -> ConfNode {
         ConfNode {
             name: self.name.clone(),
             nodeid: self.nodeid,
@@ -355,44 +365,46 @@ impl ClusterNode {
 }
 
 impl ClusterConfig {
-    /// Names of members that corosync does not have in the membership; nobody where corosync does not answer.
+    /// Returns the names of the members that are not in the corosync membership. The list is empty if corosync does not
+    /// respond.
     pub fn offline(&self) -> Vec<String> {
-        let off = self.nodes.iter().filter(|node| node.online == Some(false));
-        off.map(|node| node.name.clone()).collect()
+        let offline = self.nodes.iter().filter(|node| node.online == Some(false));
+        offline.map(|node| node.name.clone()).collect()
     }
 
-    /// Members whose corosync did not read the file as it is, and the config version that each runs with.
-    pub fn behind(&self) -> impl Iterator<Item = (&ClusterNode, u64)> {
-        let other = |node: &ClusterNode| node.config_version.filter(|has| *has != self.config_version);
-        self.nodes.iter().filter_map(move |node| Some((node, other(node)?)))
+    /// Returns the members on which corosync has not loaded the current file, each with the config version that it is
+    /// using.
+    pub fn outdated_nodes(&self) -> impl Iterator<Item = (&ClusterNode, u64)> {
+        let outdated_version = |node: &ClusterNode| node.config_version.filter(|version| *version != self.config_version);
+        self.nodes.iter().filter_map(move |node| Some((node, outdated_version(node)?)))
     }
 }
 
 impl NodeFacts {
-    /// An error where one of these facts is not known.
+    /// Returns an error if any of the given facts is unknown.
     pub fn ensure_known(&self, facts: &[&str]) -> anyhow::Result<()> {
         let why = facts.iter().find_map(|fact| self.unknown.get(*fact));
         why.map_or(Ok(()), |why| Err(anyhow::anyhow!("{why}")))
     }
 
-    /// What the cluster calls this node, where it has another name now: corosync goes by node id and address, so it is a member all the
-    /// same.
-    pub fn listed_as(&self) -> Option<&ClusterNode> {
+    /// Returns this node's entry in the node list if the node has since been renamed. corosync identifies nodes by ID
+    /// and address, so a renamed node is still a member.
+    pub fn entry_under_former_name(&self) -> Option<&ClusterNode> {
         let nodes = &self.cluster.as_ref()?.nodes;
-        let is_own = |address: &String| self.addresses.iter().any(|own| is_same(&own.address, address));
+        let is_own = |address: &String| self.addresses.iter().any(|own| addresses_equal(&own.address, address));
         match nodes.iter().any(|listed| listed.name == self.node) {
             true => None,
             false => nodes.iter().find(|listed| listed.links.values().any(is_own)),
         }
     }
 
-    /// Whether the node is being made a member: what is found on it now is neither its old nor its new state.
-    /// The module that began it attaches to it, or undoes what a crash left.
+    /// Returns whether the node is in the process of becoming a member, so that its facts reflect neither its old nor
+    /// its new state. The module that started the operation attaches to it, or rolls back what a crash left behind.
     pub fn is_in_transition(&self) -> bool {
-        let is_own = self
+        let is_creating_or_joining = self
             .operation
             .as_ref()
             .is_some_and(|operation| ["create", "join"].contains(&operation.kind.as_str()));
-        is_own && self.state != ClusterState::Member
+        is_creating_or_joining && self.state != ClusterState::Member
     }
 }

@@ -1,99 +1,99 @@
-//! A finding: the result of a check, a reason to refuse an operation, or a diagnosis with its remedy. How checks run is in
-//! [`super::check`].
+//! Findings: check results, reasons to refuse an operation, and diagnoses with their remedies. See [`super::check`] for
+//! how checks run.
 
 use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
-/// What was found. Serialized, it is an entry of a module's `checks`.
+/// The result of a check or diagnosis. It is serialised as an entry in a module's `checks`.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, thiserror::Error)]
 #[error("[{id}] {finding}")]
 pub struct Finding {
-    /// Stable kebab-case name.
+    /// The stable check ID, in kebab case.
     pub id: String,
-    /// How much it weighs.
+    /// How serious a failure is.
     pub severity: Severity,
-    /// The result.
+    /// The outcome of the check.
     pub status: Status,
-    /// What was found.
+    /// A description of what was found.
     pub finding: String,
-    /// What to do about it.
+    /// The remedy.
     pub hint: String,
-    /// The other nodes that cause it, if nothing else does.
+    /// The other nodes that cause the problem, if they are its only cause.
     #[serde(default)]
     pub about: Vec<String>,
-    /// The node on which the remedy is applied; empty for the cluster as a whole.
+    /// The node on which to apply the remedy, or empty for the cluster as a whole.
     #[serde(skip)]
     pub node: String,
-    /// What applies the remedy.
+    /// The action that applies the remedy.
     #[serde(skip)]
     pub action: Action,
 }
 
-/// How much a finding weighs, from the gravest to the lightest.
+/// The severity of a finding, ordered from most to least serious.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// It fails the whole.
+    /// A failure stops the run.
     Error,
-    /// It is shown.
+    /// A failure is shown as a warning.
     Warning,
-    /// It is only listed.
+    /// The result is only informational.
     Info,
 }
 
-/// The result of a check.
+/// The outcome of a check.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// As it should be.
+    /// The condition holds.
     Passed,
-    /// Not as it should be.
+    /// The condition does not hold.
     Failed,
-    /// Not as it should be, and accepted by the user.
+    /// The check did not pass, but the user chose to ignore it.
     Ignored,
-    /// What it looks at could not be read.
+    /// The data that the check needs could not be read.
     CouldNotCheck,
-    /// It does not apply here.
+    /// The check does not apply.
     Skipped,
 }
 
-/// What applies a remedy.
+/// The action that applies a remedy.
 #[derive(Clone, Copy, Debug, Default, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Nothing does: a person must decide.
+    /// There is no automatic remedy, so the administrator must decide.
     #[default]
     Person,
-    /// Finish or undo the operation of the node's journal.
+    /// Resume or roll back the operation recorded in the node's journal.
     Settle,
-    /// Give the node the cluster's corosync.conf and restart corosync.
+    /// Copy the cluster's corosync.conf to the node and restart corosync.
     Adopt,
-    /// Have every corosync read its corosync.conf again.
+    /// Reload corosync.conf on all nodes.
     Reload,
-    /// Start services of the node.
+    /// Start services on the node.
     Start,
-    /// Start the node's pmxcfs again, which looks up its own address then.
+    /// Restart pmxcfs on the node, so that it resolves the node's address again.
     Restart,
     /// Repair the node's certificate and keys, as `pve_cluster_trust` does.
     #[serde(rename = "mend")]
     Repair,
-    /// Take the node off the list if it never came up, as `pve_cluster_member` does on a member.
+    /// Remove the node from the node list if it never came online, as `pve_cluster_member` does on a member.
     Withdraw,
 }
 
 impl Finding {
-    /// As it should be.
+    /// Returns a passed finding.
     pub fn passed(finding: impl Into<String>) -> anyhow::Result<Self> {
         Ok(Self::new(Status::Passed, finding))
     }
 
-    /// Not as it should be, and what to do.
+    /// Returns a failed finding with a remedy.
     pub fn failed(finding: impl Into<String>, hint: impl Into<String>) -> anyhow::Result<Self> {
         Self::failed_by(finding, hint, Vec::new())
     }
 
-    /// Not as it should be, only because of these other nodes, and what to do.
+    /// Returns a failed finding with a remedy, for a problem caused solely by the other nodes in `about`.
     pub fn failed_by(
         finding: impl Into<String>,
         hint: impl Into<String>,
@@ -102,27 +102,28 @@ impl Finding {
         Ok(Self { hint: hint.into(), about, ..Self::new(Status::Failed, finding) })
     }
 
-    /// Failed with all of these problems; passed if there is none.
+    /// Returns a failed finding that lists all `problems`, or a passed finding if there are none.
     pub fn failed_if_any(problems: &[String], hint: &str) -> anyhow::Result<Self> {
         if problems.is_empty() { Self::passed("") } else { Self::failed(problems.join("; "), hint) }
     }
 
-    /// Only worth a warning, whatever the check weighs, and what to do.
+    /// Returns a failed finding with a remedy that is at most a warning, even if the check has a higher severity.
     pub fn warned(finding: impl Into<String>, hint: impl Into<String>) -> anyhow::Result<Self> {
         Ok(Self { severity: Severity::Warning, hint: hint.into(), ..Self::new(Status::Failed, finding) })
     }
 
-    /// It does not apply here.
-    pub fn skipped(why: impl Into<String>) -> anyhow::Result<Self> {
-        Ok(Self::new(Status::Skipped, why))
+    /// Returns a finding for a check that does not apply.
+    pub fn skipped(reason: impl Into<String>) -> anyhow::Result<Self> {
+        Ok(Self::new(Status::Skipped, reason))
     }
 
-    /// An error that no check has found, such as a reason to refuse an operation.
+    /// Creates an error finding outside a check, such as a reason to refuse an operation.
     pub fn error(id: &str, finding: impl Into<String>) -> Self {
         Self { id: id.to_owned(), ..Self::new(Status::Failed, finding) }
     }
 
-    /// What the check with this id and severity returned; an error means that it could not check.
+    /// Converts the result of the check with this ID and severity into a finding. An error means that the check could
+    /// not be performed.
     pub fn of_check(id: &str, severity: Severity, found: anyhow::Result<Self>) -> Self {
         let found = found
             .unwrap_or_else(|error| Self::new(Status::CouldNotCheck, format!("could not check: {error:#}")));
@@ -142,27 +143,28 @@ impl Finding {
         }
     }
 
-    /// Whether it fails the whole: what could not be checked is not known to be right.
+    /// Returns whether the finding stops the run. This includes an error-level check that could not be performed,
+    /// because its condition is not known to hold.
     pub fn is_fatal(&self) -> bool {
         self.severity == Severity::Error && self.is_unmet()
     }
 
-    /// Whether it failed or could not be checked.
+    /// Returns whether the check failed or could not be performed.
     pub fn is_unmet(&self) -> bool {
         matches!(self.status, Status::Failed | Status::CouldNotCheck)
     }
 
-    /// `[ERROR id] finding (hint)`.
+    /// Formats the finding as `[ERROR id] finding (hint)`.
     pub fn line(&self) -> String {
-        let word = match self.severity {
+        let level = match self.severity {
             Severity::Error => "ERROR",
             Severity::Warning => "WARNING",
             Severity::Info => "INFO",
         };
-        self.line_after(&format!("{word} {}", self.id))
+        self.line_with_label(&format!("{level} {}", self.id))
     }
 
-    fn line_after(&self, label: &str) -> String {
+    fn line_with_label(&self, label: &str) -> String {
         let mut line = format!("[{label}] {}", self.finding);
         if !self.hint.is_empty() {
             let _ = write!(line, " ({})", self.hint);
@@ -171,21 +173,21 @@ impl Finding {
     }
 }
 
-/// One line for each check that fails the whole.
+/// Returns one line for each finding that stops the run.
 pub fn fatal_lines(checks: &[Finding]) -> Vec<String> {
     checks.iter().filter(|check| check.is_fatal()).map(Finding::line).collect()
 }
 
-/// One line for each check that is worth a warning: warnings, and errors that were ignored.
+/// Returns one line for each warning and each ignored failure.
 pub fn warning_lines(checks: &[Finding]) -> Vec<String> {
-    let shown = checks.iter().filter(|check| {
+    let warnings = checks.iter().filter(|check| {
         (check.severity == Severity::Warning && check.is_unmet()) || check.status == Status::Ignored
     });
-    shown
+    warnings
         .map(|check| match check.status {
             Status::Ignored => format!("ignored: {}", check.line()),
-            // Whoever shows a warning says that it is one.
-            _ => check.line_after(&check.id),
+            // The severity is omitted because the caller already labels the line as a warning.
+            _ => check.line_with_label(&check.id),
         })
         .collect()
 }
@@ -195,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_could_not_be_checked_fails_the_whole() {
+    fn check_that_could_not_be_performed_is_fatal() {
         let report = |severity, found| Finding::of_check("some-check", severity, found);
         let unknown = report(Severity::Error, Err(anyhow::anyhow!("no answer").context("asking")));
         assert!(unknown.is_fatal());
@@ -208,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_has_the_promised_fields_and_no_others() {
+    fn finding_serialises_exactly_the_documented_fields() {
         let found = Finding { node: "pve1".into(), action: Action::Start, ..Finding::error("a-b", "c") };
         assert_eq!(
             serde_json::to_string(&found).unwrap(),
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_holds_finding_and_remedy_and_what_is_ignored_stays_visible() {
+    fn lines_include_the_remedy_and_ignored_failures_remain_visible() {
         let mut check = Finding::of_check(
             "no-guests",
             Severity::Error,

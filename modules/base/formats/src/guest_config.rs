@@ -1,148 +1,152 @@
-//! The configuration of a guest (qm.conf(5), pct.conf(5)), as far as it says whether and where the guest can move. Pure.
+//! Parses the parts of a guest configuration (qm.conf(5), pct.conf(5)) that determine whether and where the guest can
+//! be migrated.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// What a guest needs of its node.
+/// The requirements that a guest places on its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GuestConfig {
-    /// Its name.
+    /// The guest's name.
     pub name: Option<String>,
-    /// MiB.
+    /// The memory in MiB.
     pub memory: u64,
-    /// Why Proxmox VE changes nothing of it at present, as in `backup`.
+    /// The lock that currently prevents Proxmox VE from changing the guest, such as `backup`.
     pub lock: Option<String>,
-    /// Storages that its disks are on.
+    /// The storages that hold the guest's disks.
     pub storages: Vec<String>,
-    /// Storages with a CD image that it has inserted.
-    pub images: Vec<String>,
-    /// All of these, by the keys that name them.
+    /// The storages that hold CD images inserted in the guest.
+    pub image_storages: Vec<String>,
+    /// The disks and CD images in use, each with its configuration key.
     pub volumes: Vec<Volume>,
-    /// Bridges of its network cards.
+    /// The bridges that the guest's NICs are attached to.
     pub bridges: Vec<String>,
-    /// What it uses of its node itself, and could not find on another one: key and value.
+    /// The local devices and paths that the guest uses and that another node would not have, as `key: value`.
     pub devices: Vec<String>,
-    /// What keeps a virtual machine from moving while it runs, though another node could start it: key and value.
-    pub bonds: Vec<String>,
-    /// Whether its clipboard is that of VNC.
-    pub has_clipboard: bool,
-    /// The script that its node runs when it starts, as a volume of a storage.
+    /// The settings that prevent live migration of a virtual machine even though another node could start it, as `key:
+    /// value`.
+    pub live_migration_blockers: Vec<String>,
+    /// Whether the guest uses the VNC clipboard.
+    pub has_vnc_clipboard: bool,
+    /// The volume ID of the script that the node runs when the guest starts.
     pub hook_script: Option<String>,
-    /// What it has beside: Proxmox VE looks at that too before it migrates.
-    pub others: Vec<Volume>,
-    /// Disks and drives of the node itself that a virtual machine had in a snapshot, or gets with its next start: key and value.
-    pub other_paths: Vec<(Part, String)>,
-    /// Files that cloud-init's drive is made of at each start, as volumes of storages.
+    /// The unused, pending and snapshot volumes. Proxmox VE checks these too before a migration.
+    pub inactive_volumes: Vec<Volume>,
+    /// The local disks and drives that a virtual machine has in a snapshot or as a pending change, as `key: value`.
+    pub inactive_paths: Vec<(Part, String)>,
+    /// The volume IDs of the files from which the cloud-init drive is generated at each start.
     pub snippets: Vec<String>,
-    /// The type of a virtual machine's processor, as in `host`; empty where it is the usual one or emulated.
-    pub processor: String,
-    /// Whether its memory is of huge pages.
+    /// The CPU type of a virtual machine, such as `host`. Empty if it is the default type or the CPU is emulated.
+    pub cpu_type: String,
+    /// Whether the guest's memory is backed by huge pages.
     pub has_huge_pages: bool,
-    /// Whether a network card of it is behind Proxmox VE's firewall.
+    /// Whether the Proxmox VE firewall is enabled on any of the guest's NICs.
     pub has_firewall: bool,
-    /// Whether it starts with its node.
-    pub is_on_boot: bool,
-    /// When it starts and stops among the others.
+    /// Whether the guest starts when its node boots.
+    pub starts_on_boot: bool,
+    /// The guest's position and delays in the startup and shutdown order.
     pub startup: Startup,
-    /// Keys that this program does not know.
-    pub unknown: Vec<String>,
-    /// CPUs of a virtual machine: sockets times cores.
+    /// The configuration keys that this parser does not recognise.
+    pub unknown_keys: Vec<String>,
+    /// The number of CPUs of a virtual machine: sockets times cores.
     pub cpus: u32,
-    /// Ids of users and groups of its node that a container uses, where they are not the usual ones.
+    /// A container's custom mappings to user and group IDs on the node.
     pub id_maps: Vec<IdMap>,
-    /// MAC and IP addresses of its network cards, as far as the configuration has them, in lower case.
+    /// The MAC and IP addresses that the configuration specifies for the guest's NICs, in lower case.
     pub addresses: Vec<String>,
 }
 
 impl GuestConfig {
-    /// Every storage that it has anything on.
+    /// Returns every storage that holds a volume of the guest.
     pub fn used_storages(&self) -> BTreeSet<&str> {
-        self.volumes.iter().chain(&self.others).map(|volume| volume.storage.as_str()).collect()
+        self.volumes.iter().chain(&self.inactive_volumes).map(|volume| volume.storage.as_str()).collect()
     }
 }
 
-/// The setting `startup` (PVE/JSONSchema.pm, `pve_parse_startup_order`).
+/// The `startup` setting (PVE/JSONSchema.pm, `pve_parse_startup_order`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Startup {
     order: Option<u64>,
-    /// Seconds after its start until the next guest starts.
+    /// The delay in seconds between starting this guest and starting the next one.
     pub up: u64,
-    /// Seconds that it may take to shut down.
+    /// The shutdown timeout in seconds.
     pub down: Option<u64>,
 }
 
 impl Startup {
-    fn read(value: &str) -> Self {
+    fn parse(value: &str) -> Self {
         let number = |name| option(value, name)?.parse().ok();
         let order = number("order").or_else(|| value.split(',').find_map(|part| part.parse().ok()));
         Self { order, up: number("up").unwrap_or(0), down: number("down") }
     }
 
-    /// Guests without an order start last, and shut down first.
+    /// Returns the position in the startup order. Guests without one start last and shut down first.
     pub fn order(self) -> u64 {
         self.order.unwrap_or(u64::MAX)
     }
 
-    /// Guests start by rising rank, and stop by falling rank (PVE/API2/Nodes.pm, `startall` and `stopall`).
+    /// Returns the sort key. Guests start in ascending and stop in descending order (PVE/API2/Nodes.pm, `startall` and
+    /// `stopall`).
     pub fn rank(self, vmid: u32) -> (u64, u32) {
         (self.order(), vmid)
     }
 }
 
-/// A line `lxc.idmap` (lxc.container.conf(5)).
+/// An `lxc.idmap` line (lxc.container.conf(5)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdMap {
     /// `u` for users, `g` for groups.
     pub kind: char,
-    /// The first id on the node.
+    /// The first ID on the node.
     pub first: u64,
-    /// How many follow.
+    /// The number of IDs in the range.
     pub count: u64,
 }
 
-/// What a guest has on a storage.
+/// A volume that a guest has on a storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Volume {
-    /// As in `scsi0`.
+    /// The configuration key, such as `scsi0`.
     pub key: String,
-    /// Id of the storage.
+    /// The storage ID.
     pub storage: String,
-    /// The last part of its name, as in `vm-100-disk-0`.
+    /// The last component of the volume ID, such as `vm-100-disk-0`.
     pub name: String,
-    /// MiB; 0 where the configuration does not say, as of one that is unused.
+    /// The size in MiB, or 0 if the configuration does not specify it, as for an unused volume.
     pub size: u64,
-    /// Where it stands.
+    /// The part of the configuration that refers to the volume.
     pub part: Part,
-    /// Whether it is made again where it is missing, as the drive of cloud-init is at each start.
-    pub is_renewed: bool,
-    /// Whether it is a CD image.
+    /// Whether the volume is recreated if it is missing, as the cloud-init drive is at each start.
+    pub is_regenerated: bool,
+    /// Whether the volume is a CD image.
     pub is_image: bool,
-    /// Whether it lacks what it has in common with the template that it was made of.
-    pub is_clone: bool,
-    /// The guest whose number its name has.
+    /// Whether the volume is a linked clone, which depends on the data of its template.
+    pub is_linked_clone: bool,
+    /// The ID of the guest that owns the volume according to its name.
     pub owner: Option<u32>,
-    /// Whether a replication job of the guest copies it (PVE/QemuConfig.pm, `get_replicatable_volumes`).
+    /// Whether the guest's replication jobs include the volume (PVE/QemuConfig.pm, `get_replicatable_volumes`).
     pub is_replicated: bool,
 }
 
-/// The part of a configuration that names a volume.
+/// The part of a guest configuration that refers to a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Part {
-    /// It is in use.
+    /// The volume is in use.
     #[default]
-    Present,
-    /// It was taken out, and is there.
+    Current,
+    /// The volume is detached but still exists.
     Unused,
-    /// It waits for a restart.
+    /// The volume is a pending change that takes effect at the next restart.
     Pending,
-    /// A snapshot has it.
+    /// The volume belongs to a snapshot.
     Snapshot,
 }
 
-/// Keys of disks, each followed by a number.
-const DISKS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
-/// Keys that ask nothing of a node, without their numbers (`$confdesc` of PVE/QemuServer.pm and PVE/LXC/Config.pm).
-const HARMLESS: &[&str] = &[
+/// The configuration keys for disks, without their numeric suffix.
+const DISK_KEYS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
+/// The keys that place no requirements on the node, without their numeric suffix (`$confdesc` in PVE/QemuServer.pm and
+/// PVE/LXC/Config.pm).
+const NODE_INDEPENDENT_KEYS: &[&str] = &[
     "acpi affinity agent allow-ksm arch audio autostart balloon bios boot bootdisk cipassword citype",
     "ciupgrade ciuser cmode console cpulimit cpuunits debug description entrypoint env features freeze",
     "hotplug ipconfig keephugepages keyboard localtime machine meta migrate_downtime migrate_speed",
@@ -151,11 +155,11 @@ const HARMLESS: &[&str] = &[
     "startdate swap tablet tags tdf template timezone tty unprivileged usb vcpus vmgenid vmstate",
     "vmstatestorage watchdog",
 ];
-/// What a virtual machine or a container gets when nothing is said.
-const MEMORY: u64 = 512;
+/// The default memory of a virtual machine or container in MiB.
+const DEFAULT_MEMORY: u64 = 512;
 
-/// What each node has below these paths, as containers with a VPN or with Docker use it.
-const EVERYWHERE: [&str; 12] = [
+/// Paths that exist on every node. Containers that run a VPN or Docker commonly use them.
+const UNIVERSAL_PATHS: [&str; 12] = [
     "/dev/net",
     "/dev/fuse",
     "/dev/kvm",
@@ -170,15 +174,15 @@ const EVERYWHERE: [&str; 12] = [
     "/etc/localtime",
 ];
 
-/// What QEMU makes again where it starts, such as its sockets.
-const RENEWED: [&str; 3] = ["/run", "/var/run", "/tmp"];
-/// Devices of QEMU that stay on their node.
-const DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "ivshmem"];
+/// Directories whose files, such as sockets, QEMU recreates on whichever node it starts.
+const RUNTIME_DIRS: [&str; 3] = ["/run", "/var/run", "/tmp"];
+/// QEMU devices that are tied to their node.
+const LOCAL_QEMU_DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "ivshmem"];
 
-/// Reads the configuration.
+/// Parses a guest configuration.
 pub fn parse(text: &str) -> GuestConfig {
-    let mut config = GuestConfig { memory: MEMORY, cpus: 1, ..GuestConfig::default() };
-    let (mut part, mut is_emulated) = (Some(Part::Present), false);
+    let mut config = GuestConfig { memory: DEFAULT_MEMORY, cpus: 1, ..GuestConfig::default() };
+    let (mut part, mut is_emulated) = (Some(Part::Current), false);
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         if line.starts_with('[') {
             part = match line.trim() {
@@ -189,24 +193,24 @@ pub fn parse(text: &str) -> GuestConfig {
             continue;
         }
         if line.starts_with("lxc.") {
-            if part == Some(Part::Present) {
-                raw(&mut config, line);
+            if part == Some(Part::Current) {
+                parse_lxc_line(&mut config, line);
             }
             continue;
         }
         let (Some((key, value)), Some(part)) = (line.split_once(':'), part) else { continue };
-        // Another name of that drive (PVE/QemuServer.pm, `parse_vm_config`).
+        // `cdrom` is an alias for `ide2` (PVE/QemuServer.pm, `parse_vm_config`).
         let key = if key.trim() == "cdrom" { "ide2" } else { key.trim() };
         let value = value.trim();
-        let kind = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
-        let part = if kind == "unused" && part == Part::Present { Part::Unused } else { part };
-        if part != Part::Present {
-            if DISKS.contains(&kind) || kind == "vmstate" {
-                match volume(key, value) {
-                    Some(volume) => config.others.push(Volume { part, ..volume }),
-                    // A container's are not looked at (PVE/LXC/Migrate.pm, `test_mp`).
-                    None if !["mp", "rootfs"].contains(&kind) && is_of_node(value) => {
-                        config.other_paths.push((part, format!("{key}: {}", path(value))));
+        let kind = key.trim_end_matches(|character: char| character.is_ascii_digit());
+        let part = if kind == "unused" && part == Part::Current { Part::Unused } else { part };
+        if part != Part::Current {
+            if DISK_KEYS.contains(&kind) || kind == "vmstate" {
+                match parse_volume(key, value) {
+                    Some(volume) => config.inactive_volumes.push(Volume { part, ..volume }),
+                    // Proxmox VE does not check these for containers (PVE/LXC/Migrate.pm, `test_mp`).
+                    None if !["mp", "rootfs"].contains(&kind) && is_local(value) => {
+                        config.inactive_paths.push((part, format!("{key}: {}", path(value))));
                     }
                     None => {}
                 }
@@ -218,80 +222,82 @@ pub fn parse(text: &str) -> GuestConfig {
             "name" | "hostname" => config.name = Some(value.to_owned()),
             "memory" => {
                 let number = first.strip_prefix("current=").unwrap_or(first);
-                config.memory = number.parse().unwrap_or(MEMORY);
+                config.memory = number.parse().unwrap_or(DEFAULT_MEMORY);
             }
             "lock" => config.lock = Some(value.to_owned()),
             "net" => {
                 config.bridges.extend(option(value, "bridge").map(str::to_owned));
-                config.addresses.extend(addresses(value));
+                config.addresses.extend(nic_addresses(value));
                 config.has_firewall |= option(value, "firewall") == Some("1");
             }
             "cpu" => {
                 let model = option(value, "cputype").or(value.split(',').find(|part| !part.contains('=')));
-                model.unwrap_or_default().clone_into(&mut config.processor);
+                model.unwrap_or_default().clone_into(&mut config.cpu_type);
             }
             "kvm" => is_emulated = value == "0",
             "hugepages" => config.has_huge_pages = true,
-            "onboot" => config.is_on_boot = ["1", "on", "yes", "true"].contains(&value),
-            "startup" => config.startup = Startup::read(value),
+            "onboot" => config.starts_on_boot = ["1", "on", "yes", "true"].contains(&value),
+            "startup" => config.startup = Startup::parse(value),
             "cicustom" => {
                 let files = value.split(',').filter_map(|part| Some(part.split_once('=')?.1.to_owned()));
                 config.snippets.extend(files);
             }
             "sockets" | "cores" => config.cpus = config.cpus.saturating_mul(value.parse().unwrap_or(1)),
-            "args" => config.devices.extend(of_args(value).map(|what| format!("args: {what}"))),
+            "args" => config.devices.extend(local_resources_in_args(value).map(|resource| format!("args: {resource}"))),
             "hookscript" => config.hook_script = Some(value.to_owned()),
-            "vga" => config.has_clipboard = option(value, "clipboard") == Some("vnc"),
-            "ivshmem" | "amd-sev" | "intel-tdx" => config.bonds.push(format!("{key}: {value}")),
-            _ if DISKS.contains(&kind) => disk(&mut config, key, value),
-            "dev" if is_everywhere(first.strip_prefix("path=").unwrap_or(first)) => {}
+            "vga" => config.has_vnc_clipboard = option(value, "clipboard") == Some("vnc"),
+            "ivshmem" | "amd-sev" | "intel-tdx" => config.live_migration_blockers.push(format!("{key}: {value}")),
+            _ if DISK_KEYS.contains(&kind) => add_disk(&mut config, key, value),
+            "dev" if exists_on_every_node(first.strip_prefix("path=").unwrap_or(first)) => {}
             "hostpci" | "virtiofs" | "dev" | "parallel" => config.devices.push(format!("{key}: {value}")),
             "usb" if !first.strip_prefix("host=").unwrap_or(first).eq_ignore_ascii_case("spice") => {
                 config.devices.push(format!("{key}: {value}"))
             }
             "serial" if first.starts_with('/') => config.devices.push(format!("{key}: {value}")),
-            _ if HARMLESS.iter().flat_map(|keys| keys.split(' ')).any(|known| known == kind) => {}
-            _ => config.unknown.push(key.to_owned()),
+            _ if NODE_INDEPENDENT_KEYS.iter().flat_map(|keys| keys.split(' ')).any(|known| known == kind) => {}
+            _ => config.unknown_keys.push(key.to_owned()),
         }
     }
     if is_emulated {
-        config.processor.clear();
+        config.cpu_type.clear();
     }
     config
 }
 
-fn is_everywhere(path: &str) -> bool {
-    EVERYWHERE.iter().any(|place| Path::new(path).starts_with(place))
+fn exists_on_every_node(path: &str) -> bool {
+    UNIVERSAL_PATHS.iter().any(|prefix| Path::new(path).starts_with(prefix))
 }
 
-/// A line that LXC itself reads (lxc.container.conf(5)), with a colon or an equals sign.
-fn raw(config: &mut GuestConfig, line: &str) {
+/// Parses a low-level LXC setting (lxc.container.conf(5)), which uses either a colon or an equals sign.
+fn parse_lxc_line(config: &mut GuestConfig, line: &str) {
     let end = line.find([':', '=', ' ', '\t']).unwrap_or(line.len());
     let (key, value) = line.split_at(end);
     let value = value.trim_start_matches([':', '=', ' ', '\t']);
     let path = value.split_whitespace().next().unwrap_or_default();
-    let of_node = key == "lxc.mount.entry" || key.starts_with("lxc.hook.") || key == "lxc.include";
-    if of_node && path.starts_with('/') && !is_everywhere(path) {
+    let refers_to_node_path = key == "lxc.mount.entry" || key.starts_with("lxc.hook.") || key == "lxc.include";
+    if refers_to_node_path && path.starts_with('/') && !exists_on_every_node(path) {
         config.devices.push(format!("{key}: {path}"));
     }
     if key == "lxc.idmap" {
-        config.id_maps.extend(id_map(value));
+        config.id_maps.extend(parse_id_map(value));
     }
     if key.starts_with("lxc.net.") && key.ends_with(".link") {
         config.bridges.push(path.to_owned());
     }
 }
 
-/// `u 1000 1000 1`: kind, first id in the container, first id on the node, how many.
-fn id_map(value: &str) -> Option<IdMap> {
+/// Parses an ID map such as `u 1000 1000 1`: the kind, the first ID in the container, the first ID on the node, and the
+/// count.
+fn parse_id_map(value: &str) -> Option<IdMap> {
     let words: Vec<&str> = value.split_whitespace().collect();
     let [kind, _, first, count] = words[..] else { return None };
     Some(IdMap { kind: kind.chars().next()?, first: first.parse().ok()?, count: count.parse().ok()? })
 }
 
-/// `virtio=BC:24:11:00:00:01,bridge=vmbr0`, `name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24`.
-fn addresses(card: &str) -> impl Iterator<Item = String> {
-    card.split(',').filter_map(|part| {
+/// Extracts the MAC and IP addresses from a NIC definition such as `virtio=BC:24:11:00:00:01,bridge=vmbr0` or
+/// `name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24`.
+fn nic_addresses(nic: &str) -> impl Iterator<Item = String> {
+    nic.split(',').filter_map(|part| {
         let (key, value) = part.split_once('=')?;
         let is_mac = value.len() == 17 && value.matches(':').count() == 5;
         let address = value.split('/').next().unwrap_or_default();
@@ -300,70 +306,73 @@ fn addresses(card: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// What options for QEMU itself name of the node: devices, and files that another node need not have.
-fn of_args(args: &str) -> impl Iterator<Item = &str> {
+/// Returns the local resources that custom QEMU arguments refer to: devices, and files that another node may not have.
+fn local_resources_in_args(args: &str) -> impl Iterator<Item = &str> {
     args.split([' ', '\t', ',', '=', ':', '"', '\'']).filter(|word| {
         let is_file = word.starts_with('/') && !word.starts_with("//") && word.len() > 1;
-        let is_renewed = || RENEWED.iter().any(|place| Path::new(word).starts_with(place));
-        (is_file && !is_everywhere(word) && !is_renewed())
-            || DEVICES.iter().any(|device| word.starts_with(device))
+        let is_regenerated = || RUNTIME_DIRS.iter().any(|prefix| Path::new(word).starts_with(prefix));
+        (is_file && !exists_on_every_node(word) && !is_regenerated())
+            || LOCAL_QEMU_DEVICES.iter().any(|device| word.starts_with(device))
     })
 }
 
-/// Whether it has anything on a storage, in whatever way: also what is unused, and what snapshots have.
-pub fn has_on(text: &str, storage: &str) -> bool {
+/// Returns whether a guest configuration refers to a storage in any way, including unused volumes and snapshots.
+pub fn uses_storage(text: &str, storage: &str) -> bool {
     let values = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
     values.map(|(_, value)| path(value.trim())).any(|path| {
         path.strip_prefix(storage).is_some_and(|rest| rest.starts_with(':')) && !path.starts_with('/')
     })
 }
 
-/// Whether it has a disk on a storage, also one that is unused or that only a snapshot has. A CD image is no disk.
+/// Returns whether a guest has a disk on a storage, including unused disks and disks that exist only in a snapshot. CD
+/// images do not count.
 pub fn has_disk_on(text: &str, storage: &str) -> bool {
     let lines = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
     let disks = lines.filter(|(key, _)| {
-        let kind = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
-        DISKS.contains(&kind) || kind == "vmstate"
+        let kind = key.trim_end_matches(|character: char| character.is_ascii_digit());
+        DISK_KEYS.contains(&kind) || kind == "vmstate"
     });
     disks
-        .filter_map(|(key, value)| volume(key, value.trim()))
-        .any(|volume| volume.storage == storage && !volume.is_image && !volume.is_renewed)
+        .filter_map(|(key, value)| parse_volume(key, value.trim()))
+        .any(|volume| volume.storage == storage && !volume.is_image && !volume.is_regenerated)
 }
 
 fn option<'v>(value: &'v str, name: &str) -> Option<&'v str> {
     value.split(',').find_map(|part| part.strip_prefix(name).and_then(|rest| rest.strip_prefix('=')))
 }
 
-/// What the value of a disk names first.
+/// Returns the volume ID or path at the start of a disk definition.
 fn path(value: &str) -> &str {
     let first = value.split(',').next().unwrap_or_default();
     first.strip_prefix("file=").or(first.strip_prefix("volume=")).unwrap_or(first)
 }
 
-fn volume(key: &str, value: &str) -> Option<Volume> {
+fn parse_volume(key: &str, value: &str) -> Option<Volume> {
     let path = path(value);
     let (storage, _) = path.split_once(':').filter(|_| !path.starts_with('/'))?;
-    let (is_cd, is_renewed) = (option(value, "media") == Some("cdrom"), is_cloud_init(path));
+    let (is_cd, is_regenerated) = (option(value, "media") == Some("cdrom"), is_cloud_init(path));
     Some(Volume {
         key: key.to_owned(),
         storage: storage.to_owned(),
         name: volume_name(path).to_owned(),
         size: option(value, "size").and_then(mebibytes).unwrap_or(0),
-        part: Part::Present,
-        is_renewed,
-        is_image: is_cd && !is_renewed,
-        is_clone: is_clone(path),
+        part: Part::Current,
+        is_regenerated,
+        is_image: is_cd && !is_regenerated,
+        is_linked_clone: is_linked_clone(path),
         owner: owner(path),
         is_replicated: !is_cd && option(value, "replicate") != Some("0"),
     })
 }
 
-/// The last part of a volume's id: a linked clone has its template before that in some places, and not in others.
+/// Returns the last component of a volume ID. The ID of a linked clone is prefixed with its template in some contexts
+/// but not in others.
 pub fn volume_name(id: &str) -> &str {
     id.rsplit([':', '/']).next().unwrap_or_default()
 }
 
-/// `local:100/vm-100-cloudinit.qcow2` (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
+/// Returns whether a volume is the cloud-init drive, such as `local:100/vm-100-cloudinit.qcow2`
+/// (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
 fn is_cloud_init(path: &str) -> bool {
     let name = volume_name(path);
     let name =
@@ -372,26 +381,27 @@ fn is_cloud_init(path: &str) -> bool {
     name == "cloudinit" || number.is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
-/// `32G`, `1.5T`, or bytes (PVE/JSONSchema.pm, `parse_size`).
+/// Converts a size such as `32G`, `1.5T` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
 fn mebibytes(size: &str) -> Option<u64> {
-    let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(letter, _)| size.ends_with(*letter));
-    let (number, power) = unit.map_or((size, 0), |(letter, power)| (size.trim_end_matches(letter), power));
+    let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(character, _)| size.ends_with(*character));
+    let (number, power) = unit.map_or((size, 0), |(character, power)| (size.trim_end_matches(character), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
 }
 
-/// `tank:base-100-disk-0/vm-101-disk-0`, or `local:100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2` (PVE/Storage/Plugin.pm,
-/// `parse_volname`).
-fn is_clone(path: &str) -> bool {
+/// Returns whether a volume ID denotes a linked clone, such as `tank:base-100-disk-0/vm-101-disk-0` or
+/// `local:100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2` (PVE/Storage/Plugin.pm, `parse_volname`).
+fn is_linked_clone(path: &str) -> bool {
     let (template, _) = path.rsplit_once('/').unwrap_or_default();
     template.split([':', '/']).any(|name| name.starts_with("base-") || name.starts_with("basevol-"))
 }
 
-/// `thin:vm-100-disk-0`, `tank:basevol-9-disk-0/subvol-100-disk-0`, `local:100/any.qcow2`: of files it is the folder that counts.
+/// Extracts the owner's guest ID from a volume ID such as `thin:vm-100-disk-0`,
+/// `tank:basevol-9-disk-0/subvol-100-disk-0` or `local:100/any.qcow2`. For files, the directory determines the owner.
 fn owner(path: &str) -> Option<u32> {
     let mut parts = path.rsplit([':', '/']);
-    let (name, folder) = (parts.next()?, parts.next()?);
+    let (name, directory) = (parts.next()?, parts.next()?);
     if path.contains('/')
-        && let Ok(vmid) = folder.parse()
+        && let Ok(vmid) = directory.parse()
     {
         return Some(vmid);
     }
@@ -399,21 +409,21 @@ fn owner(path: &str) -> Option<u32> {
     rest.split('-').next()?.parse().ok()
 }
 
-/// Whether the value of a disk is a file, a disk or the drive of the node, which no other node is said to have too.
-fn is_of_node(value: &str) -> bool {
+/// Returns whether a disk definition refers to a file, disk or drive on the node that is not marked as shared.
+fn is_local(value: &str) -> bool {
     path(value) != "none" && option(value, "shared") != Some("1")
 }
 
-fn disk(config: &mut GuestConfig, key: &str, value: &str) {
-    match volume(key, value) {
+fn add_disk(config: &mut GuestConfig, key: &str, value: &str) {
+    match parse_volume(key, value) {
         Some(volume) => {
-            let list = if volume.is_image { &mut config.images } else { &mut config.storages };
+            let list = if volume.is_image { &mut config.image_storages } else { &mut config.storages };
             if !list.contains(&volume.storage) {
                 list.push(volume.storage.clone());
             }
             config.volumes.push(volume);
         }
-        None if !is_of_node(value) => {}
+        None if !is_local(value) => {}
         None => config.devices.push(format!("{key}: {}", path(value))),
     }
 }
@@ -423,7 +433,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_is_on_a_storage_and_a_cd_is_none() {
+    fn disks_count_as_being_on_a_storage_but_cd_images_do_not() {
         let text = "#scsi9: far:x\nide0: far:vm-100-cloudinit,media=cdrom\nide2: far:iso/a.iso,media=cdrom\nname: far\nscsi1: \
                     nas:100/b.raw,size=4G\nunused0: old:100/c.raw\n\n[before]\nvmstate: san:state\n";
         assert_eq!(
@@ -434,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_virtual_machine_needs() {
+    fn requirements_of_a_virtual_machine_are_parsed() {
         let text = "#a note: scsi9: local:x\nboot: order=scsi0\nhostpci0: 0000:01:00.0,pcie=1\nide0: local-lvm:vm-100-cloudinit,media=cdrom\n\
                     ide2: local:iso/debian.iso,media=cdrom,size=1M\nide3: none,media=cdrom\nmemory: 4096\nname: web\nnet0: \
                     virtio=BC:24:11:00:00:01,bridge=vmbr1,firewall=1\nscsi0: nas:100/vm-100-disk-0.qcow2,size=8G\nscsi1: \
@@ -446,7 +456,7 @@ mod tests {
         let volumes: Vec<_> = config
             .volumes
             .iter()
-            .map(|one| (one.key.as_str(), one.storage.as_str(), one.is_renewed))
+            .map(|volume| (volume.key.as_str(), volume.storage.as_str(), volume.is_regenerated))
             .collect();
         assert_eq!(
             volumes,
@@ -457,7 +467,7 @@ mod tests {
                 ("scsi1", "nas", false)
             ]
         );
-        assert_eq!((config.images, config.bridges), (vec!["local".to_owned()], vec!["vmbr1".to_owned()]));
+        assert_eq!((config.image_storages, config.bridges), (vec!["local".to_owned()], vec!["vmbr1".to_owned()]));
         assert_eq!(
             config.devices,
             ["hostpci0: 0000:01:00.0,pcie=1", "usb1: host=1-2", "virtio0: /dev/disk/by-id/x"]
@@ -465,15 +475,15 @@ mod tests {
     }
 
     #[test]
-    fn what_snapshots_have_is_known_too() {
+    fn unused_and_snapshot_volumes_are_included() {
         let text = "ide2: none,media=cdrom\nscsi0: tank:vm-100-disk-0,replicate=0\nunused0: old:vm-100-disk-9\n\n[clean]\nide2: \
                     local:iso/debian.iso,media=cdrom\nscsi0: tank:vm-100-disk-0\nvmstate: far:vm-100-state-clean\n";
         let config = parse(text);
-        assert!(config.images.is_empty() && !config.volumes[0].is_replicated);
+        assert!(config.image_storages.is_empty() && !config.volumes[0].is_replicated);
         let others: Vec<_> = config
-            .others
+            .inactive_volumes
             .iter()
-            .map(|one| (one.storage.as_str(), one.part, one.is_image, one.is_replicated))
+            .map(|volume| (volume.storage.as_str(), volume.part, volume.is_image, volume.is_replicated))
             .collect();
         assert_eq!(
             others,
@@ -485,20 +495,20 @@ mod tests {
             ]
         );
         for storage in ["tank", "old", "local", "far"] {
-            assert!(has_on(text, storage), "{storage}");
+            assert!(uses_storage(text, storage), "{storage}");
         }
-        assert!(!has_on(text, "tan") && !has_on("#x: tank:y\nmp0: /tank:a,mp=/b\n", "tank"));
+        assert!(!uses_storage(text, "tan") && !uses_storage("#x: tank:y\nmp0: /tank:a,mp=/b\n", "tank"));
     }
 
     #[test]
-    fn a_device_that_every_node_has_keeps_no_container() {
+    fn device_that_every_node_has_does_not_tie_a_container_to_its_node() {
         let config =
             parse("dev0: /dev/net/tun\ndev1: path=/dev/fuse,mode=0666\ndev2: /dev/dri/card0,gid=44\n");
         assert_eq!(config.devices, ["dev2: /dev/dri/card0,gid=44"]);
     }
 
     #[test]
-    fn a_device_by_a_line_of_lxc_is_one_too() {
+    fn lxc_mount_entries_count_as_local_devices() {
         let config = parse(
             "rootfs: nas:110/vm-110-disk-0.raw,size=4G\nlxc.cgroup2.devices.allow: c 188:* rwm\nlxc.mount.entry: /dev/ttyUSB0 \
              dev/ttyUSB0 none bind,create=file\nlxc.mount.entry = /srv/films films none bind,optional\nlxc.mount.entry: /dev/net/tun \
@@ -509,35 +519,35 @@ mod tests {
     }
 
     #[test]
-    fn what_keeps_a_machine_that_runs() {
+    fn settings_that_restrict_live_migration_are_parsed() {
         let config = parse(
             "hookscript: local:snippets/gpu.sh\nivshmem: size=32,name=looking-glass\nscsi0: tank:base-9-disk-0/vm-112-disk-0\nscsi1: \
              local:9/base-9-disk-0.qcow2/112/vm-112-disk-1.qcow2\nscsi2: local:112/vm-112-disk-2.qcow2\nvga: qxl,clipboard=vnc\n\n\
              [special:cloudinit]\nide2: far:x\n\n[PENDING]\nscsi3: late:vm-112-disk-3\n",
         );
-        assert_eq!(config.bonds, ["ivshmem: size=32,name=looking-glass"]);
+        assert_eq!(config.live_migration_blockers, ["ivshmem: size=32,name=looking-glass"]);
         assert_eq!(
-            (config.has_clipboard, config.hook_script.as_deref()),
+            (config.has_vnc_clipboard, config.hook_script.as_deref()),
             (true, Some("local:snippets/gpu.sh"))
         );
-        assert_eq!(config.volumes.iter().map(|one| one.is_clone).collect::<Vec<_>>(), [true, true, false]);
-        let pending: Vec<_> = config.others.iter().map(|one| (one.storage.as_str(), one.part)).collect();
+        assert_eq!(config.volumes.iter().map(|volume| volume.is_linked_clone).collect::<Vec<_>>(), [true, true, false]);
+        let pending: Vec<_> = config.inactive_volumes.iter().map(|volume| (volume.storage.as_str(), volume.part)).collect();
         assert_eq!(pending, [("late", Part::Pending)]);
     }
 
     #[test]
-    fn a_drive_of_the_node_counts_in_a_snapshot_too() {
+    fn local_drives_in_snapshots_and_pending_changes_are_included() {
         let config = parse(
             "cdrom: cdrom\nscsi0: nas:1/a\n\n[PENDING]\nscsi1: /dev/sdb\n\n[clean]\nide2: cdrom,media=cdrom\nide3: \
              none,media=cdrom\nscsi2: /dev/sdc,shared=1\nmp0: /srv,mp=/srv\n",
         );
         assert_eq!(config.devices, ["ide2: cdrom"]);
-        let paths: Vec<_> = config.other_paths.iter().map(|(part, path)| (*part, path.as_str())).collect();
+        let paths: Vec<_> = config.inactive_paths.iter().map(|(part, path)| (*part, path.as_str())).collect();
         assert_eq!(paths, [(Part::Pending, "scsi1: /dev/sdb"), (Part::Snapshot, "ide2: cdrom")]);
     }
 
     #[test]
-    fn options_for_qemu_name_devices_and_files_of_the_node() {
+    fn local_devices_and_files_are_found_in_qemu_arguments() {
         let devices = |args: &str| parse(&format!("args: {args}\n")).devices;
         assert_eq!(devices("-device vfio-pci,host=01:00.0"), ["args: vfio-pci"]);
         assert_eq!(
@@ -553,7 +563,7 @@ mod tests {
     }
 
     #[test]
-    fn the_guest_that_a_disk_is_named_after() {
+    fn owner_is_derived_from_the_volume_id() {
         for (path, owner) in [
             ("thin:vm-100-disk-0", Some(100)),
             ("tank:basevol-9-disk-0/subvol-101-disk-0", Some(101)),
@@ -566,15 +576,15 @@ mod tests {
     }
 
     #[test]
-    fn what_a_guest_sees_of_its_node_and_is_known_by() {
+    fn cpu_settings_addresses_and_id_maps_are_parsed() {
         let vm = parse(
             "cpu: host,flags=+aes\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nusb0: host=spice,usb3=1\n",
         );
-        assert!(vm.processor == "host" && vm.devices.is_empty());
+        assert!(vm.cpu_type == "host" && vm.devices.is_empty());
         assert_eq!((vm.cpus, parse("cores: 8\nsockets: 2\n").cpus), (1, 16));
         assert_eq!(vm.addresses, ["bc:24:11:00:00:01"]);
-        assert_eq!(parse("cpu: flags=+aes,cputype=EPYC\n").processor, "EPYC");
-        assert_eq!(parse("cpu: x86-64-v4\nkvm: 0\n").processor, "");
+        assert_eq!(parse("cpu: flags=+aes,cputype=EPYC\n").cpu_type, "EPYC");
+        assert_eq!(parse("cpu: x86-64-v4\nkvm: 0\n").cpu_type, "");
         let container = parse(
             "net0: name=eth0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24,ip6=auto\nlxc.idmap: u 1000 1000 1\n",
         );
@@ -583,27 +593,27 @@ mod tests {
     }
 
     #[test]
-    fn only_proxmox_ves_own_drive_of_cloud_init_is_made_again() {
+    fn only_the_built_in_cloud_init_drive_is_regenerated() {
         let config = parse(
             "ide0: local:iso/cloudinit-seed.iso,media=cdrom\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n",
         );
-        assert_eq!(Vec::from_iter(config.volumes.iter().map(|one| one.is_renewed)), [false, true]);
+        assert_eq!(Vec::from_iter(config.volumes.iter().map(|volume| volume.is_regenerated)), [false, true]);
     }
 
     #[test]
-    fn sizes_snippets_the_order_and_keys_of_later_releases() {
+    fn sizes_snippets_startup_order_and_unknown_keys_are_parsed() {
         let config = parse(
             "cicustom: user=local:snippets/a.yml,network=nas:snippets/b.yml\nefidisk0: a:b,size=528K\nipconfig0: ip=dhcp\nscsi0: \
              a:c,size=1.5G\nserial0: socket\nsmbios1: uuid=1\nstartup: 2,down=600\nwarp0: 9\n",
         );
         assert_eq!(config.snippets, ["local:snippets/a.yml", "nas:snippets/b.yml"]);
-        assert_eq!(Vec::from_iter(config.volumes.iter().map(|one| one.size)), [1, 1536]);
+        assert_eq!(Vec::from_iter(config.volumes.iter().map(|volume| volume.size)), [1, 1536]);
         assert_eq!((config.startup.rank(7), config.startup.down), ((2, 7), Some(600)));
-        assert_eq!(config.unknown, ["warp0"]);
+        assert_eq!(config.unknown_keys, ["warp0"]);
     }
 
     #[test]
-    fn what_a_container_needs() {
+    fn requirements_of_a_container_are_parsed() {
         let text = "arch: amd64\nhostname: ct100\nlock: backup\nmp0: /srv/data,mp=/data\nmp1: /mnt/nas,mp=/nas,shared=1\nnet0: \
                     name=eth0,bridge=vmbr0\nrootfs: shared:100/vm-100-disk-0.raw,size=1G\n";
         let config = parse(text);

@@ -1,30 +1,30 @@
-//! A public ssh host key. Whatever text says that it is one is parsed before it is kept, so none brings along a second line.
+//! Public SSH host keys. Every key is parsed before it is stored, so that it cannot inject an extra line into a file.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::base64;
 
-/// An ssh host key, public half.
+/// A public SSH host key.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
 pub struct HostKey {
-    /// Key type, as in `ssh-ed25519`.
+    /// The key type, such as `ssh-ed25519`.
     pub algorithm: String,
-    /// Base64 of the key.
+    /// The key in Base64.
     pub key: String,
-    /// `SHA256:…` as ssh-keygen prints it.
+    /// The fingerprint in the form `SHA256:…`, as printed by ssh-keygen.
     pub fingerprint: String,
 }
 
 impl HostKey {
-    /// Reads a line of a `.pub` file; `None` when it is no public key.
+    /// Parses a line of a `.pub` file. Returns `None` if it is not a public key.
     pub fn parse(line: &str) -> Option<Self> {
         let mut words = line.split_whitespace();
         let (algorithm, key) = (words.next()?, words.next()?);
         let blob = base64::decode(key)?;
-        // The blob says its type itself (RFC 4253, 6.6), so a mix-up is seen.
-        let named = blob.get(4..4 + algorithm.len())?;
-        (named == algorithm.as_bytes()).then(|| Self {
+        // The blob contains its own key type (RFC 4253, section 6.6), so a mismatch can be detected.
+        let embedded_type = blob.get(4..4 + algorithm.len())?;
+        (embedded_type == algorithm.as_bytes()).then(|| Self {
             algorithm: algorithm.to_owned(),
             key: key.to_owned(),
             fingerprint: fingerprint(&blob),
@@ -32,14 +32,14 @@ impl HostKey {
     }
 }
 
-/// `SHA256:…` without padding, as ssh-keygen prints it.
+/// Returns the fingerprint in the form `SHA256:…` without padding, as printed by ssh-keygen.
 pub fn fingerprint(blob: &[u8]) -> String {
     format!("SHA256:{}", base64::encode(&Sha256::digest(blob)).trim_end_matches('='))
 }
 
-/// Reads what another node reports. What is no key is left out.
-pub fn deserialize_valid<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HostKey>, D::Error> {
-    let host_keys = Vec::<HostKey>::deserialize(from)?;
+/// Deserialises the host keys that another node reports, discarding invalid ones.
+pub fn deserialize_valid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<HostKey>, D::Error> {
+    let host_keys = Vec::<HostKey>::deserialize(deserializer)?;
     let parsed = host_keys.into_iter().filter_map(|host_keys| {
         let key = HostKey::parse(&format!("{} {}", host_keys.algorithm, host_keys.key))?;
         (key.algorithm == host_keys.algorithm && key.key == host_keys.key).then_some(key)
@@ -54,7 +54,7 @@ mod tests {
     use crate::facts::NodeFacts;
 
     #[test]
-    fn a_node_can_report_keys_only_and_one_of_them_is_one_line() {
+    fn invalid_and_multi_line_host_keys_are_discarded() {
         const KEY: &str = "AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF";
         let host_key =
             |algorithm: &str, key: &str| json!({"algorithm": algorithm, "key": key, "fingerprint": "?"});

@@ -1,7 +1,8 @@
-//! /etc/network/interfaces (interfaces(5)), read as ifupdown does. What is new is written as Proxmox VE does (pve-common,
-//! `PVE/Network/Interfaces.pm`). Pure.
+//! Parses /etc/network/interfaces (interfaces(5)) the way ifupdown does, and writes new stanzas the way Proxmox VE does
+//! (pve-common, `PVE/Network/Interfaces.pm`).
 //!
-//! Proxmox VE keeps one address of each family, and lines that it does not know. So further addresses, and routes, are `post-up` lines.
+//! Proxmox VE keeps only one address per family, but preserves lines that it does not recognise. Additional addresses
+//! and routes are therefore written as `post-up` lines.
 
 mod commands;
 mod edit;
@@ -14,25 +15,25 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 pub use edit::edit;
-use lines::{Line, Says};
+use lines::{Line, LineKind};
 
-/// The file.
+/// The path of the active network configuration.
 pub const FILE: &str = "/etc/network/interfaces";
-/// Changes that nobody has applied: they take the file's place at the next boot.
+/// The path of the pending changes, which replace the active configuration at the next boot.
 pub const STAGED: &str = "/etc/network/interfaces.new";
 
-/// What a bridge is made of.
+/// The option that lists the ports of a bridge.
 pub const PORTS: &str = "bridge-ports";
-/// What a bond is made of.
+/// The option that lists the members of a bond.
 pub const SLAVES: &str = "bond-slaves";
-/// What a VLAN is on, where its name does not say it.
+/// The option that specifies the parent of a VLAN whose name does not imply it.
 pub const PARENT: &str = "vlan-raw-device";
-/// Longest packet.
+/// The option that sets the maximum packet size.
 pub const MTU: &str = "mtu";
 
-/// What the line of a route ends with, unless it is one of people's own.
-const MARK: &str = "# sddc.pve";
-/// Options with one value, in the order in which they are written.
+/// The comment that ends the route lines managed by this collection, to distinguish them from the administrator's.
+const ROUTE_MARKER: &str = "# sddc.pve";
+/// The single-valued options, in the order in which they are written.
 const SETTINGS: [&str; 13] = [
     PORTS,
     "bridge-stp",
@@ -48,8 +49,8 @@ const SETTINGS: [&str; 13] = [
     "vlan-id",
     PARENT,
 ];
-/// Modes of a bond, by the kernel's numbers.
-const MODES: [&str; 7] =
+/// The bond modes, indexed by their kernel mode number.
+const BOND_MODES: [&str; 7] =
     ["balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb"];
 const HASH_POLICIES: [&str; 3] = ["layer2", "layer3+4", "layer2+3"];
 const FAMILIES: [&str; 2] = ["inet", "inet6"];
@@ -67,54 +68,54 @@ const HEADER: &str = "\
 
 ";
 
-/// The whole file.
+/// A parsed interfaces file.
 #[derive(Clone, Debug, Default)]
 pub struct Interfaces {
-    /// Every interface, by its name.
+    /// All interfaces, by name.
     pub all: BTreeMap<String, Interface>,
-    /// Lines outside of interfaces, such as `source`, each with its place.
-    others: Vec<(usize, String)>,
-    /// The place of each interface that was read.
-    places: BTreeMap<String, usize>,
+    /// The lines outside any stanza, such as `source`, each with its position in the file.
+    top_level_lines: Vec<(usize, String)>,
+    /// The position in the file of each parsed interface.
+    positions: BTreeMap<String, usize>,
 }
 
-/// One interface. What is there for each family has IPv4 first.
+/// The configuration of one interface. The two-element arrays are indexed by address family, with IPv4 first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Interface {
-    /// Whether it comes up at boot.
+    /// Whether the interface is brought up at boot.
     pub is_auto: bool,
-    /// A method other than `static` and `manual`, such as `dhcp`.
+    /// The configuration method if it is neither `static` nor `manual`, such as `dhcp`.
     pub methods: [Option<String>; 2],
-    /// Addresses, the main one first.
+    /// The addresses, with the primary address first.
     pub addresses: [Vec<IpNet>; 2],
-    /// Default gateway.
+    /// The default gateway.
     pub gateways: [Option<IpAddr>; 2],
-    /// Further routes, but for those of people's own lines.
+    /// The additional routes, excluding those added by the administrator's own commands.
     pub routes: [Vec<Route>; 2],
-    /// Options that Proxmox VE knows.
+    /// The options that Proxmox VE recognises.
     pub settings: BTreeMap<&'static str, String>,
-    /// All other options, as they are written.
-    pub lines: [Vec<String>; 2],
-    /// Comments in it and directly below it.
+    /// All other options, verbatim.
+    pub custom_lines: [Vec<String>; 2],
+    /// The comments inside and directly below the stanza.
     pub comments: Vec<String>,
 }
 
-/// A route over an interface.
+/// A route through an interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Route {
-    /// Its destination.
+    /// The destination network.
     pub to: IpNet,
-    /// The next hop; none where the destination is on the link.
+    /// The next hop, or `None` if the destination is directly connected.
     pub via: Option<IpAddr>,
 }
 
-/// What an interface is.
+/// The type of an interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// `lo`.
+    /// The loopback interface, `lo`.
     Loopback,
-    /// A network card, or anything that is none of the others.
-    Card,
+    /// A NIC, or any interface that is not one of the other types.
+    Nic,
     /// A bond.
     Bond,
     /// A Linux bridge.
@@ -123,100 +124,100 @@ pub enum Kind {
     Vlan,
 }
 
-/// 0 for IPv4, 1 for IPv6.
+/// Returns the index of the address family: 0 for IPv4 and 1 for IPv6.
 pub fn family(address: IpAddr) -> usize {
     usize::from(address.is_ipv6())
 }
 
-/// The interface below a VLAN that is named like `eno1.20`.
-pub fn dotted(name: &str) -> Option<&str> {
+/// Returns the parent interface of a VLAN with a name such as `eno1.20`.
+pub fn vlan_parent_from_name(name: &str) -> Option<&str> {
     name.rsplit_once('.').filter(|(_, id)| id.parse::<u16>().is_ok()).map(|(parent, _)| parent)
 }
 
-/// `eno1` of its alias `eno1:0`, and of itself.
+/// Strips the alias suffix from a name, so that both `eno1:0` and `eno1` yield `eno1`.
 pub fn without_alias(name: &str) -> &str {
     name.split(':').next().unwrap_or(name)
 }
 
 impl Interface {
-    /// `lo`.
+    /// Returns the standard configuration of `lo`.
     pub fn loopback() -> Self {
         Self { is_auto: true, methods: [Some("loopback".to_owned()), None], ..Self::default() }
     }
 
-    /// What it is under this name.
+    /// Returns the type of the interface, given its name.
     pub fn kind(&self, name: &str) -> Kind {
         match name {
             "lo" => Kind::Loopback,
             _ if self.settings.contains_key(PORTS) => Kind::Bridge,
             _ if self.settings.contains_key(SLAVES) => Kind::Bond,
             _ if self.parent(name).is_some() => Kind::Vlan,
-            _ => Kind::Card,
+            _ => Kind::Nic,
         }
     }
 
-    /// Ports or slaves: what belongs to it alone.
+    /// Returns the bridge ports or bond members, which belong exclusively to this interface.
     pub fn members(&self) -> Vec<&str> {
         let lists = [PORTS, SLAVES].into_iter().filter_map(|key| self.settings.get(key));
-        let of_ovs =
-            self.lines.iter().flatten().filter_map(|line| {
+        let ovs_lists =
+            self.custom_lines.iter().flatten().filter_map(|line| {
                 line.strip_prefix("ovs_ports ").or_else(|| line.strip_prefix("ovs_bonds "))
             });
-        let words = lists.map(String::as_str).chain(of_ovs).flat_map(str::split_whitespace);
+        let words = lists.map(String::as_str).chain(ovs_lists).flat_map(str::split_whitespace);
         words.filter(|word| *word != "none").collect()
     }
 
-    /// The interface below it, if it is a VLAN.
+    /// Returns the parent interface if this is a VLAN.
     pub fn parent<'a>(&'a self, name: &'a str) -> Option<&'a str> {
-        dotted(name).or(self.settings.get(PARENT).map(String::as_str))
+        vlan_parent_from_name(name).or(self.settings.get(PARENT).map(String::as_str))
     }
 
-    /// Its MTU, where it is given.
+    /// Returns the MTU if it is configured.
     pub fn mtu(&self) -> Option<u32> {
         self.settings.get(MTU)?.parse().ok()
     }
 
-    /// Whether it has this address, with any prefix length.
-    pub fn has(&self, address: IpAddr) -> bool {
+    /// Returns whether the interface has this address, with any prefix length.
+    pub fn has_address(&self, address: IpAddr) -> bool {
         self.addresses[family(address)].iter().any(|own| own.addr() == address)
     }
 
-    /// The value of an option that Proxmox VE does not know.
+    /// Returns the value of an option that Proxmox VE does not recognise.
     pub fn option(&self, key: &str) -> Option<&str> {
-        let mut options = self.lines.iter().flatten().filter_map(|line| line.split_once(char::is_whitespace));
+        let mut options = self.custom_lines.iter().flatten().filter_map(|line| line.split_once(char::is_whitespace));
         options.find(|(own, _)| own.replace('_', "-") == key).map(|(_, value)| value.trim())
     }
 
-    /// Whether Open vSwitch makes it, or has it as a port.
-    pub fn is_of_ovs(&self) -> bool {
+    /// Returns whether the interface is created by Open vSwitch or is one of its ports.
+    pub fn is_ovs(&self) -> bool {
         self.option("ovs-type").or(self.option("ovs-bridge")).is_some()
     }
 
-    /// The routes that people's own lines add.
-    pub fn own_routes(&self, name: &str) -> Vec<Route> {
-        self.lines.iter().flatten().filter_map(|line| commands::route(line, name)).collect()
+    /// Returns the routes added by the administrator's own commands.
+    pub fn custom_routes(&self, name: &str) -> Vec<Route> {
+        self.custom_lines.iter().flatten().filter_map(|line| commands::route(line, name)).collect()
     }
 
-    /// Counts the lines among its routes that are written as 1.0.0 did, without a mark.
-    pub fn claim_routes(&mut self, name: &str) {
+    /// Treats route lines in the format of version 1.0.0, which have no marker, as managed routes.
+    pub fn adopt_legacy_routes(&mut self, name: &str) {
         for family in 0..2 {
-            for line in std::mem::take(&mut self.lines[family]) {
-                let is_alike = |route: &Route| self.route_line(*route, name) == format!("{line} {MARK}");
-                match commands::route(&line, name).filter(is_alike) {
+            for line in std::mem::take(&mut self.custom_lines[family]) {
+                let has_legacy_format = |route: &Route| self.route_line(*route, name) == format!("{line} {ROUTE_MARKER}");
+                match commands::route(&line, name).filter(has_legacy_format) {
                     Some(route) => self.routes[self::family(route.to.addr())].push(route),
-                    None => self.lines[family].push(line),
+                    None => self.custom_lines[family].push(line),
                 }
             }
         }
     }
 
-    /// Adds what Proxmox VE writes by default, and leaves out what it does not write.
-    pub fn complete(&mut self) {
+    /// Adds the defaults that Proxmox VE writes, and removes the options that it omits.
+    pub fn normalise(&mut self) {
         let settings = &mut self.settings;
         for key in [PORTS, SLAVES] {
             let Some(list) = settings.get_mut(key) else { continue };
             let mut names: Vec<&str> = list.split_whitespace().filter(|name| *name != "none").collect();
-            // The words of these two forms have an order.
+            // In `glob` and `regex` lists, the order of the arguments is significant.
             if !names.iter().any(|name| ["glob", "regex"].contains(name)) {
                 names.sort_unstable();
             }
@@ -236,28 +237,28 @@ impl Interface {
         if settings.contains_key(SLAVES) {
             settings.entry("bond-miimon").or_insert_with(|| "100".to_owned());
             settings.entry("bond-mode").or_insert_with(|| "0".to_owned());
-            for (key, names) in [("bond-mode", &MODES[..]), ("bond-xmit-hash-policy", &HASH_POLICIES[..])] {
+            for (key, names) in [("bond-mode", &BOND_MODES[..]), ("bond-xmit-hash-policy", &HASH_POLICIES[..])] {
                 let name = settings.get(key).and_then(|value| names.get(value.parse::<usize>().ok()?));
                 settings.extend(name.map(|name| (key, (*name).to_owned())));
             }
         }
     }
 
-    fn write_all(&self, f: &mut impl Write, name: &str) -> fmt::Result {
+    fn write_stanzas(&self, f: &mut impl Write, name: &str) -> fmt::Result {
         if self.is_auto {
             writeln!(f, "auto {name}")?;
         }
-        let has_four = self.is_used(0) || !self.is_used(1);
-        if has_four {
-            self.write(f, name, 0, true)?;
+        let has_ipv4 = self.uses_family(0) || !self.uses_family(1);
+        if has_ipv4 {
+            self.write_stanza(f, name, 0, true)?;
         }
-        if self.is_used(1) { self.write(f, name, 1, !has_four) } else { Ok(()) }
+        if self.uses_family(1) { self.write_stanza(f, name, 1, !has_ipv4) } else { Ok(()) }
     }
 
-    /// The stanza of one family.
-    fn write(&self, f: &mut impl Write, name: &str, family: usize, is_first: bool) -> fmt::Result {
+    /// Writes the stanza for one address family.
+    fn write_stanza(&self, f: &mut impl Write, name: &str, family: usize, is_first: bool) -> fmt::Result {
         let addresses = &self.addresses[family];
-        writeln!(f, "{}", self.head(name, family))?;
+        writeln!(f, "{}", self.iface_line(name, family))?;
         addresses.iter().take(1).try_for_each(|address| writeln!(f, "\taddress {address}"))?;
         self.gateways[family].iter().try_for_each(|gateway| writeln!(f, "\tgateway {gateway}"))?;
         for key in SETTINGS.iter().filter(|_| is_first) {
@@ -267,32 +268,32 @@ impl Interface {
         self.routes[family]
             .iter()
             .try_for_each(|route| writeln!(f, "\t{}", self.route_line(*route, name)))?;
-        self.lines[family].iter().try_for_each(|line| writeln!(f, "\t{line}"))?;
+        self.custom_lines[family].iter().try_for_each(|line| writeln!(f, "\t{line}"))?;
         self.comments.iter().filter(|_| is_first).try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(f)
     }
 
-    fn head(&self, name: &str, family: usize) -> String {
-        let plain = if self.addresses[family].is_empty() { "manual" } else { "static" };
-        format!("iface {name} {} {}", FAMILIES[family], self.methods[family].as_deref().unwrap_or(plain))
+    fn iface_line(&self, name: &str, family: usize) -> String {
+        let default_method = if self.addresses[family].is_empty() { "manual" } else { "static" };
+        format!("iface {name} {} {}", FAMILIES[family], self.methods[family].as_deref().unwrap_or(default_method))
     }
 
     fn route_line(&self, Route { to, via }: Route, name: &str) -> String {
         let hop = via.map(|via| format!(" via {via}")).unwrap_or_default();
-        let is_far = via.is_some_and(|via| {
+        let is_outside_subnet = via.is_some_and(|via| {
             let is_link_local = matches!(via, IpAddr::V6(via) if via.is_unicast_link_local());
             !is_link_local && !self.addresses[family(via)].iter().any(|own| own.contains(&via))
         });
-        let onlink = if is_far { " onlink" } else { "" };
-        format!("post-up ip route replace {to}{hop} dev {name}{onlink}") + " " + MARK
+        let onlink = if is_outside_subnet { " onlink" } else { "" };
+        format!("post-up ip route replace {to}{hop} dev {name}{onlink}") + " " + ROUTE_MARKER
     }
 
-    fn is_used(&self, family: usize) -> bool {
+    fn uses_family(&self, family: usize) -> bool {
         self.methods[family].is_some()
             || self.gateways[family].is_some()
             || !self.addresses[family].is_empty()
             || !self.routes[family].is_empty()
-            || !self.lines[family].is_empty()
+            || !self.custom_lines[family].is_empty()
     }
 }
 
@@ -300,93 +301,93 @@ fn address_line(address: IpNet, name: &str) -> String {
     format!("post-up ip address replace {address} dev {name}")
 }
 
-/// The bonds and bridges that have an interface: in a sound file one at most.
+/// Maps each interface to the bonds and bridges that it is a member of. In a valid file, there is at most one.
 #[derive(Debug, Default)]
-pub struct Holders(BTreeMap<String, Vec<String>>);
+pub struct Masters(BTreeMap<String, Vec<String>>);
 
-impl Holders {
-    /// All of them.
+impl Masters {
+    /// Returns all bonds and bridges that contain the interface.
     pub fn all(&self, name: &str) -> &[String] {
         self.0.get(name).map_or(&[], Vec::as_slice)
     }
 
-    /// The first.
-    pub fn of(&self, name: &str) -> Option<&str> {
+    /// Returns the first bond or bridge that contains the interface.
+    pub fn first(&self, name: &str) -> Option<&str> {
         self.all(name).first().map(String::as_str)
     }
 }
 
 impl Interfaces {
-    /// Reads a file.
+    /// Parses the content of an interfaces file.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
-        lines::split(text).map(|lines| Self::of(&lines))
+        lines::split(text).map(|lines| Self::from_lines(&lines))
     }
 
-    fn of(lines: &[Line<'_>]) -> Self {
+    fn from_lines(lines: &[Line<'_>]) -> Self {
         let mut file = Self::default();
-        for (place, line) in lines.iter().enumerate() {
+        for (position, line) in lines.iter().enumerate() {
             let Some(stanza) = &line.stanza else {
-                match line.says {
-                    Says::Auto => line.words()[1..].iter().for_each(|name| file.entry(name).is_auto = true),
-                    Says::Other => file.others.push((place, line.text.clone())),
+                match line.kind {
+                    LineKind::Auto => line.words()[1..].iter().for_each(|name| file.entry(name).is_auto = true),
+                    LineKind::TopLevel => file.top_level_lines.push((position, line.text.clone())),
                     _ => {}
                 }
                 continue;
             };
-            file.places.entry(stanza.name.clone()).or_insert(place);
-            let one = file.entry(&stanza.name);
-            match &line.says {
-                Says::Head => {
+            file.positions.entry(stanza.name.clone()).or_insert(position);
+            let interface = file.entry(&stanza.name);
+            match &line.kind {
+                LineKind::Header => {
                     let method = line.words().get(3).map(|method| (*method).to_owned());
                     let method = method.filter(|method| !["static", "manual"].contains(&method.as_str()));
-                    one.methods[stanza.family] = method.or(one.methods[stanza.family].take());
+                    interface.methods[stanza.family] = method.or(interface.methods[stanza.family].take());
                 }
-                Says::Address(address) => one.addresses[family(address.addr())].push(*address),
-                Says::Gateway(gateway) => one.gateways[family(*gateway)] = Some(*gateway),
-                Says::Route(route) => one.routes[family(route.to.addr())].push(*route),
-                Says::Setting(key, value) => {
+                LineKind::Address(address) => interface.addresses[family(address.addr())].push(*address),
+                LineKind::Gateway(gateway) => interface.gateways[family(*gateway)] = Some(*gateway),
+                LineKind::Route(route) => interface.routes[family(route.to.addr())].push(*route),
+                LineKind::Setting(key, value) => {
                     let is_list = [PORTS, SLAVES, "bridge-vids"].contains(key);
-                    let earlier = one.settings.remove(key).filter(|_| is_list);
-                    one.settings.insert(*key, earlier.map_or(value.clone(), |all| format!("{all} {value}")));
+                    let earlier = interface.settings.remove(key).filter(|_| is_list);
+                    interface.settings.insert(*key, earlier.map_or(value.clone(), |all| format!("{all} {value}")));
                 }
-                Says::Own => one.lines[stanza.family].push(line.text.clone()),
-                Says::Comment => one.comments.push(line.text.clone()),
-                Says::Nothing | Says::OfAddress(_) | Says::Auto | Says::Other => {}
+                LineKind::Custom => interface.custom_lines[stanza.family].push(line.text.clone()),
+                LineKind::Comment => interface.comments.push(line.text.clone()),
+                LineKind::Blank | LineKind::AddressOption(_) | LineKind::Auto | LineKind::TopLevel => {}
             }
         }
-        file.all.values_mut().for_each(Interface::complete);
+        file.all.values_mut().for_each(Interface::normalise);
         file
     }
 
-    /// Names of the interfaces that the other file has otherwise, or that only one of them has.
+    /// Returns the names of the interfaces that differ between the two files or exist in only one of them.
     pub fn differing(&self, other: &Self) -> Vec<String> {
         let names = self.all.keys().chain(other.all.keys());
         let names = names.filter(|name| self.all.get(*name) != other.all.get(*name));
         names.cloned().collect::<std::collections::BTreeSet<_>>().into_iter().collect()
     }
 
-    /// An interface, which is added if it is not there.
+    /// Returns an interface, adding it first if it does not exist.
     pub fn entry(&mut self, name: &str) -> &mut Interface {
         self.all.entry(name.to_owned()).or_default()
     }
 
-    /// The bond or bridge that has this interface.
-    pub fn holder(&self, name: &str) -> Option<&str> {
-        self.all.iter().find(|(_, one)| one.members().contains(&name)).map(|(holder, _)| holder.as_str())
+    /// Returns the bond or bridge that the interface is a member of.
+    pub fn master(&self, name: &str) -> Option<&str> {
+        self.all.iter().find(|(_, interface)| interface.members().contains(&name)).map(|(master, _)| master.as_str())
     }
 
-    /// The same for all interfaces, for whoever asks about many.
-    pub fn holders(&self) -> Holders {
-        let mut holders = Holders::default();
-        for (holder, one) in &self.all {
-            for member in one.members() {
-                holders.0.entry(member.to_owned()).or_default().push(holder.clone());
+    /// Returns the bonds and bridges of all interfaces, for callers that look up many of them.
+    pub fn masters(&self) -> Masters {
+        let mut masters = Masters::default();
+        for (master, interface) in &self.all {
+            for member in interface.members() {
+                masters.0.entry(member.to_owned()).or_default().push(master.clone());
             }
         }
-        holders
+        masters
     }
 
-    /// An interface and its aliases, as far as the file has them.
+    /// Returns an interface and its aliases, as far as the file defines them.
     pub fn with_aliases<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a String, &'a Interface)> {
         let aliases = self.all.range(format!("{name}:")..format!("{name};"));
         self.all
@@ -396,74 +397,76 @@ impl Interfaces {
             .filter(move |(own, _)| without_alias(own) == name)
     }
 
-    /// What an interface is directly built on. A bridge's port `eno1.20` needs no stanza of its own.
+    /// Returns the interfaces that an interface is directly built on. A bridge port such as `eno1.20` does not need its
+    /// own stanza.
     pub fn lower<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
         match self.all.get(name) {
-            Some(one) => one.members().into_iter().chain(one.parent(name)).collect(),
-            None => dotted(name).into_iter().collect(),
+            Some(interface) => interface.members().into_iter().chain(interface.parent(name)).collect(),
+            None => vlan_parent_from_name(name).into_iter().collect(),
         }
     }
 
-    /// Everything that an interface is built on, each once; itself only if it is in a circle.
-    pub fn below<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
+    /// Returns all interfaces that an interface is directly or indirectly built on, without duplicates. The interface
+    /// itself is included only if it is part of a cycle.
+    pub fn all_lower<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
         let (mut found, mut next) = (Vec::new(), self.lower(name));
-        while let Some(one) = next.pop() {
-            if !found.contains(&one) {
-                found.push(one);
-                next.extend(self.lower(one));
+        while let Some(current) = next.pop() {
+            if !found.contains(&current) {
+                found.push(current);
+                next.extend(self.lower(current));
             }
         }
         found
     }
 
-    /// The addresses that an interface gets from people's own lines, and from its aliases.
-    pub fn beside(&self, name: &str) -> Vec<IpNet> {
-        let lines = self.all.get(name).into_iter().flat_map(|one| one.lines.iter().flatten());
+    /// Returns the addresses that an interface gets from the administrator's own commands and from its aliases.
+    pub fn extra_addresses(&self, name: &str) -> Vec<IpNet> {
+        let lines = self.all.get(name).into_iter().flat_map(|interface| interface.custom_lines.iter().flatten());
         let aliases = self.with_aliases(name).filter(|(own, _)| *own != name);
-        let of_aliases = aliases.flat_map(|(_, one)| one.addresses.iter().flatten().copied());
-        lines.filter_map(|line| commands::address(line, name)).chain(of_aliases).collect()
+        let alias_addresses = aliases.flat_map(|(_, interface)| interface.addresses.iter().flatten().copied());
+        lines.filter_map(|line| commands::address(line, name)).chain(alias_addresses).collect()
     }
 
-    /// The interfaces that have an address, in whichever way.
+    /// Returns the interfaces that have an address, however it is configured.
     pub fn owners(&self, address: IpAddr) -> Vec<&str> {
         let has = |name: &&str| {
-            self.all[*name].has(address) || self.beside(name).iter().any(|own| own.addr() == address)
+            self.all[*name].has_address(address) || self.extra_addresses(name).iter().any(|own| own.addr() == address)
         };
         self.all.keys().map(String::as_str).filter(has).collect()
     }
 
-    /// The first of them.
+    /// Returns the first interface that has an address.
     pub fn owner(&self, address: IpAddr) -> Option<&str> {
         self.owners(address).first().copied()
     }
 
-    /// What its `source` and `source-directory` lines name, the latter with `/*`.
+    /// Returns the patterns of the `source` and `source-directory` lines, with `/*` appended to directories.
     pub fn sources(&self) -> Vec<String> {
-        let named = |(_, line): &(usize, String)| match line.split_once(char::is_whitespace)? {
+        let to_pattern = |(_, line): &(usize, String)| match line.split_once(char::is_whitespace)? {
             ("source", pattern) => Some(pattern.trim().to_owned()),
-            ("source-directory", folder) => Some(format!("{}/*", folder.trim().trim_end_matches('/'))),
+            ("source-directory", directory) => Some(format!("{}/*", directory.trim().trim_end_matches('/'))),
             _ => None,
         };
-        self.others.iter().filter_map(named).collect()
+        self.top_level_lines.iter().filter_map(to_pattern).collect()
     }
 
-    /// Adds a `source` line at the end.
+    /// Appends a `source` line to the file.
     pub fn add_source(&mut self, pattern: &str) {
-        self.others.push((usize::MAX, format!("source {pattern}")));
+        self.top_level_lines.push((usize::MAX, format!("source {pattern}")));
     }
 
-    /// The text without Proxmox VE's header.
+    /// Returns the file's text without the Proxmox VE header.
     pub fn body(&self) -> String {
         self.to_string().split_off(HEADER.len())
     }
 
-    /// The names as Proxmox VE orders them.
-    fn in_order(&self) -> Vec<&str> {
+    /// Returns the interface names in the order in which Proxmox VE writes them.
+    fn sorted_names(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self.all.keys().map(String::as_str).collect();
         names.sort_by_key(|name| {
             let root = name.split(['.', ':']).next().unwrap_or(name);
-            let kind = self.all.get(root).map_or(Kind::Card, |one| one.kind(root));
-            (kind, self.places.get(*name).copied().unwrap_or(usize::MAX))
+            let kind = self.all.get(root).map_or(Kind::Nic, |interface| interface.kind(root));
+            (kind, self.positions.get(*name).copied().unwrap_or(usize::MAX))
         });
         names
     }
@@ -472,15 +475,15 @@ impl Interfaces {
 impl fmt::Display for Interfaces {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(HEADER)?;
-        let mut others = self.others.iter().peekable();
-        for name in self.in_order() {
-            let (one, own) = (&self.all[name], self.places.get(name).copied().unwrap_or(0));
-            let earlier: Vec<_> = std::iter::from_fn(|| others.next_if(|(place, _)| *place < own)).collect();
+        let mut others = self.top_level_lines.iter().peekable();
+        for name in self.sorted_names() {
+            let (interface, own_position) = (&self.all[name], self.positions.get(name).copied().unwrap_or(0));
+            let earlier: Vec<_> = std::iter::from_fn(|| others.next_if(|(position, _)| *position < own_position)).collect();
             earlier.iter().try_for_each(|(_, line)| writeln!(f, "{line}"))?;
             if !earlier.is_empty() {
                 writeln!(f)?;
             }
-            one.write_all(f, name)?;
+            interface.write_stanzas(f, name)?;
         }
         others.try_for_each(|(_, line)| writeln!(f, "{line}"))
     }

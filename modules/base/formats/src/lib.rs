@@ -1,4 +1,5 @@
-//! Texts and data as types: the files of PVE, corosync and ssh, and what this product hands from one node to the next. Pure.
+//! Types for the file formats of Proxmox VE, corosync and SSH, and for the data that this collection passes between
+//! nodes. This crate performs no I/O.
 
 pub mod apt_sources;
 pub mod base64;
@@ -16,19 +17,19 @@ pub mod host_key;
 pub mod hosts_file;
 pub mod interfaces;
 pub mod inventory;
-pub mod join_turn;
+pub mod join_lock;
 pub mod known_hosts;
 pub mod mappings;
 pub mod network;
 pub mod package;
-pub mod pasted;
+pub mod pasted_text;
 pub mod pmxcfs;
 pub mod processor;
 pub mod replication;
-pub mod room;
+pub mod capacity;
 pub mod root_keys;
 pub mod section_config;
-pub mod sound_certificate;
+pub mod certificate_validation;
 pub mod storages;
 pub mod timeouts;
 pub mod user_config;

@@ -1,104 +1,104 @@
-//! A package as apt-get(8) takes it from people: a name, also one that other packages provide, with an architecture, a version or a
-//! release. Pure.
+//! Package specifications as accepted by apt-get(8): a real or virtual package name with an optional architecture,
+//! version or release.
 
-/// An installed package, by dpkg's status.
+/// An installed package according to the dpkg status file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Installed<'t> {
-    /// Its name.
+pub struct InstalledPackage<'t> {
+    /// The package name.
     pub name: &'t str,
-    /// Its version.
+    /// The installed version.
     pub version: &'t str,
-    /// Its architecture, or `all`.
+    /// The architecture, or `all`.
     pub architecture: &'t str,
-    /// Other names by which it is known.
+    /// The virtual packages that this package provides.
     pub provides: Vec<&'t str>,
 }
 
-/// A package that is wanted.
+/// The specification of a requested package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted<'t> {
+pub struct PackageSpec<'t> {
     name: &'t str,
     architecture: Option<&'t str>,
-    demand: Demand<'t>,
+    constraint: VersionConstraint<'t>,
 }
 
-/// Which of its versions.
+/// The versions that satisfy a specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Demand<'t> {
+enum VersionConstraint<'t> {
     Any,
-    /// This one, or one that begins like this before an asterisk.
+    /// Exactly this version or, if it ends with an asterisk, any version with this prefix.
     Version(&'t str),
-    /// This one or a later one, as Ansible's own module for apt has it.
-    Least(&'t str),
-    /// The one of a release, which only apt knows.
+    /// This version or a later one, as in Ansible's own apt module.
+    AtLeast(&'t str),
+    /// The version in a particular release, which only apt can determine.
     Release,
 }
 
-/// Whether a package is there.
+/// Whether a requested package is installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing<'t> {
-    /// It is.
-    There,
-    /// It is not.
+pub enum InstallState<'t> {
+    /// A matching package is installed.
+    Installed,
+    /// No matching package is installed.
     Missing,
-    /// If this version is not older than that one.
-    IfLeast(&'t str, &'t str),
-    /// apt has to be asked.
+    /// The package matches if the installed version (first) is not older than the required version (second).
+    InstalledIfAtLeast(&'t str, &'t str),
+    /// Only apt can determine whether the package is installed.
     Unknown,
 }
 
-impl<'t> Wanted<'t> {
-    /// Reads `NAME[:ARCHITECTURE][=VERSION|>=VERSION|/RELEASE]`.
-    pub fn read(text: &'t str) -> Self {
-        let (package, demand) = if let Some((package, version)) = text.split_once(">=") {
-            (package, Demand::Least(version.trim()))
+impl<'t> PackageSpec<'t> {
+    /// Parses `NAME[:ARCHITECTURE][=VERSION|>=VERSION|/RELEASE]`.
+    pub fn parse(text: &'t str) -> Self {
+        let (package, constraint) = if let Some((package, version)) = text.split_once(">=") {
+            (package, VersionConstraint::AtLeast(version.trim()))
         } else if let Some((package, version)) = text.split_once('=') {
-            (package, Demand::Version(version.trim()))
+            (package, VersionConstraint::Version(version.trim()))
         } else if let Some((package, _)) = text.split_once('/') {
-            (package, Demand::Release)
+            (package, VersionConstraint::Release)
         } else {
-            (text, Demand::Any)
+            (text, VersionConstraint::Any)
         };
         let (name, architecture) = match package.trim().split_once(':') {
             Some((name, architecture)) => (name, Some(architecture)),
             None => (package.trim(), None),
         };
-        Self { name, architecture, demand }
+        Self { name, architecture, constraint }
     }
 
-    /// Looks for it among what is installed.
-    pub fn among(&self, installed: &[Installed<'t>]) -> Standing<'t> {
-        // A pattern is apt's to expand.
-        if self.demand == Demand::Release || self.name.contains(['*', '?', '^', '$']) {
-            return Standing::Unknown;
+    /// Determines whether one of the installed packages satisfies the specification.
+    pub fn install_state(&self, installed: &[InstalledPackage<'t>]) -> InstallState<'t> {
+        // Only apt can expand a pattern.
+        if self.constraint == VersionConstraint::Release || self.name.contains(['*', '?', '^', '$']) {
+            return InstallState::Unknown;
         }
-        let own = installed.iter().find(|found| found.name == self.name && self.is_for(found.architecture));
-        match (self.demand, own) {
-            (Demand::Any | Demand::Release, Some(_)) => Standing::There,
-            (Demand::Any | Demand::Release, None) => {
-                let is_it = |found: &&Installed<'_>| found.provides.contains(&self.name);
-                installed.iter().find(is_it).map_or(Standing::Missing, |_| Standing::There)
+        let package = installed.iter().find(|found| found.name == self.name && self.matches_architecture(found.architecture));
+        match (self.constraint, package) {
+            (VersionConstraint::Any | VersionConstraint::Release, Some(_)) => InstallState::Installed,
+            (VersionConstraint::Any | VersionConstraint::Release, None) => {
+                let is_match = |found: &&InstalledPackage<'_>| found.provides.contains(&self.name);
+                installed.iter().find(is_match).map_or(InstallState::Missing, |_| InstallState::Installed)
             }
-            (Demand::Version(wanted), Some(found)) => {
-                let is_it = match wanted.strip_suffix('*') {
-                    Some(begin) => found.version.starts_with(begin),
-                    None => found.version == wanted,
+            (VersionConstraint::Version(requested), Some(found)) => {
+                let is_match = match requested.strip_suffix('*') {
+                    Some(prefix) => found.version.starts_with(prefix),
+                    None => found.version == requested,
                 };
-                if is_it { Standing::There } else { Standing::Missing }
+                if is_match { InstallState::Installed } else { InstallState::Missing }
             }
-            (Demand::Least(wanted), Some(found)) => Standing::IfLeast(found.version, wanted),
-            (Demand::Version(_) | Demand::Least(_), None) => Standing::Missing,
+            (VersionConstraint::AtLeast(requested), Some(found)) => InstallState::InstalledIfAtLeast(found.version, requested),
+            (VersionConstraint::Version(_) | VersionConstraint::AtLeast(_), None) => InstallState::Missing,
         }
     }
 
-    /// The same for apt-get, which knows no least version.
+    /// Returns a specification in a form that apt-get accepts, which means without a minimum version.
     pub fn for_apt(text: &str) -> &str {
         text.split_once(">=").map_or(text, |(package, _)| package.trim())
     }
 
-    fn is_for(&self, architecture: &str) -> bool {
+    fn matches_architecture(&self, architecture: &str) -> bool {
         self.architecture
-            .is_none_or(|wanted| ["any", "native", architecture].contains(&wanted) || architecture == "all")
+            .is_none_or(|requested| ["any", "native", architecture].contains(&requested) || architecture == "all")
     }
 }
 
@@ -107,15 +107,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_package_is_there_by_whatever_apt_calls_it() {
-        let chrony = Installed {
+    fn installed_package_matches_every_notation_that_apt_accepts() {
+        let chrony = InstalledPackage {
             name: "chrony",
             version: "4.6.1-3",
             architecture: "amd64",
             provides: vec!["time-daemon"],
         };
-        let installed = [chrony, Installed { name: "tzdata", architecture: "all", ..Installed::default() }];
-        let standing = |text| Wanted::read(text).among(&installed);
+        let installed = [chrony, InstalledPackage { name: "tzdata", architecture: "all", ..InstalledPackage::default() }];
+        let state = |text| PackageSpec::parse(text).install_state(&installed);
         for text in [
             "chrony",
             "time-daemon",
@@ -126,19 +126,19 @@ mod tests {
             "chrony=4.6.1-3",
             "chrony:amd64=4.6*",
         ] {
-            assert_eq!(standing(text), Standing::There, "{text}");
+            assert_eq!(state(text), InstallState::Installed, "{text}");
         }
         for text in
             ["ntp", "chron", "chrony:i386", "chrony=4.5*", "chrony=4.6.1", "time-daemon=4.6*", "ntp>=1"]
         {
-            assert_eq!(standing(text), Standing::Missing, "{text}");
+            assert_eq!(state(text), InstallState::Missing, "{text}");
         }
         for text in ["chrony/trixie-backports", "chron*"] {
-            assert_eq!(standing(text), Standing::Unknown, "{text}");
+            assert_eq!(state(text), InstallState::Unknown, "{text}");
         }
-        assert_eq!(standing("chrony>=4.5"), Standing::IfLeast("4.6.1-3", "4.5"));
+        assert_eq!(state("chrony>=4.5"), InstallState::InstalledIfAtLeast("4.6.1-3", "4.5"));
         assert_eq!(
-            (Wanted::for_apt("chrony>=4.5"), Wanted::for_apt("chrony=4.6*")),
+            (PackageSpec::for_apt("chrony>=4.5"), PackageSpec::for_apt("chrony=4.6*")),
             ("chrony", "chrony=4.6*")
         );
     }

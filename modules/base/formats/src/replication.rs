@@ -1,4 +1,5 @@
-//! Jobs that copy the disks of guests to other nodes, from `replication.cfg`, and how each has fared (PVE/ReplicationState.pm). Pure.
+//! Parses the storage replication jobs in `replication.cfg`, which copy guest disks to other nodes, and the state of
+//! each job (PVE/ReplicationState.pm).
 
 use std::collections::BTreeMap;
 
@@ -6,29 +7,29 @@ use serde::Deserialize;
 
 use crate::ha_config;
 
-/// All jobs of the cluster.
+/// The path of the cluster's replication jobs.
 pub const JOBS: &str = "/etc/pve/replication.cfg";
-/// How the jobs of a node's own guests have fared.
+/// The path of the job states for the node's own guests.
 pub const STATES: &str = "/var/lib/pve-manager/pve-replication-state.json";
 
-/// One job.
+/// A replication job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Job {
-    /// As in `100-0`.
+    /// The job ID, such as `100-0`.
     pub id: String,
-    /// Whose disks it copies.
+    /// The ID of the guest whose disks are replicated.
     pub vmid: u32,
-    /// Where to.
+    /// The target node.
     pub target: String,
-    /// The node that had the guest when Proxmox VE last updated the job.
+    /// The node that hosted the guest when Proxmox VE last updated the job.
     pub source: Option<String>,
-    /// When, as a calendar event.
+    /// The schedule, as a calendar event.
     pub schedule: String,
-    /// It is neither disabled nor about to be removed.
+    /// Whether the job is neither disabled nor marked for removal.
     pub is_enabled: bool,
 }
 
-/// Reads the jobs.
+/// Parses the jobs in `replication.cfg`.
 pub fn jobs(bytes: &[u8]) -> Vec<Job> {
     let job = |section: ha_config::Section| {
         Some(Job {
@@ -43,44 +44,46 @@ pub fn jobs(bytes: &[u8]) -> Vec<Job> {
     ha_config::parse(bytes).into_iter().filter_map(job).collect()
 }
 
-/// The job that copies the disks of a guest to a node.
+/// Returns the enabled job that replicates a guest's disks to `node`.
 pub fn job_to<'j>(jobs: &'j [Job], vmid: u32, node: &str) -> Option<&'j Job> {
     jobs.iter().find(|job| job.is_enabled && job.vmid == vmid && job.target == node)
 }
 
-/// How a job has fared. Times are seconds since 1970, and 0 for never.
+/// The state of a replication job. Times are Unix times, with 0 meaning never.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq)]
 #[serde(default)]
 pub struct State {
-    /// When the last run began that succeeded.
+    /// The start time of the last successful run.
     pub last_sync: u64,
-    /// When the last run began.
+    /// The start time of the last run.
     pub last_try: u64,
-    /// Seconds that it took.
+    /// The duration of the last run in seconds.
     pub duration: f64,
-    /// Runs that have failed since the last one that succeeded.
+    /// The number of failed runs since the last successful one.
     pub fail_count: u32,
-    /// Why.
+    /// The error message of the last failed run.
     pub error: String,
-    /// The process of a run that has not ended.
+    /// The process ID of an unfinished run.
     pub pid: Option<u32>,
-    /// When that process began, in ticks since the boot.
+    /// The start time of that process, in clock ticks since boot.
     pub ptime: Option<u64>,
 }
 
 impl State {
-    /// Whether ssh did not reach the target once or twice, as while that reboots. The job is repeated five minutes later.
-    pub fn has_missed_target(&self) -> bool {
+    /// Returns whether the last one or two runs failed because SSH could not reach the target, for example during a
+    /// reboot. The job is retried five minutes later.
+    pub fn was_target_briefly_unreachable(&self) -> bool {
         (1..=2).contains(&self.fail_count) && self.error.trim_end().ends_with("exit code 255")
     }
 }
 
-/// The states of a node's jobs, by guest and target.
+/// The states of a node's replication jobs, by guest and target.
 #[derive(Debug, Default)]
 pub struct States(BTreeMap<String, BTreeMap<String, State>>);
 
 impl States {
-    /// Reads them. Perl writes a number in quotes once it has been used as a text.
+    /// Parses the state file. Numbers may be quoted, because Perl serialises a number as a string once it has been used
+    /// as one.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         if text.trim().is_empty() {
             return Ok(Self::default());
@@ -96,10 +99,10 @@ impl States {
         Ok(Self(serde_json::from_value(serde_json::json!(guests))?))
     }
 
-    /// That of one job.
-    pub fn of(&self, job: &Job) -> State {
-        let of_guest = self.0.get(&job.vmid.to_string());
-        of_guest.and_then(|states| states.get(&format!("local/{}", job.target))).cloned().unwrap_or_default()
+    /// Returns the state of a job, or the default state if none is recorded.
+    pub fn for_job(&self, job: &Job) -> State {
+        let guest_states = self.0.get(&job.vmid.to_string());
+        guest_states.and_then(|states| states.get(&format!("local/{}", job.target))).cloned().unwrap_or_default()
     }
 }
 
@@ -108,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_that_is_disabled_or_removed_copies_nothing() {
+    fn disabled_or_removed_job_does_not_count_as_replicating() {
         let jobs = jobs(
             b"local: 100-0\n\ttarget pve2\n\nlocal: 101-0\n\tdisable\n\ttarget pve2\n\nlocal: 102-0\n\tdisable 0\n\ttarget pve2\n\n\
               local: 103-0\n\ttarget pve2\n\tremove_job full\n",
@@ -121,9 +124,9 @@ mod tests {
     }
 
     #[test]
-    fn a_number_is_read_also_in_quotes() {
+    fn quoted_numbers_are_parsed() {
         let text = r#"{"100":{"local/pve2":{"last_sync":"17","ptime":5,"duration":2.5,"error":"28","storeid_list":["tank"]}}}"#;
-        let state = States::parse(text).unwrap().of(&jobs(b"local: 100-0\n\ttarget pve2\n")[0]);
+        let state = States::parse(text).unwrap().for_job(&jobs(b"local: 100-0\n\ttarget pve2\n")[0]);
         assert_eq!((state.last_sync, state.ptime, state.error.as_str()), (17, Some(5), "28"));
         assert!(States::parse("{").is_err() && States::parse("").is_ok());
     }

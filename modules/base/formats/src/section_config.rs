@@ -1,19 +1,20 @@
-//! Files of sections, such as `storage.cfg` and `jobs.cfg`, with each section's own text: what is not changed stays byte for byte
-//! (PVE/SectionConfig.pm).
+//! Edits section files such as `storage.cfg` and `jobs.cfg` (PVE/SectionConfig.pm). Each section retains its original
+//! text, so unchanged sections are preserved byte for byte.
 
-/// A section as its file has it.
+/// A section with its original text.
 #[derive(Clone, Copy, Debug)]
 pub struct Section<'t> {
-    /// Its type, as in `dir`.
+    /// The section type, such as `dir`.
     pub kind: &'t str,
-    /// Its name.
+    /// The section name.
     pub id: &'t str,
-    /// All its lines.
+    /// All lines of the section.
     pub text: &'t str,
 }
 
-/// A file as text that [`encode`] turns back into the same bytes, whatever its encoding: Proxmox VE writes some comments in Latin-1.
-/// Only lines of white space change, to empty ones, since they end a section too.
+/// Decodes a file to text that [`encode`] converts back to the same bytes regardless of the encoding, because Proxmox
+/// VE writes some comments in Latin-1. The only change is that whitespace-only lines become empty, since they also end
+/// a section.
 pub fn decode(bytes: &[u8]) -> String {
     let lines = bytes
         .split(|byte| *byte == b'\n')
@@ -21,34 +22,34 @@ pub fn decode(bytes: &[u8]) -> String {
     Vec::from_iter(lines).join(&b'\n').into_iter().map(char::from).collect()
 }
 
-/// The bytes of a text from [`decode`].
+/// Converts text from [`decode`] back to bytes.
 pub fn encode(text: &str) -> Vec<u8> {
-    text.chars().map(|letter| u8::try_from(letter).unwrap_or(b'?')).collect()
+    text.chars().map(|character| u8::try_from(character).unwrap_or(b'?')).collect()
 }
 
-/// The sections of a file.
+/// Returns the sections of a file.
 pub fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
-    text.split("\n\n").filter_map(Section::read)
+    text.split("\n\n").filter_map(Section::parse)
 }
 
-/// The section of a name.
+/// Returns the section with the given name.
 pub fn find<'t>(text: &'t str, id: &str) -> Option<Section<'t>> {
     sections(text).find(|section| section.id == id)
 }
 
-/// The file with this section in place of the one of its name, or behind all others.
+/// Returns the file's text with `section` replacing the section of the same name, or appended if there is none.
 pub fn put(text: &str, section: &str) -> String {
-    let (id, section) = (Section::read(section).map(|new| new.id), section.trim_matches('\n'));
+    let (id, section) = (Section::parse(section).map(|new| new.id), section.trim_matches('\n'));
     let mut parts: Vec<&str> =
         text.split("\n\n").map(|part| part.trim_matches('\n')).filter(|part| !part.is_empty()).collect();
-    match parts.iter_mut().find(|part| Section::read(part).is_some_and(|old| Some(old.id) == id)) {
+    match parts.iter_mut().find(|part| Section::parse(part).is_some_and(|old| Some(old.id) == id)) {
         Some(part) => *part = section,
         None => parts.push(section),
     }
     parts.join("\n\n") + "\n\n"
 }
 
-/// The text of a section with this value at a key, or without the key.
+/// Returns a section's text with `key` set to `value`, or removed if `value` is `None`.
 pub fn with_value(section: &str, key: &str, value: Option<&str>) -> String {
     let kept = section.lines().filter(|line| !line.is_empty() && value_in(line, key).is_none());
     let new = value.map(|value| format!("\t{key} {value}"));
@@ -56,19 +57,19 @@ pub fn with_value(section: &str, key: &str, value: Option<&str>) -> String {
 }
 
 impl<'t> Section<'t> {
-    /// Reads the text of one.
-    pub fn read(text: &'t str) -> Option<Self> {
+    /// Parses the text of a single section.
+    pub fn parse(text: &'t str) -> Option<Self> {
         let mut lines = text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#'));
         let (kind, id) = lines.next()?.split_once(": ")?;
         Some(Self { kind, id: id.trim(), text })
     }
 
-    /// A setting; empty where the key stands alone.
+    /// Returns the value of a setting, which is empty for a key without a value.
     pub fn value(&self, key: &str) -> Option<&'t str> {
         self.text.lines().find_map(|line| value_in(line, key))
     }
 
-    /// Whether a switch is on.
+    /// Returns whether a boolean setting is enabled.
     pub fn is_set(&self, key: &str) -> bool {
         self.value(key).is_some_and(|value| value != "0")
     }
@@ -86,7 +87,7 @@ mod tests {
     const FILE: &str = "# ours\ndir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tnodes a\n\tnodes-too b\n";
 
     #[test]
-    fn one_section_changes_and_the_others_stay() {
+    fn editing_one_section_preserves_the_others() {
         let nas = with_value(find(FILE, "nas").unwrap().text, "nodes", Some("a,b"));
         let changed = "# ours\ndir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tnodes-too b\n\tnodes a,b\n\n";
         assert_eq!(put(FILE, &nas), changed);

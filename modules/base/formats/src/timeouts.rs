@@ -1,66 +1,68 @@
-//! Whether high availability outlasts the time in which corosync forms a new membership: it grows with each node.
+//! Checks that corosync forms a new membership before the HA watchdog expires. The time required grows with every node.
 
 use std::time::Duration;
 
 use crate::corosync_conf::CorosyncConf;
 use crate::finding::Finding;
 
-/// corosync.conf(5): the defaults of `token` and `token_coefficient`, in milliseconds.
-const TOKEN: u64 = 3000;
-const COEFFICIENT: u64 = 650;
-/// Proxmox VE's watchdog resets a node after 60 seconds. Its manual (pvecm(1), of 9.2) wants less than this with high availability,
-const PATIENCE: Duration = Duration::from_secs(45);
-/// and suggests shorter time-outs from this on.
-const LONG: Duration = Duration::from_secs(30);
+/// The defaults of `token` and `token_coefficient` in milliseconds (corosync.conf(5)).
+const DEFAULT_TOKEN: u64 = 3000;
+const DEFAULT_COEFFICIENT: u64 = 650;
+/// The limit for the recovery time with HA, according to pvecm(1) in Proxmox VE 9.2. The watchdog resets a node after
+/// 60 seconds.
+const MAX_RECOVERY_TIME: Duration = Duration::from_secs(45);
+/// The recovery time from which pvecm(1) recommends shorter timeouts.
+const WARNING_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// What `pvecm create` gives new clusters since pve-cluster 9.1.0.
-const SMALL: u64 = 125;
+/// The `token_coefficient` that `pvecm create` sets for new clusters since pve-cluster 9.1.0.
+const RECOMMENDED_COEFFICIENT: u64 = 125;
 
-fn set(conf: &CorosyncConf, name: &str) -> Option<u64> {
+fn totem_setting(conf: &CorosyncConf, name: &str) -> Option<u64> {
     conf.totem()?.value(name)?.parse().ok()
 }
 
-/// How long a cluster of so many nodes takes until it goes on without one that failed: its token is missed, then the others agree.
-fn membership(conf: &CorosyncConf, nodes: usize) -> Duration {
-    let coefficient = set(conf, "token_coefficient").unwrap_or(COEFFICIENT);
-    let token = set(conf, "token").unwrap_or(TOKEN) + coefficient * nodes.saturating_sub(2) as u64;
-    // Unless it is set, 1.2 times the token.
-    Duration::from_millis(token + set(conf, "consensus").unwrap_or(token * 6 / 5))
+/// Returns the time that a cluster of this size needs to continue without a failed node: the token timeout followed by
+/// the consensus timeout.
+fn recovery_time(conf: &CorosyncConf, nodes: usize) -> Duration {
+    let coefficient = totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT);
+    let token = totem_setting(conf, "token").unwrap_or(DEFAULT_TOKEN) + coefficient * nodes.saturating_sub(2) as u64;
+    // `consensus` defaults to 1.2 times the token timeout.
+    Duration::from_millis(token + totem_setting(conf, "consensus").unwrap_or(token * 6 / 5))
 }
 
 fn remedy(conf: &CorosyncConf) -> String {
-    let change = match set(conf, "token_coefficient").unwrap_or(COEFFICIENT) > SMALL {
+    let change = match totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT) > RECOMMENDED_COEFFICIENT {
         true => "set \"token_coefficient: 125\"",
         false => "lower \"token\" and \"consensus\"",
     };
-    format!("{change} in totem {{ }} of /etc/pve/corosync.conf, with config_version one higher")
+    format!("{change} in the totem section of /etc/pve/corosync.conf and increment config_version")
 }
 
-fn described(nodes: usize, takes: Duration) -> String {
+fn describe(nodes: usize, duration: Duration) -> String {
     format!(
-        "with {nodes} nodes corosync needs {} s to recover from a node failure, and high availability resets all nodes after 60 s",
-        takes.as_secs()
+        "with {nodes} nodes, corosync needs {} s to recover from a node failure, but HA resets all nodes after 60 s",
+        duration.as_secs()
     )
 }
 
-/// Why a cluster should not have so many nodes as it is configured.
-pub fn fault(conf: &CorosyncConf, nodes: usize) -> Option<String> {
-    let takes = membership(conf, nodes);
-    (takes >= PATIENCE).then(|| format!("{}: {}, and run this again", described(nodes, takes), remedy(conf)))
+/// Returns the reason why the configured timeouts are unsafe for a cluster of this size, if any.
+pub fn problem(conf: &CorosyncConf, nodes: usize) -> Option<String> {
+    let duration = recovery_time(conf, nodes);
+    (duration >= MAX_RECOVERY_TIME).then(|| format!("{}: {}, then run this again", describe(nodes, duration), remedy(conf)))
 }
 
-/// The same of a cluster with high availability, as it is.
+/// Checks the timeouts of a cluster that uses HA at its current size.
 pub fn finding(conf: &CorosyncConf) -> anyhow::Result<Finding> {
     let nodes = conf.nodes().len();
-    let takes = membership(conf, nodes);
+    let duration = recovery_time(conf, nodes);
     let hint = format!(
-        "{}; before corosync 3.1.10-pve1, restart corosync on one node after the other",
+        "{}; with corosync older than 3.1.10-pve1, also restart corosync on one node at a time",
         remedy(conf)
     );
-    match takes {
-        _ if takes >= PATIENCE => Finding::failed(described(nodes, takes), hint),
-        _ if takes >= LONG => Finding::warned(described(nodes, takes), hint),
-        _ => Finding::passed(format!("{} s", takes.as_secs())),
+    match duration {
+        _ if duration >= MAX_RECOVERY_TIME => Finding::failed(describe(nodes, duration), hint),
+        _ if duration >= WARNING_THRESHOLD => Finding::warned(describe(nodes, duration), hint),
+        _ => Finding::passed(format!("{} s", duration.as_secs())),
     }
 }
 
@@ -69,23 +71,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_cluster_outgrows_the_watchdog_and_a_newer_one_does_not() {
+    fn old_defaults_exceed_the_watchdog_limit_in_large_clusters_but_new_ones_do_not() {
         let conf =
             |totem: &str| CorosyncConf::parse(&format!("totem {{\n  version: 2\n{totem}}}\n")).unwrap();
-        let seconds = |totem: &str, nodes| membership(&conf(totem), nodes).as_secs();
+        let seconds = |totem: &str, nodes| recovery_time(&conf(totem), nodes).as_secs();
         assert_eq!([17, 40, 50].map(|nodes| seconds("", nodes)), [28, 60, 75]);
         assert_eq!(seconds("  token_coefficient: 125\n", 50), 19);
         assert_eq!(seconds("  token: 1000\n  consensus: 5000\n", 2), 6);
-        assert!(fault(&conf(""), 28).is_none() && fault(&conf(""), 29).is_some());
-        assert!(fault(&conf("  token_coefficient: 125\n"), 100).is_none());
-        let judged = |token: u32| {
+        assert!(problem(&conf(""), 28).is_none() && problem(&conf(""), 29).is_some());
+        assert!(problem(&conf("  token_coefficient: 125\n"), 100).is_none());
+        let evaluate = |token: u32| {
             let found = finding(&conf(&format!("  token: {token}\n  consensus: 0\n")));
             let found = Finding::of_check("ha-timeouts", crate::finding::Severity::Error, found);
             (found.is_unmet(), found.is_fatal())
         };
-        assert_eq!([29_999, 30_000, 45_000].map(judged), [(false, false), (true, false), (true, true)]);
-        // What is small enough already is not advised.
-        let slow = fault(&conf("  token: 30000\n  token_coefficient: 125\n"), 3).unwrap();
+        assert_eq!([29_999, 30_000, 45_000].map(evaluate), [(false, false), (true, false), (true, true)]);
+        // The remedy must not recommend a coefficient that is already set.
+        let slow = problem(&conf("  token: 30000\n  token_coefficient: 125\n"), 3).unwrap();
         assert!(slow.contains("lower \"token\""), "{slow}");
     }
 }

@@ -1,48 +1,49 @@
-//! Users, tokens, roles, rights and pools, as /etc/pve/user.cfg has them (PVE/AccessControl.pm, `write_user_config`). Pure.
+//! Parses the users, API tokens, roles, permissions and pools in /etc/pve/user.cfg (PVE/AccessControl.pm,
+//! `write_user_config`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The whole file.
+/// The parsed content of user.cfg.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserConfig {
-    /// By their ids, as in `ansible@pve`.
+    /// The users by ID, such as `ansible@pve`.
     pub users: BTreeMap<String, User>,
-    /// Ids of tokens, as in `ansible@pve!api`.
+    /// The API token IDs, such as `ansible@pve!api`.
     pub tokens: BTreeSet<String>,
     /// The members of each group.
     pub groups: BTreeMap<String, BTreeSet<String>>,
-    /// The privileges of each role that is not built in.
+    /// The privileges of each custom role.
     pub roles: BTreeMap<String, BTreeSet<String>>,
-    /// Who has which role where.
+    /// The access control entries.
     pub grants: Vec<Grant>,
-    /// The guests of each pool.
+    /// The guests in each pool.
     pub pools: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// A user.
+/// A Proxmox VE user account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// Whether it may log in.
+    /// Whether the user is allowed to log in.
     pub is_enabled: bool,
-    /// As it is stored, with `%3A` for a colon.
+    /// The comment in its stored form, with `%3A` for a colon.
     pub comment: String,
 }
 
-/// A role on a path.
+/// An access control entry, which grants a role on a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// A user, a token, or `@` and a group.
+    /// The grantee: a user, an API token, or a group name prefixed with `@`.
     pub to: String,
-    /// The role.
+    /// The granted role.
     pub role: String,
-    /// Where it holds.
+    /// The path that the role applies to.
     pub path: String,
-    /// Whether it holds below the path too.
+    /// Whether the role also applies to subpaths.
     pub propagates: bool,
 }
 
 impl UserConfig {
-    /// Reads it; lines of other kinds are left out, as Proxmox VE does.
+    /// Parses user.cfg. Like Proxmox VE, it ignores lines of other types.
     pub fn parse(text: &str) -> Self {
         let list = |text: &str| -> BTreeSet<String> {
             text.split([',', ';', ' ']).filter(|word| !word.is_empty()).map(str::to_owned).collect()
@@ -50,7 +51,7 @@ impl UserConfig {
         let mut config = Self::default();
         for line in text.lines() {
             let fields: Vec<&str> = line.split(':').map(str::trim).collect();
-            let field = |at: usize| fields.get(at).copied().unwrap_or_default();
+            let field = |index: usize| fields.get(index).copied().unwrap_or_default();
             let id = field(1).to_owned();
             match field(0) {
                 "user" => {
@@ -78,7 +79,7 @@ impl UserConfig {
         config
     }
 
-    /// What a user has been granted, also through its groups.
+    /// Returns the grants of a user, including those inherited from groups.
     pub fn grants_of<'c>(&'c self, user: &'c str) -> impl Iterator<Item = &'c Grant> {
         self.grants.iter().filter(move |grant| match grant.to.strip_prefix('@') {
             Some(group) => self.groups.get(group).is_some_and(|members| members.contains(user)),
@@ -87,8 +88,9 @@ impl UserConfig {
     }
 }
 
-/// Why root@pam cannot log in at `now`, in seconds since 1970 (PVE/AccessControl.pm, `check_user_enabled`). Without an entry, it can.
-pub fn root_problem(text: &str, now: u64) -> Option<&'static str> {
+/// Returns the reason why root@pam cannot log in at the Unix time `now`, if any (PVE/AccessControl.pm,
+/// `check_user_enabled`). If the file has no entry for root@pam, it can log in.
+pub fn root_login_problem(text: &str, now: u64) -> Option<&'static str> {
     let entry = text.lines().find_map(|line| line.trim_start().strip_prefix("user:root@pam:"))?;
     let mut fields = entry.split(':').map(str::trim);
     if matches!(fields.next(), None | Some("" | "0")) {
@@ -103,8 +105,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_can_be_disabled_or_expire() {
-        let problem = |entry: &str| root_problem(&format!("user:a@pve:0:0:::\n{entry}\n"), 100);
+    fn disabled_or_expired_root_account_is_detected() {
+        let problem = |entry: &str| root_login_problem(&format!("user:a@pve:0:0:::\n{entry}\n"), 100);
         assert_eq!(problem("user:root@pam:0:0:::a@example.com:::"), Some("root@pam is disabled"));
         assert_eq!(problem("user:root@pam:1:99::::::"), Some("root@pam has expired"));
         for entry in ["", "user:root@pam:1:0::::::", "user:root@pam:1:100::::::"] {
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn one_line_grants_several_roles_to_several() {
+    fn one_acl_line_grants_several_roles_to_several_users() {
         let config = UserConfig::parse(
             "user:a@pve:0:0::::mine::\ntoken:a@pve!api:0:0::\n\ngroup:ops:a@pve,b@pve::\n\npool:web::100,101:local:\n\n\
              role:own:VM.Audit,Sys.Audit:\n\nacl:1:/:a@pve,b@pve:own:\nacl:0:/vms:@ops,c@pve:PVEAdmin,own:\n",

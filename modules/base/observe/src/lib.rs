@@ -66,7 +66,7 @@ fn parse_conf(text: Option<String>) -> anyhow::Result<Option<CorosyncConf>> {
 /// even if the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
 pub fn storage_list(node: &Node) -> anyhow::Result<String> {
     let list = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-    let has_local = formats::storages::has(&list, "local");
+    let has_local = formats::storages::is_defined(&list, "local");
     Ok(if has_local { list } else { format!("dir: local\n\tpath /var/lib/vz\n\n{list}") })
 }
 

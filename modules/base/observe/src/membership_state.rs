@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::ClusterConfig;
-use formats::pmxcfs::certificate;
+use formats::pmxcfs::certificate_path;
 use formats::votequorum::{self, Options};
 use host::Node;
 use tools::{names, quorumtool};
@@ -38,7 +38,7 @@ impl MembershipState {
             nodes: conf.nodes(),
             has_qdevice: conf.has_qdevice(),
             options: conf.quorum_options(),
-            unparsable: conf.unread().to_vec(),
+            unparsable: conf.pve_syntax_errors().to_vec(),
             ..Self::default()
         }
     }
@@ -64,9 +64,9 @@ impl MembershipState {
         let mut state = Self { is_quorate: status.quorum.quorate, ..Self::from_conf(conf) };
         for listed in &state.nodes {
             let name = &listed.name;
-            if status.quorum.members.contains(&listed.nodeid) && (*name == own || !conf.shares_id(name)) {
+            if status.quorum.members.contains(&listed.nodeid) && (*name == own || !conf.has_duplicate_id(name)) {
                 state.online.insert(name.clone());
-            } else if !node.exists(&certificate(name)) {
+            } else if !node.exists(&certificate_path(name)) {
                 state.pending.insert(name.clone());
             }
         }

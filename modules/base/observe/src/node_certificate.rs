@@ -4,7 +4,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use formats::finding::Finding;
-use formats::sound_certificate;
+use formats::certificate_validation;
 use host::{Cmd, Node, Output, RunError, SecretString};
 
 /// The path of the cluster CA certificate.
@@ -58,7 +58,7 @@ fn expiry_if_clearly_valid(node: &Node, own: &str, path: &str, soon_days: u32) -
     };
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
     let until = now + u64::from(soon_days) * 86400;
-    Ok(sound_certificate::end_of_sound(&pem, &key, &ca, own, now, until))
+    Ok(certificate_validation::expiry_if_valid(&pem, &key, &ca, own, now, until))
 }
 
 fn find_problem(

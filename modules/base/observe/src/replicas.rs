@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use anyhow::Context;
-use formats::dates::utc;
+use formats::dates::format_utc;
 use formats::replication::{self, JOBS, Job, STATES, State, States};
 use host::Node;
 use tools::{calendar, tasks};
@@ -51,7 +51,7 @@ pub fn local(node: &Node, own: &str) -> anyhow::Result<Vec<Replica>> {
     let states = States::parse(&node.read(STATES)?.unwrap_or_default())
         .with_context(|| format!("cannot read {STATES}"))?;
     let replica = |job| {
-        let state = states.of(&job);
+        let state = states.for_job(&job);
         let is_running =
             state.pid.zip(state.ptime).is_some_and(|(pid, ticks)| tasks::is_alive(node, pid, ticks));
         Replica { job, state, is_running }
@@ -68,8 +68,8 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
         let text = match state {
             State { last_sync: 0, fail_count: 0, .. } => "has not created a replica yet".to_owned(),
             State { last_sync: 0, .. } => format!("has never succeeded ({})", state.error.trim()),
-            State { fail_count: 1.., .. } if !state.has_missed_target() => {
-                format!("is failing, and its replica dates from {} ({})", utc(state.last_sync), state.error.trim())
+            State { fail_count: 1.., .. } if !state.was_target_briefly_unreachable() => {
+                format!("is failing, and its replica dates from {} ({})", format_utc(state.last_sync), state.error.trim())
             }
             State { fail_count: 0, .. } if !is_running && state.last_sync + START_DELAY_SECS <= now(node) => {
                 by_schedule.entry(&job.schedule).or_default().push(replica);
@@ -84,7 +84,7 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
         // One missed run is tolerated.
         for (replica, due) in replicas.iter().zip(calendar::after(node, schedule, 2, &last_syncs)?) {
             if due.is_some_and(|due| due + START_DELAY_SECS <= now(node)) {
-                let text = format!("has not run since {}", utc(replica.state.last_sync));
+                let text = format!("has not run since {}", format_utc(replica.state.last_sync));
                 found.insert(replica.job.id.clone(), text);
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use host::{FileMode, Node};
 use tools::services;
 
-use super::audit::utc;
+use super::audit::format_utc;
 
 const DIR: &str = "/etc/systemd/system";
 /// Timeout for systemctl. systemd reloads all units, which takes a long time on a slow or busy node.
@@ -44,7 +44,7 @@ impl Deferred {
     /// earlier schedule.
     pub fn schedule(&self, node: &Node, expires: u64, seconds: u64) -> anyhow::Result<()> {
         self.write_service(node)?;
-        let time = utc(expires).replace('T', " ").replace('Z', " UTC");
+        let time = format_utc(expires).replace('T', " ").replace('Z', " UTC");
         // The timer fires at whichever time comes first, so setting the clock back does not delay it.
         let timer = format!(
             "[Unit]\nDescription={} (sddc.pve)\n\n[Timer]\nOnCalendar={time}\nOnActiveSec={seconds}\nPersistent=true\n\

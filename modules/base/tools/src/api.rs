@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use formats::corosync_conf::ConfNode;
-use formats::join_turn::JoinTurn;
+use formats::join_lock::JoinLock;
 use host::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request, percent_encode};
 use host::{Deadline, Node, Progress};
 use secrecy::{ExposeSecret, SecretString};
@@ -58,7 +58,7 @@ pub struct PeerCluster {
     /// Whether losing quorum for a minute would fence one of them.
     pub is_ha_active: bool,
     /// Turns of nodes that join, or did.
-    pub turns: Vec<JoinTurn>,
+    pub turns: Vec<JoinLock>,
     /// The member's clock, in seconds since 1970.
     pub now: u64,
 }
@@ -192,20 +192,20 @@ impl<'a> Peer<'a> {
     }
 
     /// The turns of nodes that join, or did.
-    pub fn turns(&self) -> anyhow::Result<Vec<JoinTurn>> {
+    pub fn turns(&self) -> anyhow::Result<Vec<JoinLock>> {
         let groups = self.get("/access/groups")?;
-        let turn = |group: &Value| JoinTurn::parse(group["groupid"].as_str()?, group["comment"].as_str()?);
+        let turn = |group: &Value| JoinLock::parse(group["groupid"].as_str()?, group["comment"].as_str()?);
         Ok(groups.as_array().into_iter().flatten().filter_map(turn).collect())
     }
 
     /// Creates the group of a turn; fails where it exists.
-    pub fn add_turn(&self, turn: &JoinTurn) -> anyhow::Result<()> {
+    pub fn add_turn(&self, turn: &JoinLock) -> anyhow::Result<()> {
         let form = format!("groupid={}&comment={}", turn.group(), percent_encode(&turn.comment()));
         self.change("POST", "/access/groups", Some(form))
     }
 
     /// Deletes the group of a turn.
-    pub fn remove_turn(&self, turn: &JoinTurn) -> anyhow::Result<()> {
+    pub fn remove_turn(&self, turn: &JoinLock) -> anyhow::Result<()> {
         self.change("DELETE", &format!("/access/groups/{}", turn.group()), None)
     }
 

@@ -17,7 +17,7 @@ pub const ENTERPRISE: &str = "enterprise.proxmox.com";
 
 /// Paths of all files that apt reads sources from.
 pub fn files(node: &Node) -> anyhow::Result<Vec<String>> {
-    let listed = node.list(DIR)?.into_iter().filter(|name| apt_sources::is_read(name));
+    let listed = node.list(DIR)?.into_iter().filter(|name| apt_sources::is_source_file_name(name));
     Ok([LIST.to_owned()].into_iter().chain(listed.map(|name| format!("{DIR}/{name}"))).collect())
 }
 

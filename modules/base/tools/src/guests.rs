@@ -68,7 +68,7 @@ pub fn config(node: &Node, of: &str, kind: Kind, vmid: u32) -> anyhow::Result<Gu
 /// `pct set` refuses a container whose configuration has a `lock` line.
 pub fn disable_on_boot(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()> {
     let own = super::names::own_name(node)?;
-    if !config(node, &own, kind, vmid)?.is_on_boot {
+    if !config(node, &own, kind, vmid)?.starts_on_boot {
         return Ok(());
     }
     // `config_file_lock` in PVE/QemuConfig.pm and PVE/LXC/Config.pm.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use formats::network::is_same;
-use formats::storages::monitor;
+use formats::network::addresses_equal;
+use formats::storages::monitor_address;
 use host::{Cmd, Node};
 
 use super::services;
@@ -31,11 +31,11 @@ pub fn free(node: &Node, path: &str) -> anyhow::Result<u64> {
 /// `admin@FSID.NAME=/`.
 pub fn of_ceph(node: &Node, fsid: &str, monitors: &[String]) -> anyhow::Result<Vec<String>> {
     let text = node.read(MOUNTS)?.unwrap_or_default();
-    let own: Vec<String> = monitors.iter().filter_map(|word| monitor(word)).collect();
+    let own: Vec<String> = monitors.iter().filter_map(|word| monitor_address(word)).collect();
     let is_one = |source: &str| {
         let hosts = source.split_once(":/").map_or(source, |(hosts, _)| hosts);
-        let mut hosts = hosts.split(',').filter_map(monitor);
-        source.contains(fsid) || hosts.any(|host| own.iter().any(|own| is_same(own, &host)))
+        let mut hosts = hosts.split(',').filter_map(monitor_address);
+        source.contains(fsid) || hosts.any(|host| own.iter().any(|own| addresses_equal(own, &host)))
     };
     let mounts = text.lines().map(|line| line.split(' ').collect::<Vec<_>>());
     let of_it = mounts.filter(|words| {

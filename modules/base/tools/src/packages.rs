@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use formats::facts::PveVersion;
-use formats::package::{Installed, Standing, Wanted};
+use formats::package::{InstalledPackage, InstallState, PackageSpec};
 use host::{Cmd, Node};
 
 /// Versions of Proxmox VE that are taken: 9 is tested, 8 and 7 are best effort.
@@ -28,11 +28,11 @@ pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
     let installed = installed(&status);
     let mut missing = Vec::new();
     for text in wanted {
-        let is_there = match Wanted::read(text).among(&installed) {
-            Standing::There => true,
-            Standing::Missing => false,
-            Standing::IfLeast(version, least) => is_at_least(node, version, least)?,
-            Standing::Unknown => is_satisfied(node, text)?,
+        let is_there = match PackageSpec::parse(text).install_state(&installed) {
+            InstallState::Installed => true,
+            InstallState::Missing => false,
+            InstallState::InstalledIfAtLeast(version, least) => is_at_least(node, version, least)?,
+            InstallState::Unknown => is_satisfied(node, text)?,
         };
         if !is_there {
             missing.push(text.clone());
@@ -54,10 +54,10 @@ fn is_satisfied(node: &Node, text: &str) -> anyhow::Result<bool> {
 }
 
 /// All packages that dpkg's status file has as installed.
-fn installed(status: &str) -> Vec<Installed<'_>> {
+fn installed(status: &str) -> Vec<InstalledPackage<'_>> {
     let mut found = Vec::new();
     for paragraph in status.split("\n\n") {
-        let (mut package, mut is_installed) = (Installed::default(), false);
+        let (mut package, mut is_installed) = (InstalledPackage::default(), false);
         for line in paragraph.lines() {
             let Some((key, value)) = line.split_once(": ") else { continue };
             let value = value.trim();
@@ -200,7 +200,7 @@ mod tests {
         let status = "Package: ntp\nStatus: deinstall ok config-files\nProvides: time-daemon\n\nPackage: chrony\nStatus: hold ok \
                       installed\nArchitecture: amd64\nVersion: 4.6.1-3\nProvides: time-daemon (= 1), ntp-client\nDescription: of\n a \
                       Package: x\n";
-        let chrony = Installed {
+        let chrony = InstalledPackage {
             name: "chrony",
             version: "4.6.1-3",
             architecture: "amd64",

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::room::Space;
+use formats::capacity::StorageSpace;
 use host::{Cmd, Node};
 
 /// The storages that are active.
-pub fn active(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<String, Space>> {
+pub fn active(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<String, StorageSpace>> {
     Ok(parse(&node.run_ok(&Cmd::new("pvesm", ["status"], timeout))?.stdout))
 }
 
 /// Sizes are in KiB (PVE/CLI/pvesm.pm, `print_status`).
-fn parse(text: &str) -> BTreeMap<String, Space> {
+fn parse(text: &str) -> BTreeMap<String, StorageSpace> {
     let row = |line: &str| {
         let [id, _, "active", total, _, free, _] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             return None;
         };
         let mebibytes = |word: &str| word.parse::<u64>().ok().map(|kib| kib >> 10);
-        Some((id.to_owned(), Space { total: mebibytes(total)?, free: mebibytes(free)? }))
+        Some((id.to_owned(), StorageSpace { total: mebibytes(total)?, free: mebibytes(free)? }))
     };
     text.lines().filter_map(row).collect()
 }
@@ -32,6 +32,6 @@ mod tests {
         let text = "Name         Type     Status     Total (KiB)      Used (KiB) Available (KiB)        %\n\
                     local         dir     active       264212084        23553160        71732728    8.91%\n\
                     tank          dir   inactive               0               0               0    0.00%\n";
-        assert_eq!(parse(text), [("local".to_owned(), Space { total: 258_019, free: 70_051 })].into());
+        assert_eq!(parse(text), [("local".to_owned(), StorageSpace { total: 258_019, free: 70_051 })].into());
     }
 }

@@ -174,7 +174,7 @@ pub fn login_fingerprint(node: &Node, connection: &str) -> Option<String> {
 /// Why root@pam cannot log in to the API, with a password or with a ticket.
 pub fn api_problem(node: &Node) -> anyhow::Result<Option<&'static str>> {
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    Ok(user_config::root_problem(&node.read("/etc/pve/user.cfg")?.unwrap_or_default(), now))
+    Ok(user_config::root_login_problem(&node.read("/etc/pve/user.cfg")?.unwrap_or_default(), now))
 }
 
 /// Removes every line of these keys from the files other than the shared one, then reads all files again. A file that cannot be

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, bail, ensure};
 use formats::host_key::{HostKey, fingerprint};
-use formats::{base64, pasted};
+use formats::{base64, pasted_text};
 use host::Node;
 use zeroize::Zeroizing;
 
@@ -62,9 +62,9 @@ pub fn pins(texts: &[String]) -> anyhow::Result<Vec<String>> {
 fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
     const REMEDY: &str = "give \"<algorithm> <base64>\", as /etc/ssh/ssh_host_*_key.pub of the peer has it";
     ensure!(!text.contains("PRIVATE KEY"), "one of the host keys is a private key: {REMEDY}");
-    let text = pasted::lines(text);
+    let text = pasted_text::normalise_lines(text);
     let words: Vec<&str> =
-        text.lines().filter(|line| !line.trim_start().starts_with('#')).flat_map(pasted::words).collect();
+        text.lines().filter(|line| !line.trim_start().starts_with('#')).flat_map(pasted_text::words).collect();
     for mark in ["@revoked", "@cert-authority"] {
         ensure!(!words.contains(&mark), "host key {:?} is marked {mark}: {REMEDY}", text.trim());
     }
@@ -100,7 +100,7 @@ fn is_whole(key: &str) -> bool {
 /// The private key of a file as ssh reads it, where the file has it in another form; an error where ssh could not use it.
 pub fn repaired_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     let bytes = Zeroizing::new(node.read_bytes(file)?.unwrap_or_default());
-    let text = pasted::decode(&bytes);
+    let text = pasted_text::decode(&bytes);
     ensure!(
         !text.contains("PuTTY-User-Key-File"),
         "{file:?} is a key of PuTTY, which ssh does not read: puttygen {file} -O private-openssh -o {file}.openssh \
@@ -120,7 +120,7 @@ pub fn repaired_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Ze
         is_open,
         "{file:?} has a passphrase, and nobody is there to type it: ssh-keygen -p -f {file}, with an empty new one"
     );
-    let lines = pasted::lines(&text);
+    let lines = pasted_text::normalise_lines(&text);
     // ssh wants the end of the last line, too (sshkey.c, MARK_END).
     let repaired = Zeroizing::new(format!("{}\n", lines.trim()));
     Ok((repaired.as_bytes() != bytes.as_slice()).then_some(repaired))

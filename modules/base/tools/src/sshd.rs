@@ -149,7 +149,7 @@ fn keep_keys_except(node: &Node, others: &str, dropped: &[String]) -> anyhow::Re
     let own = node.read(OWN_KEYS)?.unwrap_or_default();
     let authorised = read_through_link(node, AUTHORIZED_KEYS)?;
     let node_key = node.read("/root/.ssh/id_rsa.pub")?.unwrap_or_default();
-    let others = root_keys::lines(others);
+    let others = root_keys::effective_lines(others);
     // One that only runs a command there is no way in.
     let lets_in = |word: &str| others.iter().any(|line| line.key == word && line.command.is_none());
     let missing_in = |own: &str| {

@@ -14,7 +14,7 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All checks, in the order of the report.
 pub(super) const CHECKS: &[Check<Look>] = &[
-    Check::guard(
+    Check::mandatory(
         "ceph-leaving",
         "The nodes and OSDs to be removed from Ceph exist and were checked.",
         "Specify the nodes and OSDs as `ceph osd tree` lists them.",
@@ -69,7 +69,7 @@ pub(super) const CHECKS: &[Check<Look>] = &[
         "Finish [replacing the keys](../collection/roles/ceph/README.md#replace-old-keys) first.",
         staged_keys,
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-disks",
         "Each specified disk exists, and is either empty or already holds its OSD.",
         "Correct `pve_ceph_osds`. Run the playbook with `--check` to list the usable disks.",
@@ -81,7 +81,7 @@ pub(super) const CHECKS: &[Check<Look>] = &[
         "Set `encrypted: true` for each new disk.",
         encryption,
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-release",
         "A node that installs Ceph gets the same release as the other nodes.",
         "Set `pve_ceph_version` to the release of the other nodes, or [upgrade \
@@ -135,7 +135,7 @@ fn reinstalled(&Subject { wanted, plan, .. }: &Subject<'_>) -> anyhow::Result<Fi
         }
         let leaves = |id: &u32| plan.leaving.get(&host.name).is_some_and(|leaving| leaving.osds.contains(id));
         for id in
-            status.osds.get(&host.name).into_iter().flatten().filter(|id| !status.runs(**id) && !leaves(id))
+            status.osds.get(&host.name).into_iter().flatten().filter(|id| !status.is_up(**id) && !leaves(id))
         {
             let has_disk = facts.disks.iter().any(|disk| disk.osds.contains(id));
             if has_disk && !facts.daemons.contains(&format!("osd.{id}")) {
@@ -212,7 +212,7 @@ fn several_for_osds(wanted: &Wanted, plan: &Plan) -> Vec<String> {
     let is_there =
         wanted.hosts.iter().filter_map(|host| host.facts.as_ref()).any(|facts| facts.conf.is_some());
     let text = if plan.cluster_network.is_empty() { &plan.network } else { &plan.cluster_network };
-    if !is_there || plan.osds.is_empty() || Network::list(text).map_or(0, |networks| networks.len()) < 2 {
+    if !is_there || plan.osds.is_empty() || Network::parse_list(text).map_or(0, |networks| networks.len()) < 2 {
         return Vec::new();
     }
     vec![format!(
@@ -228,7 +228,7 @@ fn other_networks(wanted: &Wanted, plan: &Plan) -> Vec<String> {
         ("public", "pve_ceph_network", &wanted.network, &plan.network),
         ("cluster", "pve_ceph_cluster_network", &wanted.cluster_network, &plan.cluster_network),
     ] {
-        let known = Network::list(there).unwrap_or_default();
+        let known = Network::parse_list(there).unwrap_or_default();
         if let Some(asked) = asked.iter().find(|asked| !known.is_empty() && !known.contains(asked)) {
             faults.push(format!(
                 "the {what} network of Ceph is {there}, not {asked}: correct {variable}, or leave it out"
@@ -252,7 +252,7 @@ fn address_faults(wanted: &Wanted, plan: &Plan) -> Vec<String> {
             ("public", &plan.network, has_osds || !services.is_empty()),
             ("cluster", &plan.cluster_network, has_osds),
         ] {
-            let networks = Network::list(text).unwrap_or_default();
+            let networks = Network::parse_list(text).unwrap_or_default();
             if !is_needed || networks.is_empty() {
                 continue;
             }
@@ -382,7 +382,7 @@ fn hosts(&Subject { wanted, plan, hosts, short, .. }: &Subject<'_>) -> anyhow::R
         let is_there = there.iter().any(|facts| facts.pools.contains(&pool.name));
         let size = match pool.size {
             None if is_there => copies(&pool.name),
-            _ => Some(pool.new_size() as usize),
+            _ => Some(pool.initial_size() as usize),
         };
         sizes.extend(size.map(|size| (pool.name.as_str(), size)));
     }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use formats::ceph::{Disk, Status, WantedOsd};
+use formats::ceph::{Disk, Status, DesiredOsd};
 use tools::disks;
 
 use super::Wanted;
 use super::leaving::{list, number, without_disk};
 
 /// Disks that are to get OSDs, by node.
-pub(super) type Chosen = BTreeMap<String, Vec<(WantedOsd, Disk)>>;
+pub(super) type Chosen = BTreeMap<String, Vec<(DesiredOsd, Disk)>>;
 
 /// Disks that can't get an OSD: the node, and why.
 pub(super) type Refused = Vec<(String, String)>;
@@ -19,7 +19,7 @@ pub(super) fn osds(wanted: &Wanted, status: Option<&Status>) -> (Chosen, Refused
     let (mut chosen, mut refused) = (Chosen::new(), Refused::new());
     for host in wanted.hosts.iter().filter(|host| !wanted.drain.contains(&host.name)) {
         let Some(facts) = &host.facts else { continue };
-        let mut new: Vec<(WantedOsd, Disk)> = Vec::new();
+        let mut new: Vec<(DesiredOsd, Disk)> = Vec::new();
         let mut refuse = |why: String| refused.push((host.name.clone(), why));
         for osd in &host.osds {
             let has_ceph_volume = !facts.missing.iter().any(|name| name == "ceph-volume");
@@ -93,7 +93,7 @@ fn loses_a_dead_one(wanted: &Wanted, status: Option<&Status>, name: &str) -> boo
 /// The disk for new OSDs; `None` where they are there. `status` is what Ceph says of all OSDs, where it answers.
 pub(crate) fn find<'d>(
     all: &'d [Disk],
-    osd: &WantedOsd,
+    osd: &DesiredOsd,
     status: Option<&Status>,
     own: &str,
     has_ceph_volume: bool,

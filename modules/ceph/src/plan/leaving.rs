@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ceph::{CephFacts, Status, WantedOsd};
+use formats::ceph::{CephFacts, Status, DesiredOsd};
 use serde::{Deserialize, Serialize};
 use tools::{ceph, disks};
 
@@ -79,7 +79,7 @@ fn node_of(status: &Status, id: u32) -> Option<&String> {
 }
 
 /// What leaves each node.
-pub(super) fn leaving(wanted: &Wanted, status: &Status, new: &BTreeMap<String, Vec<WantedOsd>>) -> Farewell {
+pub(super) fn leaving(wanted: &Wanted, status: &Status, new: &BTreeMap<String, Vec<DesiredOsd>>) -> Farewell {
     let mut farewell = Farewell::default();
     for asked in &wanted.drain {
         drain(wanted, status, asked, &mut farewell);
@@ -163,7 +163,7 @@ fn there(status: &Status) -> String {
 fn replace(
     wanted: &Wanted,
     status: &Status,
-    new: &BTreeMap<String, Vec<WantedOsd>>,
+    new: &BTreeMap<String, Vec<DesiredOsd>>,
     asked: &str,
     farewell: &mut Farewell,
 ) {
@@ -204,7 +204,7 @@ fn replace(
         _ if osds.iter().all(|id| status.succeeded.contains(id)) => Successor::There,
         None => Successor::Later,
         // No copy is missing at any time, where there is room for both.
-        Some(new) if osds.iter().any(|id| status.runs(*id)) && !shares_database(host(&name), new) => {
+        Some(new) if osds.iter().any(|id| status.is_up(*id)) && !shares_database(host(&name), new) => {
             Successor::There
         }
         Some(_) => Successor::Now,
@@ -236,17 +236,17 @@ pub(super) fn without_disk(facts: &CephFacts, status: &Status, name: &str) -> Ve
     let is_on_a_disk = |id: &u32| facts.disks.iter().any(|disk| disk.osds.contains(id));
     let own = || status.osds.get(name).into_iter().flatten();
     // Proxmox VE does not list every disk, as those of multipath: then nothing is known of the others either.
-    if own().any(|id| status.runs(*id) && !is_on_a_disk(id)) {
+    if own().any(|id| status.is_up(*id) && !is_on_a_disk(id)) {
         return Vec::new();
     }
     let is_gone = |id: &&u32| {
-        !is_on_a_disk(id) && !status.runs(**id) && !status.kept.contains(id) && !facts.unlisted.contains(id)
+        !is_on_a_disk(id) && !status.is_up(**id) && !status.kept.contains(id) && !facts.unlisted.contains(id)
     };
     own().filter(is_gone).copied().collect()
 }
 
 /// Whether the new OSDs want a database where others have theirs, which may leave no room until the old one has gone.
-fn shares_database(host: Option<&Host>, new: &[WantedOsd]) -> bool {
+fn shares_database(host: Option<&Host>, new: &[DesiredOsd]) -> bool {
     let Some(facts) = host.and_then(|host| host.facts.as_ref()) else { return false };
     let mut devices = new.iter().filter_map(|osd| osd.db_device.as_ref());
     devices.any(|name| disks::find(&facts.disks, name).is_ok_and(|disk| disk.databases > 0))

@@ -9,7 +9,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ceph::{CephFacts, Status, WantedOsd, WantedPool};
+use formats::ceph::{CephFacts, Status, DesiredOsd, DesiredPool};
 use formats::check::{self, Check, Selection};
 use formats::finding::Finding;
 use formats::network::Network;
@@ -35,7 +35,7 @@ pub struct Host {
     /// What is there; `None` where it could not be looked at.
     pub facts: Option<CephFacts>,
     /// Disks with OSDs.
-    pub osds: Vec<WantedOsd>,
+    pub osds: Vec<DesiredOsd>,
 }
 
 /// What is wanted.
@@ -54,7 +54,7 @@ pub struct Wanted {
     /// Nodes with a metadata server.
     pub metadata_servers: Option<Vec<String>>,
     /// Pools.
-    pub pools: Vec<WantedPool>,
+    pub pools: Vec<DesiredPool>,
     /// A CephFS.
     pub filesystem: Option<String>,
     /// Release of the packages.
@@ -89,7 +89,7 @@ pub struct Plan {
     /// Nodes that get OSDs.
     pub osd_hosts: Vec<String>,
     /// Disks that get OSDs, by node.
-    pub osds: BTreeMap<String, Vec<WantedOsd>>,
+    pub osds: BTreeMap<String, Vec<DesiredOsd>>,
     /// Whether nodes make their OSDs one after the other: Ceph gives the lowest free number of the whole cluster to whoever asks first,
     /// and the numbers of OSDs that are replaced belong to their nodes.
     pub osds_in_turn: bool,
@@ -117,7 +117,7 @@ pub fn plan(wanted: &Wanted) -> Plan {
     let mut plan = Plan { services: services(wanted, &status), ..Plan::default() };
     let own = |host: &Host| {
         let address = host.facts.as_ref()?.addresses.iter().find(|own| own.address == host.address)?;
-        Network::of(&address.address, address.prefix)
+        Network::containing(&address.address, address.prefix)
     };
     let text = |networks: &[Network]| networks.iter().map(Network::to_string).collect::<Vec<_>>().join(",");
     (plan.network, plan.cluster_network) = match &conf {
@@ -206,7 +206,7 @@ pub fn checks() -> Vec<Check> {
 /// Networks from which Ceph is not let in yet by a firewall that is on.
 fn let_in(wanted: &Wanted, plan: &Plan) -> Vec<String> {
     let mut filtering = wanted.hosts.iter().filter_map(|host| host.facts.as_ref()?.let_in.as_ref());
-    let networks = Network::list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
+    let networks = Network::parse_list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
     let lacking = filtering.next().map(|let_in| firewall::lacking(&networks, let_in));
     lacking.unwrap_or_default().iter().map(Network::to_string).collect()
 }

@@ -1,6 +1,6 @@
 //! Plans for Ceph, from what three and four nodes report.
 
-use formats::ceph::{Conf, Disk};
+use formats::ceph::{GlobalConf, Disk};
 use formats::facts::Address;
 use formats::finding::fatal_lines;
 
@@ -28,12 +28,12 @@ fn host(number: u8) -> Host {
         disks: vec![disk("a"), Disk { fault: Some("it is mounted".into()), ..disk("b") }],
         ..CephFacts::default()
     };
-    let osds = vec![WantedOsd { device: "/dev/disk/by-id/a".to_owned(), ..WantedOsd::default() }];
+    let osds = vec![DesiredOsd { device: "/dev/disk/by-id/a".to_owned(), ..DesiredOsd::default() }];
     Host { name: facts.node.clone(), address, facts: Some(facts), osds }
 }
 
 fn wanted(count: u8) -> Wanted {
-    let pool = WantedPool { name: "vm".to_owned(), ..WantedPool::default() };
+    let pool = DesiredPool { name: "vm".to_owned(), ..DesiredPool::default() };
     Wanted { hosts: (1..=count).map(host).collect(), pools: vec![pool], ..Wanted::default() }
 }
 
@@ -87,22 +87,22 @@ fn each_check_fails_for_its_reason() {
         ("ceph-nodes", |wanted| wanted.hosts[1].facts = None, "pve2 could not be checked"),
         (
             "ceph-networks",
-            |wanted| wanted.network = Network::list("10.90.0.0/24").unwrap(),
+            |wanted| wanted.network = Network::parse_list("10.90.0.0/24").unwrap(),
             "pve1 has no address in the public",
         ),
         (
             "ceph-networks",
             |wanted| {
-                let conf = Conf {
+                let conf = GlobalConf {
                     public_network: "10.89.0.0/24".into(),
                     cluster_network: "10.89.0.0/24".into(),
-                    ..Conf::default()
+                    ..GlobalConf::default()
                 };
                 wanted
                     .hosts
                     .iter_mut()
                     .for_each(|host| host.facts.as_mut().unwrap().conf = Some(conf.clone()));
-                wanted.network = Network::list("10.88.0.7/24").unwrap();
+                wanted.network = Network::parse_list("10.88.0.7/24").unwrap();
             },
             "the public network of Ceph is 10.89.0.0/24, not 10.88.0.0/24",
         ),
@@ -164,7 +164,7 @@ fn what_is_there_stays_and_a_new_node_gets_its_osds_only() {
     let osds = names(3).into_iter().zip([vec![0], vec![1], vec![2]]).collect();
     let status =
         Status { quorum: names(3), monitors: names(3), managers: names(3), osds, ..Status::default() };
-    let conf = Conf {
+    let conf = GlobalConf {
         fsid: "x".into(),
         public_network: "10.88.0.0/24".into(),
         cluster_network: "10.88.0.0/24".into(),
@@ -193,7 +193,7 @@ fn running() -> Wanted {
     let osds = names(4).into_iter().zip([vec![0], vec![1], vec![2], vec![3]]).collect();
     let status =
         Status { quorum: names(3), monitors: names(3), managers: names(3), osds, ..Status::default() };
-    let conf = Conf {
+    let conf = GlobalConf {
         fsid: "x".into(),
         public_network: "10.88.0.0/24".into(),
         cluster_network: "10.88.0.0/24".into(),
@@ -424,10 +424,10 @@ fn networks_are_compared_as_networks() {
         (conf.public_network, conf.cluster_network) =
             ("10.88.0.11/24".to_owned(), "10.89.0.11/24".to_owned());
     }
-    wanted.network = Network::list("10.88.0.0/24").unwrap();
-    wanted.cluster_network = Network::list("10.89.0.7/24").unwrap();
+    wanted.network = Network::parse_list("10.88.0.0/24").unwrap();
+    wanted.cluster_network = Network::parse_list("10.89.0.7/24").unwrap();
     assert!(fatal_lines(&plan(&wanted).checks).is_empty(), "{:?}", plan(&wanted).checks);
-    wanted.network = Network::list("10.88.0.0/16").unwrap();
+    wanted.network = Network::parse_list("10.88.0.0/16").unwrap();
     let refused = fatal_lines(&plan(&wanted).checks).concat();
     assert!(
         refused.contains("is 10.88.0.11/24, not 10.88.0.0/16") && refused.contains("leave it out"),
@@ -443,7 +443,7 @@ fn a_list_of_networks_keeps_proxmox_ve_from_making_osds() {
     }
     assert!(fatal_lines(&plan(&wanted).checks).is_empty(), "{:?}", plan(&wanted).checks);
     facts(&mut wanted, 0).disks[1].fault = None;
-    wanted.hosts[0].osds.push(WantedOsd { device: "/dev/disk/by-id/b".to_owned(), ..WantedOsd::default() });
+    wanted.hosts[0].osds.push(DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() });
     let refused = fatal_lines(&plan(&wanted).checks).concat();
     assert!(refused.contains("several networks for them (10.88.0.0/24, 10.89.0.0/24)"), "{refused}");
 }
@@ -451,7 +451,7 @@ fn a_list_of_networks_keeps_proxmox_ve_from_making_osds() {
 #[test]
 fn a_node_is_asked_for_what_its_own_part_needs() {
     let mut wanted = wanted(4);
-    wanted.cluster_network = Network::list("10.89.0.0/24").unwrap();
+    wanted.cluster_network = Network::parse_list("10.89.0.0/24").unwrap();
     // A fourth node without disks is no part of Ceph, and a monitor needs no network of the OSDs.
     for number in [2, 3] {
         wanted.hosts[number].osds.clear();
@@ -528,7 +528,7 @@ fn an_osd_that_is_not_encrypted_joins_no_encrypted_ones_unasked() {
     statuses(&mut wanted).for_each(|status| status.encrypted = 4);
     assert!(fatal_lines(&plan(&wanted).checks).is_empty());
     facts(&mut wanted, 0).disks[1].fault = None;
-    let second = WantedOsd { device: "/dev/disk/by-id/b".to_owned(), ..WantedOsd::default() };
+    let second = DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() };
     wanted.hosts[0].osds.push(second);
     let refused = fatal_lines(&plan(&wanted).checks).concat();
     assert!(refused.contains("and the one on /dev/disk/by-id/b would not be"), "{refused}");
@@ -558,7 +558,7 @@ fn a_disk_of_a_san_gets_one_osd() {
 fn no_disk_is_for_an_osd_and_for_the_database_of_another() {
     let mut wanted = wanted(3);
     facts(&mut wanted, 0).disks[1].fault = None;
-    let second = WantedOsd { device: "/dev/disk/by-id/b".to_owned(), ..WantedOsd::default() };
+    let second = DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() };
     wanted.hosts[0].osds[0].db_device = Some(second.device.clone());
     assert!(fatal_lines(&plan(&wanted).checks).is_empty());
     wanted.hosts[0].osds.push(second);
@@ -568,7 +568,7 @@ fn no_disk_is_for_an_osd_and_for_the_database_of_another() {
 #[test]
 fn a_ceph_that_is_elsewhere_and_silent_is_left_alone() {
     let mut wanted = wanted(3);
-    let conf = Conf { monitors: vec!["10.0.0.5".to_owned()], ..Conf::default() };
+    let conf = GlobalConf { monitors: vec!["10.0.0.5".to_owned()], ..GlobalConf::default() };
     (0..3).for_each(|number| facts(&mut wanted, number).conf = Some(conf.clone()));
     let refused = fatal_lines(&plan(&wanted).checks).concat();
     assert!(refused.contains("monitors that are on none of these nodes (10.0.0.5)"), "{refused}");
@@ -640,7 +640,7 @@ fn pools_that_can_never_become_healthy_are_named_and_not_waited_for() {
     assert!(reported(&repaired).0.contains("copies of theirs,"));
     let mut by_default = small(2, 2);
     facts(&mut by_default, 0).default_copies =
-        formats::ceph::default_copies("[global]\n\tosd pool default size = 2\n");
+        formats::ceph::default_pool_size("[global]\n\tosd pool default size = 2\n");
     assert!(reported(&by_default).1.is_empty());
 
     let with_files = |count| reported(&Wanted { filesystem: Some("files".to_owned()), ..small(count, 1) });

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::certificate::{digest, first_of_pem};
+use formats::certificate::{digest, first_der_in_pem};
 use host::{Cmd, Deadline, FileMode, Node};
 use observe::node_certificate::CA_CERTIFICATE;
 use tools::{names, services};
@@ -74,7 +74,7 @@ pub(super) fn update(node: &Node, address: Option<Ipv4Addr>, deadline: Deadline)
 
 fn has(node: &Node, text: &str) -> anyhow::Result<bool> {
     let Some(pem) = node.read(SERVED)? else { return Ok(false) };
-    Ok(first_of_pem(&pem).context(SERVED)?.windows(text.len()).any(|part| part == text.as_bytes()))
+    Ok(first_der_in_pem(&pem).context(SERVED)?.windows(text.len()).any(|part| part == text.as_bytes()))
 }
 
 fn unit(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {

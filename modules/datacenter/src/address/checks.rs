@@ -31,13 +31,13 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All checks.
 pub const CHECKS: &[Check<Look>] = &[
-    Check::guard(
+    Check::mandatory(
         "address-free",
         "No host responds at the address, other than a member's API.",
         "Choose an address that is not in use.",
         free,
     ),
-    Check::guard(
+    Check::mandatory(
         "address-migration",
         "The address is outside the migration and replication networks, in which Proxmox VE requires exactly \
          one address per node.",
@@ -51,7 +51,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "Choose an address in another network.",
         outside_of_ceph,
     ),
-    Check::guard(
+    Check::mandatory(
         "address-api",
         "pveproxy listens on all addresses, accepts connections from the node, and has no custom key file.",
         "Remove the setting or key file given in the message, and restart `pveproxy`.",
@@ -76,7 +76,7 @@ pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::R
             "{address} is an address of {node}: choose one that nobody has"
         );
         let is_beside = |own: &&Address| {
-            Network::of(&own.address, own.prefix).is_some_and(|network| network.contains(&text))
+            Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(&text))
         };
         let own = facts.addresses.iter().find(is_beside);
         let own = own.with_context(|| {
@@ -154,7 +154,7 @@ fn outside_of_ceph(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resu
         node.pmxcfs().read("/etc/pve/ceph.conf")?.as_deref().and_then(ceph::parse_conf).unwrap_or_default();
     outside(
         address,
-        Network::list(&format!("{} {}", conf.public_network, conf.cluster_network))?.into_iter(),
+        Network::parse_list(&format!("{} {}", conf.public_network, conf.cluster_network))?.into_iter(),
         "Ceph",
     )
 }

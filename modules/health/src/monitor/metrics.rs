@@ -90,7 +90,7 @@ pub(super) fn render(
         facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], number(unit.is_active())));
     page.add("service_active", "Services of a member.", services);
     let ends = facts.certificates.iter().filter_map(|certificate| {
-        let ends = dates::seconds(certificate.ends.as_deref()?)?;
+        let ends = dates::parse_utc(certificate.ends.as_deref()?)?;
         Some((vec![("file", certificate.file.clone())], ends as f64))
     });
     page.add("certificate_end_timestamp_seconds", "When a certificate expires.", ends);

@@ -59,7 +59,7 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let findings = CorosyncConf::parse(&subject.cluster.text)?.findings();
+    let findings = CorosyncConf::parse(&subject.cluster.text)?.problems();
     if !findings.is_empty() {
         return Finding::failed(
             findings.join("; "),
@@ -79,7 +79,7 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         };
         return Finding::failed(finding, "systemctl restart pve-cluster copies it to corosync");
     }
-    let behind = subject.cluster.behind();
+    let behind = subject.cluster.outdated_nodes();
     let behind: Vec<String> =
         behind.map(|(node, has)| format!("corosync of {} has {has}", node.name)).collect();
     if !behind.is_empty() {

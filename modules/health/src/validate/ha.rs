@@ -6,7 +6,7 @@ use std::time::Duration;
 use formats::check::{Check, describe};
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
-use formats::room::Room;
+use formats::capacity::NodeCapacity;
 use ha::checks::{CHECKS, Subject};
 use ha::{Config, disarm};
 use host::Node;
@@ -47,11 +47,11 @@ pub(super) fn run(
     let config = match Config::read(node) {
         Ok(config) if config.resources.is_empty() => return Vec::new(),
         Ok(config) => config,
-        Err(error) => return vec![selection.judge(&MANAGER, Err(error))],
+        Err(error) => return vec![selection.evaluate(&MANAGER, Err(error))],
     };
     let views = expected.views.iter().flatten();
     let room =
-        |view: &View| view.room.clone().unwrap_or(Room { memory: view.memory_available, ..Room::default() });
+        |view: &View| view.room.clone().unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() });
     let rooms = views.map(|view| (view.node.clone(), room(view))).collect();
     selection.run(&table, &Subject { node, facts, cluster, config: &config, rooms, timeout })
 }

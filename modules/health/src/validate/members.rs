@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use formats::network::is_same;
+use formats::network::addresses_equal;
 
 use super::Subject;
 
@@ -98,7 +98,7 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     let own = subject.cluster.nodes.iter().find(|node| node.name == subject.facts.node);
     for (number, address) in own.iter().flat_map(|node| &node.links) {
         // pvecm create takes an address that the node does not have, and corosync runs with it.
-        let is_here = subject.facts.addresses.iter().any(|own| is_same(&own.address, address));
+        let is_here = subject.facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
         if !is_here && address.parse::<IpAddr>().is_ok() {
             wrong.push(format!("link {number} is on {address}, which is not an address of this node"));
         }
@@ -134,7 +134,7 @@ pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding
     let Some(candidate) = subject.facts.pmxcfs.address.as_ref().filter(is_address) else {
         return Finding::skipped("pmxcfs announces no address");
     };
-    if subject.facts.addresses.iter().any(|own| is_same(&own.address, candidate)) {
+    if subject.facts.addresses.iter().any(|own| addresses_equal(&own.address, candidate)) {
         return Finding::passed(candidate.clone());
     }
     let own: Vec<&str> = subject.facts.addresses.iter().map(|own| own.address.as_str()).collect();

@@ -146,7 +146,7 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
         View::of(node, &facts, &expected.cluster_name).map(|view| view.map(|view| View { nonce, ..view }));
     let selection = expected.selection();
     let checks = match facts.cluster.as_ref().filter(|cluster| cluster.name == expected.cluster_name) {
-        None => vec![selection.judge(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))],
+        None => vec![selection.evaluate(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))],
         Some(cluster) => {
             let subject = Subject { node, facts: &facts, cluster, view: &view, expected, timeout };
             let mut checks = selection.run(CHECKS, &subject);
@@ -172,7 +172,7 @@ pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, look: &m
     let is_quorate = look.view.is_some() && look.facts.pmxcfs.quorate == Some(true);
     // Who compares views has made this check with its own.
     if is_quorate && expected.views.is_none() && !selection.skips_all(&[check]) {
-        look.checks.extend(migration::look(node, &look.facts).map(|found| selection.judge(&check, found)));
+        look.checks.extend(migration::look(node, &look.facts).map(|found| selection.evaluate(&check, found)));
     }
 }
 
@@ -182,7 +182,7 @@ pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
     let selection = expected.selection();
     if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
         look.checks
-            .extend(overdue::look(node, &look.facts).map(|found| selection.judge(&overdue::CHECK, found)));
+            .extend(overdue::look(node, &look.facts).map(|found| selection.evaluate(&overdue::CHECK, found)));
     }
 }
 
@@ -191,7 +191,7 @@ pub fn add_replication(node: &Node, expected: &Expected, look: &mut Look) {
     let (selection, check) = (expected.selection(), replication::CHECK);
     if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
         look.checks
-            .extend(replication::look(node, &look.facts.node).map(|found| selection.judge(&check, found)));
+            .extend(replication::look(node, &look.facts.node).map(|found| selection.evaluate(&check, found)));
     }
 }
 

@@ -27,7 +27,7 @@ fn judge(node: &Node, here: &[Replica]) -> anyhow::Result<Finding> {
     let stale = replicas::stale(node, here)?;
     let (mut lines, mut is_error) = (Vec::new(), false);
     for Replica { job, state, is_running } in here {
-        let missed = state.has_missed_target().then_some("has not reached that node, and will be repeated");
+        let missed = state.was_target_briefly_unreachable().then_some("has not reached that node, and will be repeated");
         let Some(fault) = stale.get(&job.id).map(String::as_str).or(missed) else { continue };
         let is_first = state.last_sync == 0 && state.fail_count == 0 && (*is_running || state.last_try == 0);
         is_error |= stale.contains_key(&job.id) && !is_first;
@@ -63,7 +63,7 @@ mod tests {
             ("", false, "has made no replica yet"),
         ] {
             fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}}}}}}"#));
-            let found = Selection::default().judge(&CHECK, look(&fake.node(), "pve1").unwrap());
+            let found = Selection::default().evaluate(&CHECK, look(&fake.node(), "pve1").unwrap());
             assert!(found.is_fatal() == is_fatal && found.finding.contains(text), "{found:?}");
         }
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Context;
 use formats::certificate;
 use formats::facts::NodeFacts;
-use formats::room::Room;
+use formats::capacity::NodeCapacity;
 use host::Node;
 use host::paths::NONCES;
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,7 @@ pub struct View {
     /// MiB of memory that its guests could still take. Each node has its own.
     pub memory_available: Option<u64>,
     /// All that it has for guests, where high availability has any. Each node has its own.
-    pub room: Option<Room>,
+    pub room: Option<NodeCapacity>,
 }
 
 impl View {

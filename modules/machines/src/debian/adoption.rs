@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use formats::interfaces::{
-    FILE, Interface, Interfaces, Kind, MTU, PARENT, PORTS, Route, SLAVES, STAGED, dotted, edit, family,
+    FILE, Interface, Interfaces, Kind, MTU, PARENT, PORTS, Route, SLAVES, STAGED, vlan_parent_from_name, edit, family,
     without_alias,
 };
 use host::{FileMode, Node};
@@ -159,7 +159,7 @@ fn beside_a_manager(record: &Record) -> anyhow::Result<Option<String>> {
         for (name, one) in &Interfaces::parse(text)?.all {
             let name = without_alias(name);
             let is_numbered = one.methods != [None, None] || !one.addresses.concat().is_empty();
-            let own = plain.below(name).into_iter().chain([name]).filter(|_| is_numbered && name != "lo");
+            let own = plain.all_lower(name).into_iter().chain([name]).filter(|_| is_numbered && name != "lo");
             for (name, live) in own.filter_map(|name| plain.all.get_key_value(name)) {
                 after.all.retain(|own, _| without_alias(own) != name);
                 after.all.insert(name.clone(), live.clone());
@@ -194,7 +194,7 @@ fn is_of_machine(link: &Link) -> bool {
 /// Proxmox VE takes `vlan.101` for VLAN 101 of a card called `vlan`.
 fn is_misnamed(link: &Link) -> bool {
     let usual = format!("{}.{}", link.parent.as_deref().unwrap_or_default(), link.details["id"]);
-    link.kind == "vlan" && dotted(&link.name).is_some() && link.name != usual
+    link.kind == "vlan" && vlan_parent_from_name(&link.name).is_some() && link.name != usual
 }
 
 /// Every bond, every card, VLAN and bridge over them that has an address, and what lies below those. And the routes that are left over.
@@ -208,7 +208,7 @@ fn from_kernel(links: &[Link], routes: &[links::Route], own: IpAddr) -> (Interfa
         if !["bridge", "bond"].contains(&&*link.kind) || !members.is_empty() {
             let mut one = interface(link, &members.join(" "), own);
             if usual_mac(link, &one, links).is_some_and(|usual| *usual != link.mac) {
-                one.lines[0].push(format!("hwaddress {}", link.mac));
+                one.custom_lines[0].push(format!("hwaddress {}", link.mac));
             }
             *all.entry(&link.name) = one;
         }
@@ -238,7 +238,7 @@ fn from_kernel(links: &[Link], routes: &[links::Route], own: IpAddr) -> (Interfa
     let is_used =
         |name: &str, one: &Interface| one.kind(name) == Kind::Bond || !one.addresses.concat().is_empty();
     let used = all.all.iter().filter(|(name, one)| is_used(name, one));
-    let used = used.flat_map(|(name, _)| all.below(name).into_iter().chain([name.as_str()]));
+    let used = used.flat_map(|(name, _)| all.all_lower(name).into_iter().chain([name.as_str()]));
     let used: Vec<String> = used.map(str::to_owned).collect();
     all.all.retain(|name, _| used.contains(name));
     *all.entry("lo") = Interface::loopback();
@@ -274,7 +274,7 @@ fn interface(link: &Link, members: &str, own: IpAddr) -> Interface {
             let is_lacp = link.details["mode"] == "802.3ad";
             let has_hash = is_lacp || link.details["mode"] == "balance-xor";
             let rate = detail("ad_lacp_rate").filter(|_| is_lacp);
-            one.lines[0].extend(rate.map(|rate| format!("bond-lacp-rate {rate}")));
+            one.custom_lines[0].extend(rate.map(|rate| format!("bond-lacp-rate {rate}")));
             vec![
                 (SLAVES, Some(members.to_owned())),
                 ("bond-mode", detail("mode")),
@@ -282,14 +282,14 @@ fn interface(link: &Link, members: &str, own: IpAddr) -> Interface {
                 ("bond-xmit-hash-policy", detail("xmit_hash_policy").filter(|_| has_hash)),
             ]
         }
-        "vlan" if dotted(&link.name).is_none() => {
+        "vlan" if vlan_parent_from_name(&link.name).is_none() => {
             vec![(PARENT, link.parent.clone()), ("vlan-id", Some(link.details["id"].to_string()))]
         }
         _ => Vec::new(),
     };
     let mtu = (MTU, Some(link.mtu.to_string()).filter(|_| link.mtu != 1500));
     one.settings.extend(settings.into_iter().chain([mtu]).filter_map(|(key, value)| Some((key, value?))));
-    one.complete();
+    one.normalise();
     one
 }
 
@@ -304,7 +304,7 @@ fn merge(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) 
         written.settings.insert(MTU, mtu.clone());
     }
     if let Some(mac) = live.option("hwaddress").filter(|_| written.option("hwaddress").is_none()) {
-        written.lines[0].push(format!("hwaddress {mac}"));
+        written.custom_lines[0].push(format!("hwaddress {mac}"));
     }
     for family in 0..2 {
         let is_dhcp = written.methods[family].take_if(|method| method == "dhcp").is_some();
@@ -313,7 +313,7 @@ fn merge(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) 
             written.methods[family] = None;
             written.addresses[family].clone_from(&live.addresses[family]);
             written.gateways[family] = live.gateways[family];
-            let own = written.own_routes(name);
+            let own = written.custom_routes(name);
             written.routes[family] =
                 live.routes[family].iter().copied().filter(|one| !own.contains(one)).collect();
             // DHCP may give an MTU, too.
@@ -324,11 +324,11 @@ fn merge(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) 
 
 /// cloud-init has each card name its bond, as ifenslave allows. ifupdown2 releases every slave that the bond does not name (`addons/bond.py`).
 fn merge_members(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) {
-    if live.kind(name) == Kind::Card && written.option("bond-master").is_some() {
+    if live.kind(name) == Kind::Nic && written.option("bond-master").is_some() {
         written.is_auto = true;
         written.settings.retain(|key, _| !key.starts_with("bond-"));
         let is_of_bond = |line: &String| line.starts_with("bond-") || line.starts_with("bond_");
-        written.lines.iter_mut().for_each(|lines| lines.retain(|line| !is_of_bond(line)));
+        written.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_of_bond(line)));
     }
     if live.members().iter().all(|member| written.members().contains(member)) {
         return;
@@ -340,7 +340,7 @@ fn merge_members(name: &str, written: &mut Interface, live: &Interface, links: &
     written.settings.extend(of_bond.map(|(key, value)| (*key, value.clone())));
     written.settings.insert(if live.kind(name) == Kind::Bond { SLAVES } else { PORTS }, members);
     if let Some(rate) = live.option("bond-lacp-rate").filter(|_| written.option("bond-lacp-rate").is_none()) {
-        written.lines[0].push(format!("bond-lacp-rate {rate}"));
+        written.custom_lines[0].push(format!("bond-lacp-rate {rate}"));
     }
-    written.complete();
+    written.normalise();
 }

@@ -20,7 +20,7 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All of them.
 pub const CHECKS: &[Check<Look>] = &[
-    Check::guard(
+    Check::mandatory(
         "debian-release",
         "The host runs Debian 12 or 13 on amd64.",
         "Install Debian 13 for amd64.",
@@ -38,7 +38,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "Use a physical or virtual machine.",
         machine,
     ),
-    Check::guard(
+    Check::mandatory(
         "debian-boot",
         "The host boots with GRUB, which can be updated and can start the Proxmox kernel.",
         "Boot from the host's own disk with GRUB. The message states what is missing.",
@@ -70,13 +70,13 @@ pub const CHECKS: &[Check<Look>] = &[
         "Free up disk space, or enlarge the file system.",
         space,
     ),
-    Check::guard(
+    Check::mandatory(
         "debian-name",
         "The node has a valid name and an address.",
         "Set `pve_node_name` to a name that consists of letters, digits and hyphens.",
         name,
     ),
-    Check::guard(
+    Check::mandatory(
         "debian-network",
         "The requested networks can be built from the host's NICs.",
         "Correct `pve_networks`.",
@@ -101,7 +101,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "Make sure that the DHCP server does not assign the address to another host.",
         lease,
     ),
-    Check::guard(
+    Check::mandatory(
         "debian-ports",
         "The ports that Proxmox VE needs are free.",
         "Stop the service that uses the port, or move it to another port.",
@@ -113,7 +113,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "If the host may be renamed and rebooted twice, add it to `pve_convert`.",
         unused,
     ),
-    Check::guard(
+    Check::mandatory(
         "debian-sources",
         "All APT sources are readable, and Proxmox VE can be installed from them.",
         "Correct the source given in the message, or set `pve_mirror`.",
@@ -125,7 +125,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "If these packages may be removed, ignore this check.",
         removals,
     ),
-    Check::guard(
+    Check::mandatory(
         "debian-kernels",
         "No package other than the kernel headers depends on the Debian kernels, which are removed at the \
          end.",

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::hosts_file::{self, Named};
+use formats::hosts_file::{self, NodeEntry};
 use formats::inventory::is_node_name;
 use host::{Cmd, FileMode, Node};
 use operation::audit;
@@ -55,8 +55,8 @@ impl Name {
 
     fn hosts(&self, text: &str, cluster: &str) -> String {
         let Self { short, full, address } = self;
-        let own = [Named { name: short.clone(), address: address.to_string(), others: Vec::new() }];
-        let text = hosts_file::name_nodes(text, cluster, short, &own);
+        let own = [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
+        let text = hosts_file::with_nodes(text, cluster, short, &own);
         match hosts_file::addresses(&text, full).contains(&own[0].address) {
             true => text,
             // The first name on the first line is what programs take for the full one.

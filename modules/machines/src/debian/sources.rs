@@ -113,7 +113,7 @@ impl Proxmox {
         let release = release(node)?;
         for path in apt::files(node)?.into_iter().filter(|path| path != FILE) {
             let sources = apt_sources::parse(&path, &node.read(&path)?.unwrap_or_default());
-            if sources.iter().any(|source| source.offers(release.suite, COMPONENT)) {
+            if sources.iter().any(|source| source.provides(release.suite, COMPONENT)) {
                 return Ok(None);
             }
         }
@@ -164,7 +164,7 @@ impl Proxmox {
 
     fn text(&self, key: &str) -> String {
         let (uri, key) = (self.uri.clone(), Some(key.to_owned()));
-        apt_sources::as_paragraph(&Source::new(uri, self.release.suite, COMPONENT.to_owned(), key))
+        apt_sources::format_stanza(&Source::new(uri, self.release.suite, COMPONENT.to_owned(), key))
     }
 }
 

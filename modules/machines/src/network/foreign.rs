@@ -22,10 +22,10 @@ pub(super) fn understood(wanted: &Wanted, file: &Interfaces, links: &[Link]) -> 
     let (none, link) = (Interface::default(), find(name));
     let one = file.all.get(name).unwrap_or(&none);
     let kind = link.map_or("", |link| &link.kind);
-    let is_by_commands = file.all.contains_key(name) && one.kind(name) == Kind::Card && *one != none;
+    let is_by_commands = file.all.contains_key(name) && one.kind(name) == Kind::Nic && *one != none;
     let how = match kind {
         _ if wanted.state == State::Absent => return Ok(wanted),
-        _ if one.is_of_ovs() => "belongs to Open vSwitch",
+        _ if one.is_ovs() => "belongs to Open vSwitch",
         _ if has_pattern(one) => "has a pattern for its ports",
         "bridge" | "bond" if is_by_commands => "is made by lines that are not understood",
         _ => {
@@ -33,7 +33,7 @@ pub(super) fn understood(wanted: &Wanted, file: &Interfaces, links: &[Link]) -> 
             let given = given.into_iter().find_map(|(members, kind)| members.as_ref().map(|_| kind));
             if let Some(given) = given.filter(|given| link.is_some() && kind != *given) {
                 ensure!(
-                    one.kind(name) != Kind::Card,
+                    one.kind(name) != Kind::Nic,
                     "{name} is there, and is no {given}: choose another name"
                 );
             }
@@ -44,11 +44,11 @@ pub(super) fn understood(wanted: &Wanted, file: &Interfaces, links: &[Link]) -> 
         link.master.as_ref() == Some(name) && (link.is_card() || ["bond", "vlan"].contains(&&*link.kind))
     };
     let live: Vec<&str> = links.iter().filter(is_member).map(|link| &*link.name).collect();
-    let members = if one.is_of_ovs() { one.members() } else { live };
+    let members = if one.is_ovs() { one.members() } else { live };
     for given in [&mut wanted.ports, &mut wanted.slaves] {
         given.take_if(|given| has_same(&given.iter().map(String::as_str).collect::<Vec<_>>(), &members));
     }
-    if one.is_of_ovs() {
+    if one.is_ovs() {
         wanted.mtu.take_if(|mtu| one.option("ovs-mtu").unwrap_or("1500") == mtu.to_string());
     }
     // A pattern is in the way of nothing but other ports.
@@ -72,10 +72,10 @@ pub(super) fn ensure_untouched(
     for name in before.differing(after) {
         let old = before.all.get(&name);
         ensure!(
-            !old.is_some_and(Interface::is_of_ovs),
+            !old.is_some_and(Interface::is_ovs),
             "{name} belongs to Open vSwitch, and is left as it is: change it by hand"
         );
-        let is_new_card = old.is_none() && after.all[&name].kind(&name) == Kind::Card;
+        let is_new_card = old.is_none() && after.all[&name].kind(&name) == Kind::Nic;
         ensure!(
             !is_new_card
                 || !links.iter().any(|link| link.is_named(&name) && OF_PROGRAMS.contains(&&*link.kind)),

@@ -40,7 +40,7 @@ pub(super) fn ensure_harmless(node: &Node, change: &Change, links: &[Link]) -> a
     let own = names::own_name(node)?;
     for name in change.touched.iter().filter(|name| !change.after.all.contains_key(*name)) {
         let is_guest = |link: &&Link| {
-            link.master.as_ref() == Some(name) && !change.before.below(name).contains(&&*link.name)
+            link.master.as_ref() == Some(name) && !change.before.all_lower(name).contains(&&*link.name)
         };
         if let Some(guest) = links.iter().find(is_guest) {
             bail!("{name} has a guest's port, {}: move that guest to another bridge first", guest.name);
@@ -56,7 +56,7 @@ pub(super) fn ensure_harmless(node: &Node, change: &Change, links: &[Link]) -> a
             let master =
                 links.iter().find(|link| link.is_named(&member)).and_then(|link| link.master.as_ref());
             if let Some(master) =
-                master.filter(|master| *master != name && change.before.holder(&member).is_none())
+                master.filter(|master| *master != name && change.before.master(&member).is_none())
             {
                 bail!(
                     "{member} belongs to {master}, though the file does not name it there: name another card for {name}"
@@ -132,7 +132,7 @@ fn keeps_networks(node: &Node, change: &Change) -> anyhow::Result<()> {
     };
     let addresses = |file: &Interfaces| {
         let all =
-            file.all.iter().flat_map(|(name, one)| [one.addresses.concat(), file.beside(name)].concat());
+            file.all.iter().flat_map(|(name, one)| [one.addresses.concat(), file.extra_addresses(name)].concat());
         all.collect::<Vec<IpNet>>()
     };
     let (had, has) = (addresses(&change.before), addresses(&change.after));
@@ -153,7 +153,7 @@ fn keeps_networks(node: &Node, change: &Change) -> anyhow::Result<()> {
     }
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let routes =
-        change.after.all.iter().flat_map(|(name, one)| [one.routes.concat(), one.own_routes(name)].concat());
+        change.after.all.iter().flat_map(|(name, one)| [one.routes.concat(), one.custom_routes(name)].concat());
     let reached: Vec<IpNet> = routes.map(|route| route.to).chain(has).collect();
     for mount in mounts.lines() {
         let server =
@@ -197,7 +197,7 @@ fn keeps_addresses(node: &Node, own: &str, change: &Change) -> anyhow::Result<()
     }
     let owners =
         of_corosync.iter().filter_map(|text| text.parse().ok()).flat_map(|one| change.before.owners(one));
-    let mut carrying = owners.flat_map(|owner| change.before.below(owner).into_iter().chain([owner]));
+    let mut carrying = owners.flat_map(|owner| change.before.all_lower(owner).into_iter().chain([owner]));
     if let Some(name) = carrying.find(|name| change.touched.iter().any(|touched| touched == name)) {
         ensure!(
             !is_ha_active(node, own)?,
@@ -226,16 +226,16 @@ pub(super) fn may_cut_the_way(node: &Node, change: &Change) -> anyhow::Result<bo
     let is_risky = |name: &String| {
         let (old, Some(new)) = (change.before.all.get(name), change.after.all.get(name)) else { return true };
         let was_used =
-            old.is_some_and(|old| *old != Interface::default()) || change.before.holder(name).is_some();
+            old.is_some_and(|old| *old != Interface::default()) || change.before.master(name).is_some();
         let routes = new.routes.iter().flatten().map(|route| &route.to);
         let mut networks = new.addresses.iter().flatten().chain(routes);
         was_used
             || *name == link
             || change
                 .after
-                .below(name)
+                .all_lower(name)
                 .iter()
-                .any(|lower| change.before.holder(lower).is_some() || *lower == link)
+                .any(|lower| change.before.master(lower).is_some() || *lower == link)
             || new.gateways.iter().any(Option::is_some)
             || networks.any(|network| network.contains(&far) || hop.is_some_and(|hop| network.contains(&hop)))
     };

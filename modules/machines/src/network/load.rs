@@ -71,7 +71,7 @@ fn retire(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()>
         let ip = |kind: &str, what: String| {
             node.run_ok(&Cmd::new("ip", [kind, "delete", &what, "dev", &link.name], SETTLE)).map(drop)
         };
-        let routes = |one: &Interface| [one.routes.concat(), one.own_routes(name)].concat();
+        let routes = |one: &Interface| [one.routes.concat(), one.custom_routes(name)].concat();
         for route in routes(was).into_iter().filter(|route| route.to.prefix_len() > 0) {
             let is_wanted = routes(is).iter().any(|kept| kept.to == route.to);
             if !is_wanted
@@ -83,8 +83,8 @@ fn retire(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()>
         // The last first: the kernel removes the further addresses of a network with its first one.
         for address in link.addresses.iter().rev() {
             let has = |one: &Interface| one.addresses.iter().flatten().any(|own| own == address);
-            let is_kept = has(is) || new.beside(without_alias(name)).contains(address);
-            if (has(was) || old.beside(name).contains(address)) && !is_kept {
+            let is_kept = has(is) || new.extra_addresses(without_alias(name)).contains(address);
+            if (has(was) || old.extra_addresses(name).contains(address)) && !is_kept {
                 ip("address", address.to_string())?;
             }
         }

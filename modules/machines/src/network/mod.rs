@@ -81,7 +81,7 @@ pub fn foresee(
 /// The routes of 1.0.0 look like people's own. They count as such, unless that release was the last to change their interface.
 fn claim_routes(node: &Node, file: &mut Interfaces) {
     let mut claimed = file.clone();
-    claimed.all.iter_mut().for_each(|(name, one)| one.claim_routes(name));
+    claimed.all.iter_mut().for_each(|(name, one)| one.adopt_legacy_routes(name));
     let names = file.differing(&claimed);
     if names.is_empty() {
         return;
@@ -95,7 +95,7 @@ fn claim_routes(node: &Node, file: &mut Interfaces) {
             is_about && entry["operation"] == OPERATION && entry["result"] == "succeeded"
         });
         if last.is_some_and(|entry| entry["method"].is_null()) {
-            file.entry(&name).claim_routes(&name);
+            file.entry(&name).adopt_legacy_routes(&name);
         }
     }
 }

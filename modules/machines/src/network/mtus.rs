@@ -2,7 +2,7 @@
 //! and packets that are too long for a port vanish without an error. Pure.
 
 use anyhow::ensure;
-use formats::interfaces::{Holders, Interface, Interfaces, Kind, MTU, dotted};
+use formats::interfaces::{Masters, Interface, Interfaces, Kind, MTU, vlan_parent_from_name};
 use tools::links::Link;
 
 use super::wanted::Wanted;
@@ -13,7 +13,7 @@ const USUAL: u32 = 1500;
 pub(super) fn inherit(
     file: &mut Interfaces,
     before: &Interfaces,
-    holders: &Holders,
+    holders: &Masters,
     name: &str,
     links: &[Link],
 ) {
@@ -30,7 +30,7 @@ pub(super) fn inherit(
     let members = one.members();
     let numbered = members
         .iter()
-        .filter(|member| has_address(member) || file.below(member).into_iter().any(has_address));
+        .filter(|member| has_address(member) || file.all_lower(member).into_iter().any(has_address));
     let of = |member: &&str| of_card(file, member, links).unwrap_or_else(|| effective(file, holders, member));
     let mtu = numbered.map(of).min().or_else(|| members.iter().map(of).min());
     file.entry(name).settings.extend(mtu.filter(|mtu| *mtu != USUAL).map(|mtu| (MTU, mtu.to_string())));
@@ -43,10 +43,10 @@ pub(super) fn fit(
     present: &[&Wanted],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let (holders, former) = (&file.holders(), &before.holders());
+    let (holders, former) = (&file.masters(), &before.masters());
     for name in present.iter().map(|one| &one.name) {
         let is_same = effective(file, holders, name) == effective(before, former, name)
-            && file.below(name) == before.below(name);
+            && file.all_lower(name) == before.all_lower(name);
         if !is_same {
             fit_below(file, [holders, former], name, present, links)?;
         }
@@ -63,11 +63,11 @@ pub(super) fn fit(
             file.entry(name).settings.insert(MTU, mtu.to_string());
         }
     }
-    for (upper, _) in file.all.iter().filter(|(_, one)| !one.is_of_ovs()) {
+    for (upper, _) in file.all.iter().filter(|(_, one)| !one.is_ovs()) {
         for lower in file.lower(upper) {
             let pair = |file, holders| (effective(file, holders, upper), effective(file, holders, lower));
             let (above, written) = pair(file, holders);
-            let is_new_member = holders.of(lower) == Some(upper) && former.of(lower) != Some(upper);
+            let is_new_member = holders.first(lower) == Some(upper) && former.first(lower) != Some(upper);
             let below = of_card(file, lower, links)
                 .filter(|_| is_new_member)
                 .map_or(written, |live| live.min(written));
@@ -84,24 +84,24 @@ pub(super) fn fit(
 /// Raises what is below an interface to its MTU, as Proxmox VE demands; a slave has that of its bond.
 fn fit_below(
     file: &mut Interfaces,
-    [holders, former]: [&Holders; 2],
+    [holders, former]: [&Masters; 2],
     name: &str,
     present: &[&Wanted],
     links: &[Link],
 ) -> anyhow::Result<()> {
     let is_bond = file.all[name].kind(name) == Kind::Bond;
     let Some(mtu) = file.all[name].mtu().or(is_bond.then_some(USUAL)) else { return Ok(()) };
-    for lower in file.below(name).into_iter().map(str::to_owned).collect::<Vec<_>>() {
+    for lower in file.all_lower(name).into_iter().map(str::to_owned).collect::<Vec<_>>() {
         // A port such as `eno1.20` needs no stanza, and follows its parent.
-        if dotted(&lower).is_some() && !file.all.contains_key(&lower) {
+        if vlan_parent_from_name(&lower).is_some() && !file.all.contains_key(&lower) {
             continue;
         }
         let own = file.all.get(&lower).and_then(Interface::mtu).unwrap_or(USUAL);
-        let is_slave = is_bond && holders.of(&lower) == Some(name);
+        let is_slave = is_bond && holders.first(&lower) == Some(name);
         let is_given = present.iter().any(|other| other.name == lower && other.mtu.is_some());
         let least = of_card(file, &lower, links).filter(|_| !is_given).unwrap_or(own).min(own);
         // Somebody has lowered it, because its network carries no more.
-        let is_limit = least < USUAL && least < mtu && !(is_slave && former.of(&lower) == Some(name));
+        let is_limit = least < USUAL && least < mtu && !(is_slave && former.first(&lower) == Some(name));
         let is_unsuited = own < mtu || own > mtu && is_slave;
         ensure!(
             !(is_limit || is_unsuited && is_given),
@@ -122,14 +122,14 @@ fn of_card(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
 }
 
 /// The MTU that ifupdown2 gives an interface: its own, else that of its bond or of a VLAN's parent.
-fn effective<'a>(file: &'a Interfaces, holders: &'a Holders, mut name: &'a str) -> u32 {
+fn effective<'a>(file: &'a Interfaces, holders: &'a Masters, mut name: &'a str) -> u32 {
     for _ in 0..=file.all.len() {
         let one = file.all.get(name);
         if let Some(mtu) = one.and_then(|one| one.mtu().or_else(|| one.option("ovs-mtu")?.parse().ok())) {
             return mtu;
         }
-        let bond = holders.of(name).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond);
-        match bond.or(one.map_or(dotted(name), |one| one.parent(name))) {
+        let bond = holders.first(name).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond);
+        match bond.or(one.map_or(vlan_parent_from_name(name), |one| one.parent(name))) {
             Some(next) => name = next,
             None => break,
         }

@@ -1,7 +1,7 @@
 //! What the interfaces that stay need of those that change. Pure.
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Holders, Interface, Interfaces, Kind, dotted};
+use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from_name};
 
 /// Parts of commands that work only for the interface that has the addresses.
 const OF_ROUTING: [&str; 9] = [
@@ -23,14 +23,14 @@ pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Res
         gateways(before, after, &name)?;
     }
     // The bond takes all packets of its slaves.
-    let (holders, former) = (after.holders(), before.holders());
-    let is_on_slave = |file: &Interfaces, holders: &Holders, name: &str| {
-        let parent = file.all.get(name).and_then(|one| one.parent(name)).or(dotted(name))?;
-        let bond = holders.of(parent).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond)?;
+    let (holders, former) = (after.masters(), before.masters());
+    let is_on_slave = |file: &Interfaces, holders: &Masters, name: &str| {
+        let parent = file.all.get(name).and_then(|one| one.parent(name)).or(vlan_parent_from_name(name))?;
+        let bond = holders.first(parent).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond)?;
         Some((parent.to_owned(), bond.to_owned()))
     };
     for name in after.all.iter().flat_map(|(name, one)| one.members().into_iter().chain([name.as_str()])) {
-        let is_old = (before.all.contains_key(name) || former.of(name).is_some())
+        let is_old = (before.all.contains_key(name) || former.first(name).is_some())
             && is_on_slave(before, &former, name).is_some();
         if let Some((parent, bond)) = is_on_slave(after, &holders, name).filter(|_| !is_old) {
             bail!(
@@ -57,7 +57,7 @@ fn lines(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<
     for (user, one) in &after.all {
         let is_about = |line: &&String| mentions(line, name) || user == name && mentions(line, "IFACE");
         let needs = |line: &&String| is_gone || OF_ROUTING.iter().any(|part| line.contains(part));
-        if let Some(line) = one.lines.iter().flatten().filter(is_about).find(needs) {
+        if let Some(line) = one.custom_lines.iter().flatten().filter(is_about).find(needs) {
             bail!("{name} would {what}, and {line:?} of {user} needs it: change or remove that line first");
         }
     }

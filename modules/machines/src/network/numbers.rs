@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Holders, Interfaces, Kind, family, without_alias};
+use formats::interfaces::{Masters, Interfaces, Kind, family, without_alias};
 use ipnet::IpNet;
 use tools::links::Link;
 
@@ -30,12 +30,12 @@ const OF_ADDRESSES: [&str; 12] = [
 pub(super) fn take_over_members(
     file: &mut Interfaces,
     before: &Interfaces,
-    holders: &Holders,
+    holders: &Masters,
     name: &str,
     wanted: &[Wanted],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let above = std::iter::successors(Some(name), |below| holders.of(below)).take(file.all.len() + 1);
+    let above = std::iter::successors(Some(name), |below| holders.first(below)).take(file.all.len() + 1);
     let top = above.last().unwrap_or(name).to_owned();
     for member in new_members(file, before, name) {
         for from in Vec::from_iter(file.with_aliases(&member).map(|(from, _)| from.clone())) {
@@ -54,7 +54,7 @@ pub(super) fn take_over_members(
             let mac = links.iter().find(|link| link.is_named(&from)).map(|link| &link.mac);
             let new = file.entry(&top);
             if had_gateway && !before.all.contains_key(&top) && new.option("hwaddress").is_none() {
-                new.lines[0].extend(mac.filter(|mac| !mac.is_empty()).map(|mac| format!("hwaddress {mac}")));
+                new.custom_lines[0].extend(mac.filter(|mac| !mac.is_empty()).map(|mac| format!("hwaddress {mac}")));
             }
         }
     }
@@ -65,20 +65,20 @@ pub(super) fn take_over_members(
 pub(super) fn number(
     file: &mut Interfaces,
     before: &Interfaces,
-    holders: &Holders,
+    holders: &Masters,
     wanted: &[Wanted],
 ) -> anyhow::Result<()> {
     let present = || wanted.iter().filter(|one| one.state == State::Present);
     for one in present() {
         let name = &one.name;
         for address in one.addresses()? {
-            if file.all[name].has(address.addr()) || file.beside(name).contains(&address) {
+            if file.all[name].has_address(address.addr()) || file.extra_addresses(name).contains(&address) {
                 continue;
             }
-            if let Some(holder) = holders.of(name) {
+            if let Some(holder) = holders.first(name) {
                 bail!("{name} is part of {holder}, so it can't have an address: give it to {holder}");
             }
-            let owners = file.all.iter().filter(|(_, other)| other.has(address.addr()));
+            let owners = file.all.iter().filter(|(_, other)| other.has_address(address.addr()));
             for from in owners.map(|(from, _)| from.clone()).collect::<Vec<_>>() {
                 if !moves(file, before, address, [&from, name], wanted)? {
                     continue;
@@ -92,7 +92,7 @@ pub(super) fn number(
         }
     }
     present().try_for_each(|one| {
-        let beside = file.beside(&one.name);
+        let beside = file.extra_addresses(&one.name);
         one.number(file.entry(&one.name), &beside)
     })
 }
@@ -114,11 +114,11 @@ fn moves(
             return Ok(false);
         }
     }
-    let [lower, other] = [without_alias(from), to].map(|name| [file.below(name), vec![name]].concat());
+    let [lower, other] = [without_alias(from), to].map(|name| [file.all_lower(name), vec![name]].concat());
     let has_same_cable = lower.iter().any(|one| other.contains(one));
     let is_stacked = lower.contains(&to) || other.contains(&without_alias(from));
     // It has just come up from a new port or slave.
-    let is_passing = !before.all.get(from).is_some_and(|old| old.has(address.addr()));
+    let is_passing = !before.all.get(from).is_some_and(|old| old.has_address(address.addr()));
     let may_move = is_stacked || has_same_cable && (is_passing || named.is_some());
     // As hosters route the guests' addresses, and as links without a network of their own are numbered.
     let is_repeated = is_without_ports(file, to) || address.prefix_len() == address.max_prefix_len();
@@ -170,8 +170,8 @@ fn hand_over(
                 && line.split_whitespace().any(|word| OF_ADDRESSES.contains(&word))
     };
     let (mut lines, kept): (Vec<String>, _) =
-        std::mem::take(&mut old.lines[family]).into_iter().partition(is_about_addresses);
-    old.lines[family] = kept;
+        std::mem::take(&mut old.custom_lines[family]).into_iter().partition(is_about_addresses);
+    old.custom_lines[family] = kept;
     let renamed = |line: String| {
         let words =
             line.split(' ').map(|word| if [from, without_alias(from)].contains(&word) { to } else { word });
@@ -189,7 +189,7 @@ fn hand_over(
     routes.retain(|route| !new.routes[family].contains(route));
     new.addresses[family].extend(addresses);
     new.routes[family].extend(routes);
-    new.lines[family].extend(lines.into_iter().map(renamed));
+    new.custom_lines[family].extend(lines.into_iter().map(renamed));
     new.methods[family] = new.methods[family].take().or(method);
     new.gateways[family] = new.gateways[family].or(gateway);
     Ok(())

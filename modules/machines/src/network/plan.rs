@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Holders, Interface, Interfaces, Kind, dotted, without_alias};
+use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from_name, without_alias};
 use tools::links::Link;
 
 use super::wanted::{State, Wanted};
@@ -13,7 +13,7 @@ use super::{foreign, mtus, needs, numbers};
 /// A bridge over the interface with the preferred default gateway, if there is no bridge.
 pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<Wanted> {
     let has_one =
-        file.all.iter().any(|(own, one)| own == name || one.kind(own) == Kind::Bridge || one.is_of_ovs());
+        file.all.iter().any(|(own, one)| own == name || one.kind(own) == Kind::Bridge || one.is_ovs());
     let with = |has: fn(&Interface) -> bool| {
         let all = file.all.iter().filter(|(own, one)| without_alias(own) != "lo" && has(one));
         all.min_by_key(|(_, one)| needs::metric(one))
@@ -45,11 +45,11 @@ pub(super) fn plan(before: &Interfaces, wanted: &[Wanted], links: &[Link]) -> an
         after.all.entry(one.name.clone()).and_modify(|gone| gone.settings.clear());
     }
     // From here on no interface gets or loses a member.
-    let holders = after.holders();
+    let holders = after.masters();
     for one in &present {
         connect(&mut after, before, &holders, &one.name)?;
     }
-    present.sort_by_cached_key(|one| after.below(&one.name).len());
+    present.sort_by_cached_key(|one| after.all_lower(&one.name).len());
     for one in &present {
         mtus::inherit(&mut after, before, &holders, &one.name, links);
     }
@@ -77,8 +77,8 @@ pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) ->
 }
 
 /// Makes sure that what an interface gets is its own.
-fn connect(file: &mut Interfaces, before: &Interfaces, holders: &Holders, name: &str) -> anyhow::Result<()> {
-    ensure!(!file.below(name).contains(&name), "{name} is built on itself: check its ports and slaves");
+fn connect(file: &mut Interfaces, before: &Interfaces, holders: &Masters, name: &str) -> anyhow::Result<()> {
+    ensure!(!file.all_lower(name).contains(&name), "{name} is built on itself: check its ports and slaves");
     let is_bond = file.all[name].kind(name) == Kind::Bond;
     for member in new_members(file, before, name) {
         if let Some(holder) = holders.all(&member).iter().find(|other| *other != name) {
@@ -108,12 +108,12 @@ fn remove(
 ) -> anyhow::Result<()> {
     let Some(former) = before.all.get(name) else { return Ok(()) };
     let stays = |upper: &&String| !absent.iter().any(|gone| gone.name == **upper);
-    if let Some(upper) = file.all.keys().filter(|upper| file.below(upper).contains(&name)).find(stays) {
+    if let Some(upper) = file.all.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(stays) {
         bail!("{upper} is built on {name}: change or remove it too");
     }
     file.all.retain(|own, _| own != name && without_alias(own) != name);
     let is_made = links.iter().any(|link| link.is_named(name) && !link.is_card() && !link.kind.is_empty());
-    if former.kind(name) == Kind::Card && !is_made && without_alias(name) == name {
+    if former.kind(name) == Kind::Nic && !is_made && without_alias(name) == name {
         file.entry(name);
     }
     Ok(())
@@ -122,22 +122,22 @@ fn remove(
 /// Has an interface come up at boot, with all that it needs, unless it is as it was and nothing of it is lacking.
 fn start(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) -> anyhow::Result<()> {
     let (none, old, new) = (Interface::default(), before.all.get(name), &file.all[name]);
-    let had = old.map(|_| before.below(name)).unwrap_or_default();
+    let had = old.map(|_| before.all_lower(name)).unwrap_or_default();
     let is_below =
-        |file: &Interfaces| file.all.iter().any(|(own, one)| one.is_auto && file.below(own).contains(&name));
-    let is_bare = new.kind(name) == Kind::Card && new.addresses.iter().all(Vec::is_empty);
+        |file: &Interfaces| file.all.iter().any(|(own, one)| one.is_auto && file.all_lower(own).contains(&name));
+    let is_bare = new.kind(name) == Kind::Nic && new.addresses.iter().all(Vec::is_empty);
     let is_as_it_was =
-        old.unwrap_or(&none) == new && (new.is_auto || new.is_of_ovs() || is_bare || is_below(before));
+        old.unwrap_or(&none) == new && (new.is_auto || new.is_ovs() || is_bare || is_below(before));
     let mut needed: Vec<&str> =
-        file.below(name).into_iter().filter(|one| !is_as_it_was && !had.contains(one)).collect();
+        file.all_lower(name).into_iter().filter(|one| !is_as_it_was && !had.contains(one)).collect();
     needed.extend((!is_as_it_was || old.is_none()).then_some(name));
     let needed: Vec<String> =
-        needed.into_iter().filter(|one| dotted(one).is_none()).map(str::to_owned).collect();
+        needed.into_iter().filter(|one| vlan_parent_from_name(one).is_none()).map(str::to_owned).collect();
     let is_unused = is_as_it_was && old.is_none() && (!is_below(file) || is_below(before));
     for one in needed {
         let own = file.entry(&one);
         // Lines of its own may make it, as those of a tunnel do.
-        let is_card = own.kind(&one) == Kind::Card && own.lines.iter().all(Vec::is_empty);
+        let is_card = own.kind(&one) == Kind::Nic && own.custom_lines.iter().all(Vec::is_empty);
         if is_card && !links.iter().any(|link| link.is_named(&one)) {
             let cards: Vec<&str> =
                 links.iter().filter(|link| link.is_card()).map(|link| &*link.name).collect();

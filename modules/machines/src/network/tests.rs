@@ -72,7 +72,7 @@ fn the_file_says_what_proxmox_ve_would_have_written() {
     ]);
     let edited = planned(&recorded[recorded.find("auto lo").unwrap()..], wanted, None).unwrap();
     let mut after = Interfaces::parse(&edited.replace("eno1", "nic0").replace("eno2", "nic1")).unwrap();
-    assert_eq!(after.entry("bond0").lines[0].remove(0), "bond-lacp-rate fast");
+    assert_eq!(after.entry("bond0").custom_lines[0].remove(0), "bond-lacp-rate fast");
     assert_eq!(after.all, Interfaces::parse(&golden::stdout("70-network/bond-and-vlans")).unwrap().all);
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{Context, bail, ensure};
-use formats::interfaces::{Interface, Kind, MTU, PARENT, PORTS, Route, SLAVES, dotted, family};
+use formats::interfaces::{Interface, Kind, MTU, PARENT, PORTS, Route, SLAVES, vlan_parent_from_name, family};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -110,12 +110,12 @@ impl Wanted {
             ("bond-mode", mode.map(str::to_owned)),
             ("bond-primary", self.primary.clone()),
             ("bond-xmit-hash-policy", self.hash_policy.clone().filter(|policy| !has_by_default(policy))),
-            (PARENT, self.parent.clone().filter(|_| dotted(name).is_none())),
+            (PARENT, self.parent.clone().filter(|_| vlan_parent_from_name(name).is_none())),
             ("vlan-id", self.vlan_id.filter(|_| id_in(name).is_none()).map(|id| id.to_string())),
             (MTU, self.mtu.map(|mtu| mtu.to_string())),
         ];
         one.settings.extend(given.into_iter().filter_map(|(key, value)| Some((key, value?))));
-        one.complete();
+        one.normalise();
         self.check_options(one, is_aware == Some(true))?;
         let differs = |key: &&str| *key != MTU && one.settings.get(key) != former.settings.get(key);
         if !is_there || one.settings.keys().any(differs) {
@@ -184,8 +184,8 @@ impl Wanted {
         }
         if former_mode != Some(&mode) {
             let is_of_lacp = |line: &String| line.replace('_', "-").starts_with("bond-lacp");
-            one.lines.iter_mut().for_each(|lines| lines.retain(|line| !is_of_lacp(line)));
-            one.lines[0].extend((mode == LACP).then(|| FAST.to_owned()));
+            one.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_of_lacp(line)));
+            one.custom_lines[0].extend((mode == LACP).then(|| FAST.to_owned()));
         }
         Ok(())
     }
@@ -245,7 +245,7 @@ impl Wanted {
     /// Gives an interface its addresses, gateways and routes, but for those that it has `beside` them or by people's own lines. Gateways
     /// go with the last address of their family.
     pub(super) fn number(&self, one: &mut Interface, beside: &[IpNet]) -> anyhow::Result<()> {
-        let (name, addresses, own_routes) = (&self.name, self.addresses()?, one.own_routes(&self.name));
+        let (name, addresses, own_routes) = (&self.name, self.addresses()?, one.custom_routes(&self.name));
         let routes = self.routes.iter().flatten().map(|route| self.route(route));
         let mut routes: Vec<Route> = routes.collect::<anyhow::Result<_>>()?;
         routes.retain(|route| !own_routes.contains(route));

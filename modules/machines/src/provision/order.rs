@@ -4,7 +4,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
-use formats::dates::utc;
+use formats::dates::format_utc;
 use host::{Deadline, FileMode, Lock, Node};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
@@ -154,7 +154,7 @@ impl Order {
 
     /// Notes what was seen.
     pub fn note(&mut self, now: u64, what: &str) {
-        self.seen = format!("{what} ({})", utc(now));
+        self.seen = format!("{what} ({})", format_utc(now));
     }
 
     /// Notes who was refused its answer: that stays to be seen until its machine has it, whatever else is seen.

@@ -96,7 +96,7 @@ fn add_to_nodelist(run: &mut Run<'_>, newcomers: &[Newcomer]) -> anyhow::Result<
     let deadline = run.deadline;
     let _shared = (!is_alone).then(|| ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)).transpose()?;
     let mut conf = shared()?;
-    let known = conf.findings();
+    let known = conf.problems();
     let before = conf.nodes();
     for newcomer in newcomers {
         let mut ahead = turn::over_the_api(node, &newcomer.name)?;

@@ -135,11 +135,11 @@ pub fn decide(standing: &MembershipState, newcomers: &[Newcomer]) -> Result<Deci
             ..ConfNode::default()
         });
         let wanted: Vec<ConfNode> = standing.nodes.iter().cloned().chain(wanted).collect();
-        decision.outgrown = standing.options.outgrown(&wanted);
+        decision.outgrown = standing.options.incompatible_options(&wanted);
         decision.absent = standing.offline_members();
         faults.extend(gate_faults(standing, &decision));
         if !standing.has_qdevice {
-            faults.extend(standing.options.without(&decision.outgrown).faults(&wanted));
+            faults.extend(standing.options.without(&decision.outgrown).problems(&wanted));
         }
     }
     if faults.is_empty() { Ok(decision) } else { Err(faults) }
@@ -163,7 +163,7 @@ pub fn newcomer_faults(taken: &[ConfNode], cluster: &[ConfNode], newcomer: &Newc
     }
     for (link, address) in &newcomer.links {
         let user = taken.iter().find_map(|other| {
-            let number = other.links.iter().find(|(_, used)| network::is_same(used, address))?.0;
+            let number = other.links.iter().find(|(_, used)| network::addresses_equal(used, address))?.0;
             Some((&other.name, number))
         });
         if let Some((other, number)) = user {
@@ -248,7 +248,7 @@ pub fn ha_fault(is_ha_active: bool, standing: &MembershipState) -> Option<String
 fn difference(listed: &ConfNode, wanted: &Newcomer) -> Option<String> {
     let is_same = listed.links.len() == wanted.links.len()
         && listed.links.iter().all(|(link, address)| {
-            wanted.links.get(link).is_some_and(|wanted| network::is_same(wanted, address))
+            wanted.links.get(link).is_some_and(|wanted| network::addresses_equal(wanted, address))
         });
     if !is_same {
         return Some(format!("links {:?}, not {:?}", listed.links, wanted.links));

@@ -15,7 +15,7 @@ const MARK: &str = "outgrown";
 pub(super) fn take_out(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<String>> {
     let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
-    let lines = conf.drop_quorum_options(keys);
+    let lines = conf.remove_quorum_options(keys);
     run.mark(MARK, &lines.join("\n"))?;
     reload::write_next(run.node, conf, &[])?;
     drop(lock);
@@ -31,9 +31,9 @@ pub(crate) fn put_back(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
     let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let before = conf.quorum_options();
-    conf.put_quorum_options(&lines);
+    conf.restore_quorum_options(&lines);
     let options = conf.quorum_options();
-    if options == before || !options.outgrown(&conf.nodes()).is_empty() {
+    if options == before || !options.incompatible_options(&conf.nodes()).is_empty() {
         return Ok(None);
     }
     reload::write_next(run.node, conf, &[])?;

@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use formats::corosync_conf::SHARED_CONF;
-use formats::join_turn::JoinTurn;
-use formats::pmxcfs::certificate;
+use formats::join_lock::JoinLock;
+use formats::pmxcfs::certificate_path;
 use host::{Cmd, Deadline, Node};
 use operation::journal::unix_seconds;
 
@@ -40,7 +40,7 @@ pub fn ahead_of(node: &Node, standing: &MembershipState, name: &str) -> anyhow::
     let mut ahead = over_the_api(node, name)?;
     if has_changed_lately(node) {
         let listed = standing.nodes.iter().map(|listed| &listed.name);
-        ahead.extend(listed.filter(|other| *other != name && !node.exists(&certificate(other))).cloned());
+        ahead.extend(listed.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned());
     }
     ahead.sort();
     ahead.dedup();
@@ -49,8 +49,8 @@ pub fn ahead_of(node: &Node, standing: &MembershipState, name: &str) -> anyhow::
 
 /// Nodes other than this one that have taken their turn at the API, and have not come as far as their certificate.
 pub(super) fn over_the_api(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-    let holders = turns(node)?.into_iter().filter(|turn| turn.holds_up(name, unix_seconds(node)));
-    Ok(holders.map(|turn| turn.node).filter(|holder| !node.exists(&certificate(holder))).collect())
+    let holders = turns(node)?.into_iter().filter(|turn| turn.blocks(name, unix_seconds(node)));
+    Ok(holders.map(|turn| turn.node).filter(|holder| !node.exists(&certificate_path(holder))).collect())
 }
 
 /// Whether a node has taken its turn at the API and not ended it.
@@ -67,8 +67,8 @@ pub(crate) fn end(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result
     Ok(())
 }
 
-fn turns(node: &Node) -> anyhow::Result<Vec<JoinTurn>> {
-    Ok(JoinTurn::all_in(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
+fn turns(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
+    Ok(JoinLock::all_in(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
 }
 
 /// The time is that of the member that wrote the file, whose clock may be ahead.

@@ -182,7 +182,7 @@ fn check(node: &Node, token: &Registered, question: &Question) -> anyhow::Result
 }
 
 pub(super) fn ensure_in_time(node: &Node, token: &Registered) -> anyhow::Result<()> {
-    let (id, ended) = (&token.id, audit::utc(token.expires));
+    let (id, ended) = (&token.id, audit::format_utc(token.expires));
     ensure!(unix_time(node) < token.expires, "token {id} expired at {ended}: issue another");
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::root_keys::{self, KeyLine, SHARED, TOKEN_MARK, token_id};
+use formats::root_keys::{self, KeyLine, SHARED, TOKEN_COMMENT_PREFIX, token_id};
 use host::{Deadline, FileMode, Node};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
@@ -29,11 +29,11 @@ const MAX_ATTEMPTS: u32 = 3;
 pub fn add(node: &Node, token: &Registered, program: &str) -> anyhow::Result<()> {
     let Registered { id, public_key, expires, from, .. } = token;
     let time: String =
-        operation::audit::utc(*expires).chars().filter(|letter| !"-:T".contains(*letter)).collect();
+        operation::audit::format_utc(*expires).chars().filter(|letter| !"-:T".contains(*letter)).collect();
     let command = format!("{program} {} {id}", crate::credential::question::COMMAND);
     let from = if from.is_empty() { String::new() } else { format!(",from=\"{}\"", from.join(",")) };
     let line =
-        format!("restrict,expiry-time=\"{time}\",command=\"{command}\"{from} {public_key} {TOKEN_MARK}{id}");
+        format!("restrict,expiry-time=\"{time}\",command=\"{command}\"{from} {public_key} {TOKEN_COMMENT_PREFIX}{id}");
     edit_and_verify(node, lock(node)?, |lines| {
         drop_tokens(lines, std::slice::from_ref(id));
         lines.push(line.clone().into_bytes());
@@ -99,7 +99,7 @@ pub fn drop_refusals_in(run: &mut Run<'_>, keys: &[String]) -> anyhow::Result<()
 }
 
 fn is_refusal(line: &str, keys: &[String]) -> bool {
-    root_keys::lines(line)
+    root_keys::effective_lines(line)
         .iter()
         .any(|line| line.is_cloud_init_refusal() && keys.iter().any(|key| key == line.key))
 }

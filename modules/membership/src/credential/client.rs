@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use host::paths::RUNTIME_DIR;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
-use operation::audit::utc;
+use operation::audit::format_utc;
 use secrecy::SecretString;
 use tools::ssh_keys;
 use zeroize::Zeroizing;
@@ -77,7 +77,7 @@ pub fn problems(node: &Node, token: &Token, cluster_name: &str, name: &str) -> V
         ));
     }
     if unix_time(node) > context.expires + CLOCK_LEEWAY {
-        problems.push(format!("the token expired at {}: issue a new one", utc(context.expires)));
+        problems.push(format!("the token expired at {}: issue a new one", format_utc(context.expires)));
     }
     problems
 }

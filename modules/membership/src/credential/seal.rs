@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail, ensure};
 use crypto_box::aead::OsRng;
 use crypto_box::{PublicKey, SecretKey};
-use formats::{base64, pasted};
+use formats::{base64, pasted_text};
 use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
@@ -192,7 +192,7 @@ pub fn open_bytes(node: &Node, what: &str, sealed: &str) -> anyhow::Result<Zeroi
          reboot)"
     );
     let bytes =
-        base64::decode(&pasted::letters(sealed, "+/=")).with_context(|| format!("{what} is truncated"))?;
+        base64::decode(&pasted_text::keep_characters(sealed, "+/=")).with_context(|| format!("{what} is truncated"))?;
     for key in &keys {
         if let Ok(plain) = secret_key(key)?.unseal(&bytes) {
             return Ok(Zeroizing::new(plain));
@@ -273,7 +273,7 @@ pub fn sample_request(name: &str) -> JoinRequest {
 /// Parses an X25519 public key from base64.
 pub fn parse_public_key(text: &str) -> anyhow::Result<PublicKey> {
     let bytes =
-        base64::decode(&pasted::letters(text, "+/=")).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+        base64::decode(&pasted_text::keep_characters(text, "+/=")).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
     let bytes = bytes.with_context(|| {
         format!("public key {text:?} is not 32 bytes of base64: use the key from the joining node's join_request")
     })?;

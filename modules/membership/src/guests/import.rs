@@ -167,7 +167,7 @@ impl Reader {
     fn add_volumes(&mut self, kind: Kind, section: &str) {
         let config = guest_config::parse(section);
         let disks = if kind == Kind::Lxc { "rootdir" } else { "images" };
-        for Volume { storage, is_image, .. } in config.volumes.iter().chain(&config.others) {
+        for Volume { storage, is_image, .. } in config.volumes.iter().chain(&config.inactive_volumes) {
             self.require(storage, Some(if *is_image { "iso" } else { disks }));
         }
         let storage_of = |volume: &'_ str| volume.split(':').next().unwrap_or_default().to_owned();

@@ -76,7 +76,7 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let (before, mut stopped) = (list()?, Vec::new());
     for guest in recorded.iter().filter(|guest| !before.contains(&guest.vmid)) {
         let config = guests::config(node, &name, guest.kind, guest.vmid)?;
-        if guest.was_running || config.is_on_boot {
+        if guest.was_running || config.starts_on_boot {
             stopped.push((guest, config));
         }
     }
@@ -85,7 +85,7 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     }
     stopped.sort_by_key(|(guest, config)| config.startup.rank(guest.vmid));
     let mut delay = Deadline::after(node, Duration::ZERO);
-    for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.is_on_boot) {
+    for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.starts_on_boot) {
         // Leave enough time to report the remaining guests.
         if run.deadline.remaining(node) < delay.remaining(node) + LIST_TIMEOUT {
             break;

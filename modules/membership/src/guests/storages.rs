@@ -36,7 +36,7 @@ const RETENTION: &str = "prune-backups";
 
 /// Finds the section for a storage, including the implicit `local`.
 pub(super) fn section<'t>(list: &'t str, id: &str) -> Option<Section<'t>> {
-    find(list, id).or(Section::read(LOCAL).filter(|local| local.id == id))
+    find(list, id).or(Section::parse(LOCAL).filter(|local| local.id == id))
 }
 
 /// Prepares `storage.cfg` for use in `scope`. For a plan, values that may be secret are replaced with digests.
@@ -61,7 +61,7 @@ pub(super) fn add(
     import: &GuestImport,
     required: &RequiredStorage,
 ) -> Result<Vec<String>, String> {
-    let Some(own) = Section::read(&required.section) else { return Ok(Vec::new()) };
+    let Some(own) = Section::parse(&required.section) else { return Ok(Vec::new()) };
     let (id, name) = (own.id, import.node.as_str());
     let secrets_in = |all: &BTreeMap<String, String>| {
         let of_storage = all.iter().filter(|(path, _)| secrets::belongs_to(path, own));
@@ -102,7 +102,7 @@ pub(super) fn add(
             Vec::from_iter(tuning.iter().map(describe)).join("; ")
         ));
     }
-    if let (Some(before), Some(after)) = (contents(own), Section::read(&extended).and_then(contents)) {
+    if let (Some(before), Some(after)) = (contents(own), Section::parse(&extended).and_then(contents)) {
         let missing = Vec::from_iter(before.difference(&after).copied()).join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
             format!(

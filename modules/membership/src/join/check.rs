@@ -48,7 +48,7 @@ pub fn node_faults(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: boo
     }
     faults.extend(link_faults(facts, links));
     let is_own =
-        |address: &&String| facts.addresses.iter().any(|own| network::is_same(&own.address, address));
+        |address: &&String| facts.addresses.iter().any(|own| network::addresses_equal(&own.address, address));
     let usable = facts.name_addresses.iter().find(is_own);
     if usable.is_none() || facts.name_addresses.iter().any(|address| is_loopback(address)) {
         faults.push(format!(
@@ -74,14 +74,14 @@ pub fn link_faults(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
                 formats::corosync_conf::MAX_LINK
             ));
         }
-        if !facts.addresses.iter().any(|own| network::is_same(&own.address, &link.address)) {
+        if !facts.addresses.iter().any(|own| network::addresses_equal(&own.address, &link.address)) {
             faults.push(format!(
                 "address {} of link {number} is on no interface of this node: its addresses are {}",
                 link.address,
                 facts.addresses.iter().map(|own| own.address.as_str()).collect::<Vec<_>>().join(", ")
             ));
         }
-        let is_used = |other: &LinkAddress| network::is_same(&other.address, &link.address);
+        let is_used = |other: &LinkAddress| network::addresses_equal(&other.address, &link.address);
         if links[..index].iter().any(|other| other.number == number) {
             faults.push(format!("link {number} is given twice"));
         } else if links[..index].iter().any(is_used) {
@@ -99,7 +99,7 @@ pub fn material_faults(material: &JoinData, cluster_name: &str, links: &[LinkAdd
         "the join material is for cluster {:?}, not {cluster_name:?}: ask a member of the right cluster",
         material.cluster_name
     );
-    let findings = conf.findings();
+    let findings = conf.problems();
     ensure!(findings.is_empty(), "the cluster's corosync.conf is not in order: {}", findings.join("; "));
     let listed = conf.node(&material.node).with_context(|| {
         format!("the join material does not list node {:?}: ask pve_cluster_member again", material.node)
@@ -184,7 +184,7 @@ pub fn opening(
         ensure_removable(peer, cluster, name)
             .with_context(|| format!("node {name:?} is listed in {cluster_name:?} already"))?;
     }
-    let holders = cluster.turns.iter().filter(|turn| turn.holds_up(name, cluster.now)).map(|turn| &turn.node);
+    let holders = cluster.turns.iter().filter(|turn| turn.blocks(name, cluster.now)).map(|turn| &turn.node);
     let mut ahead: Vec<String> = holders.cloned().collect();
     if ahead.is_empty() {
         ahead.extend(standing.pending.iter().filter(|pending| *pending != name).cloned());
@@ -222,7 +222,7 @@ pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) 
 pub fn links_like(member: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
     let link = |(number, theirs): (&u8, &String)| {
         let is_near = |own: &&Address| {
-            Network::of(&own.address, own.prefix).is_some_and(|network| network.contains(theirs))
+            Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(theirs))
         };
         let near: Vec<&Address> = facts.addresses.iter().filter(is_near).collect();
         let [own] = near[..] else { return None };

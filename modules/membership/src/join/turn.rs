@@ -1,10 +1,10 @@
 //! Takes this node's turn at a member's API. Proxmox VE lists whoever asks, at once: of two nodes one then starts with an outdated
-//! corosync.conf, and several take the cluster's quorum. What a turn is: `formats::join_turn`.
+//! corosync.conf, and several take the cluster's quorum. What a turn is: `formats::join_lock`.
 
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use formats::join_turn::JoinTurn;
+use formats::join_lock::JoinLock;
 use host::{Node, Progress};
 use operation::Run;
 use tools::api::{Peer, PeerCluster};
@@ -70,7 +70,7 @@ impl Queue<'_> {
     fn look(&mut self, run: &mut Run<'_>) -> anyhow::Result<Progress<(Opening, usize)>> {
         let (peer, name, now) = (self.peer, &self.newcomer.name, run.node.monotonic());
         let turns = peer.turns()?;
-        if let Some(turn) = turns.iter().find(|turn| turn.holds_up(name, peer.now()))
+        if let Some(turn) = turns.iter().find(|turn| turn.blocks(name, peer.now()))
             && now < self.looked_closer + CLOSER_LOOK
         {
             return Ok(behind(std::slice::from_ref(&turn.node)));
@@ -83,7 +83,7 @@ impl Queue<'_> {
         }
         ensure_no_guests(run.node, name)?;
         run.mark(TAKEN, &peer.address().to_string())?;
-        let own = JoinTurn::after(&cluster.turns, name, peer.now() + (self.time + UNDOING).as_secs());
+        let own = JoinLock::after(&cluster.turns, name, peer.now() + (self.time + UNDOING).as_secs());
         if let Err(error) = peer.add_turn(&own) {
             return self.not_added(error);
         }
@@ -111,7 +111,7 @@ impl Queue<'_> {
 
     fn not_added<T>(&mut self, error: anyhow::Error) -> anyhow::Result<Progress<T>> {
         let turns = self.peer.turns()?;
-        if let Some(turn) = turns.iter().find(|turn| turn.holds_up(&self.newcomer.name, self.peer.now())) {
+        if let Some(turn) = turns.iter().find(|turn| turn.blocks(&self.newcomer.name, self.peer.now())) {
             return Ok(behind(std::slice::from_ref(&turn.node)));
         }
         self.refused += 1;
@@ -130,7 +130,7 @@ impl Queue<'_> {
         ahead: &[String],
         now: Duration,
     ) -> anyhow::Result<()> {
-        let has_turn = cluster.turns.iter().any(|turn| turn.holds_up(&self.newcomer.name, cluster.now));
+        let has_turn = cluster.turns.iter().any(|turn| turn.blocks(&self.newcomer.name, cluster.now));
         let earlier = self.stalled.take().filter(|(names, _)| names == ahead);
         if has_turn && cluster.is_quorate {
             return Ok(());

@@ -14,10 +14,10 @@ use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
     let shared = || observe::shared_conf(node)?.context("this node is not in a cluster");
-    if shared()?.shares_id(name) {
+    if shared()?.has_duplicate_id(name) {
         let _lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
         let mut conf = shared()?;
-        let known = conf.findings();
+        let known = conf.problems();
         conf.remove_node(name);
         crate::reload::write_next(node, conf, &known)?;
         return Ok(

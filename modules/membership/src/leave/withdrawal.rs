@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::ConfNode;
-use formats::pmxcfs::certificate;
+use formats::pmxcfs::certificate_path;
 use host::{Cmd, Node, Progress};
 use observe::membership_state::MembershipState;
 use operation::audit::Entry;
@@ -69,7 +69,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
         !standing.online.contains(name),
         "node {name:?} is online: removing it now would stop its corosync and leave it to come back"
     );
-    let certificate = certificate(name);
+    let certificate = certificate_path(name);
     ensure!(
         !node.exists(&certificate),
         "node {name:?} has been a member ({certificate:?} exists): run sddc.pve.remove -e pve_remove={name} to remove it, or \
@@ -137,7 +137,7 @@ fn admitted_here_as_second(node: &Node, name: &str) -> anyhow::Result<bool> {
 pub fn has_traces(node: &Node, name: &str) -> anyhow::Result<bool> {
     let is_there =
         node.exists(&format!("/etc/pve/nodes/{name}")) || admission::turn::is_taken_by(node, name)?;
-    Ok(is_there && !node.exists(&certificate(name)) && observe::guests(node, name)?.is_empty())
+    Ok(is_there && !node.exists(&certificate_path(name)) && observe::guests(node, name)?.is_empty())
 }
 
 fn clear_traces(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {

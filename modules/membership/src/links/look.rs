@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{ConfNode, CorosyncConf, Links};
 use formats::facts::Link;
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use host::Node;
 use observe::membership_state::MembershipState;
 use tools::{cfgtool, cmapctl, member_ssh, names};
@@ -56,7 +56,7 @@ pub fn look(node: &Node, cluster_name: &str) -> anyhow::Result<Seen> {
         "the members run with different versions of corosync.conf: run sddc.pve.recover"
     );
     let is_rejected = Some(versions[0]) != conf.config_version();
-    let written = conf.whole_links();
+    let written = conf.cluster_links();
     // Alone, corosync reports link 0 only.
     if nodes.len() == 1 {
         let running = Running { working: written.keys().copied().collect(), links: written };
@@ -72,7 +72,7 @@ pub fn look(node: &Node, cluster_name: &str) -> anyhow::Result<Seen> {
             // As the file spells it.
             let spelt = written.and_then(|written| written.addresses.get(&member.name));
             let address =
-                spelt.filter(|spelt| is_same(spelt, &link.address)).cloned().unwrap_or(link.address);
+                spelt.filter(|spelt| addresses_equal(spelt, &link.address)).cloned().unwrap_or(link.address);
             whole.addresses.insert(member.name.clone(), address);
         }
     }

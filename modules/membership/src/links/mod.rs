@@ -176,7 +176,7 @@ impl Request {
         let version = conf.config_version().unwrap_or_default() + 1;
         run.mark(VERSION, &version.to_string())?;
         // On the way, a node may have one address on two links.
-        let mut known = conf.findings();
+        let mut known = conf.problems();
         known.retain(|finding| finding.starts_with("address "));
         reload::write_next(run.node, conf, &known)?;
         Ok(version)

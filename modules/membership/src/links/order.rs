@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Context, ensure};
-use formats::corosync_conf::{Links, MAX_LINK, WholeLink};
+use formats::corosync_conf::{Links, MAX_LINK, ClusterLink};
 
 /// The links that corosync runs with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,11 +22,11 @@ pub struct Running {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A link gets this number.
-    Add(u8, WholeLink),
+    Add(u8, ClusterLink),
     /// The link of this number goes.
     Remove(u8),
     /// The link keeps its addresses, and gets this one's settings.
-    Set(u8, WholeLink),
+    Set(u8, ClusterLink),
 }
 
 impl fmt::Display for Change {
@@ -96,7 +96,7 @@ impl Running {
 
     /// A link on the new addresses that carries the traffic meanwhile. Each number has a port of its own, so a node may have one
     /// address on both.
-    fn spare(&self, like: &WholeLink) -> anyhow::Result<Change> {
+    fn spare(&self, like: &ClusterLink) -> anyhow::Result<Change> {
         let is_tried = self.links.values().any(|link| link.addresses == like.addresses);
         ensure!(
             !is_tried,
@@ -105,6 +105,6 @@ impl Running {
         let free = (0..=MAX_LINK).find(|number| !self.links.contains_key(number));
         let number =
             free.context("only one link works, and no number is free for a spare one: remove a link first")?;
-        Ok(Change::Add(number, WholeLink { addresses: like.addresses.clone(), ..WholeLink::default() }))
+        Ok(Change::Add(number, ClusterLink { addresses: like.addresses.clone(), ..ClusterLink::default() }))
     }
 }

@@ -1,12 +1,12 @@
 //! The order of changes, over every start and goal that three numbers and two networks give.
 
-use formats::corosync_conf::WholeLink;
+use formats::corosync_conf::ClusterLink;
 
 use super::*;
 
-fn on(network: u8) -> WholeLink {
+fn on(network: u8) -> ClusterLink {
     let addresses = [1, 2].map(|node| (format!("pve{node}"), format!("10.{network}.0.{node}")));
-    WholeLink { addresses: addresses.into(), ..WholeLink::default() }
+    ClusterLink { addresses: addresses.into(), ..ClusterLink::default() }
 }
 
 fn links(networks: &[(u8, u8)]) -> Links {
@@ -51,7 +51,7 @@ fn a_working_link_remains_and_no_link_changes_its_address_on_any_way() {
             let next = running.after(&change);
             assert!(next.working.intersection(&running.working).count() > 0, "{start:?} {goal:?}");
             let is_kept =
-                |(number, link): (&u8, &WholeLink)| next.links.get(number).is_none_or(|now| now == link);
+                |(number, link): (&u8, &ClusterLink)| next.links.get(number).is_none_or(|now| now == link);
             assert!(running.links.iter().all(is_kept), "{start:?} {goal:?}");
             running = next;
         }

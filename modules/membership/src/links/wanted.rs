@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use formats::corosync_conf::{CorosyncConf, Links, WholeLink};
-use formats::inventory::{WantedLink, WantedNode};
-use formats::network::{Network, is_same};
+use formats::corosync_conf::{CorosyncConf, Links, ClusterLink};
+use formats::inventory::{DesiredLink, DesiredNode};
+use formats::network::{Network, addresses_equal};
 
 use crate::plan::links::links_of;
 
@@ -13,7 +13,7 @@ use crate::plan::links::links_of;
 pub fn wanted(
     conf: &CorosyncConf,
     running: &Links,
-    nodes: &[WantedNode],
+    nodes: &[DesiredNode],
     networks: &[(u8, Network)],
 ) -> Result<Links, Vec<String>> {
     let (mut named, mut faults) = (Vec::new(), Vec::new());
@@ -49,17 +49,17 @@ pub fn wanted(
     let mut after = conf.clone();
     after.set_links(&links);
     if faults.is_empty() {
-        faults = after.findings();
+        faults = after.problems();
     }
     if faults.is_empty() { Ok(links) } else { Err(faults) }
 }
 
 fn link(
     number: u8,
-    before: Option<&WholeLink>,
-    named: &[(&WantedNode, Vec<WantedLink>)],
+    before: Option<&ClusterLink>,
+    named: &[(&DesiredNode, Vec<DesiredLink>)],
     faults: &mut Vec<String>,
-) -> WholeLink {
+) -> ClusterLink {
     let mut link = before.cloned().unwrap_or_default();
     let mut priorities = BTreeSet::new();
     for (node, links) in named {
@@ -74,14 +74,14 @@ fn link(
         };
         priorities.extend(own.priority);
         let address = &own.address;
-        if link.addresses.get(name).is_some_and(|kept| is_same(kept, address)) {
+        if link.addresses.get(name).is_some_and(|kept| addresses_equal(kept, address)) {
             continue;
         }
         if address.parse::<IpAddr>().is_err() {
             faults.push(format!("link {number} of {name} is {address:?}: give an IP address"));
         } else if node
             .facts()
-            .is_some_and(|facts| !facts.addresses.iter().any(|has| is_same(&has.address, address)))
+            .is_some_and(|facts| !facts.addresses.iter().any(|has| addresses_equal(&has.address, address)))
         {
             faults.push(format!(
                 "{name} does not have {address}, its address on link {number}: configure it beside the old one first \
@@ -103,7 +103,7 @@ fn link(
 }
 
 /// A link has one family, and `ip_version` can't change while corosync runs (corosync.conf(5)).
-fn family_fault(conf: &CorosyncConf, number: u8, link: &WholeLink) -> Option<String> {
+fn family_fault(conf: &CorosyncConf, number: u8, link: &ClusterLink) -> Option<String> {
     let addresses = link.addresses.values().filter_map(|address| address.parse::<IpAddr>().ok());
     let families =
         BTreeSet::from_iter(addresses.map(|address| if address.is_ipv4() { "ipv4" } else { "ipv6" }));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterState, Ha, NodeFacts};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use formats::timeouts;
 use observe::membership_state::MembershipState;
 
@@ -27,7 +27,7 @@ pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut
     };
     let is_quorate = cluster.quorum.quorate && cluster.facts.pmxcfs.quorate == Some(true);
     let standing = MembershipState::from_facts(&conf, cluster.view, is_quorate);
-    let members = request.nodes.iter().filter_map(WantedNode::facts).filter(|facts| {
+    let members = request.nodes.iter().filter_map(DesiredNode::facts).filter(|facts| {
         facts.cluster.as_ref().is_some_and(|of| of.name == cluster.view.name)
             && facts.state == ClusterState::Member
     });
@@ -39,7 +39,7 @@ pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut
 /// Plans the joins to a cluster that is about to be created.
 pub(super) fn plan_joins_to_new_cluster(
     request: &Request,
-    primary: &WantedNode,
+    primary: &DesiredNode,
     conf: CorosyncConf,
     decided: &mut Decisions,
     plan: &mut Plan,
@@ -111,8 +111,8 @@ impl Batch {
     }
 }
 
-fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: &mut Decisions, plan: &mut Plan) {
-    let unfinished = |node: &&WantedNode| {
+fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided: &mut Decisions, plan: &mut Plan) {
+    let unfinished = |node: &&DesiredNode| {
         let operation = node.facts().and_then(|facts| facts.operation.as_ref());
         operation.is_some_and(|operation| operation.kind == "join")
     };
@@ -177,7 +177,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: 
         // If HA resources are configured, HA can become active at any moment.
         let is_ha_used = batch.ha.active || !batch.ha.resources.is_empty();
         if is_ha_used && !is_listed {
-            problems.extend(timeouts::fault(&batch.conf, batch.conf.nodes().len() + 1));
+            problems.extend(timeouts::problem(&batch.conf, batch.conf.nodes().len() + 1));
         }
         if !problems.is_empty() {
             decided.insert(node.name.clone(), refusal(problems.join("; ")));
@@ -192,11 +192,11 @@ fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: 
         }
         if !is_listed {
             let nodeid = node.nodeid.unwrap_or_else(|| batch.conf.free_nodeid());
-            batch.conf.put_node(&node.listed(nodeid));
+            batch.conf.put_node(&node.to_conf_node(nodeid));
             if !std::mem::replace(&mut batch.adds_nodes, true) {
                 batch.conf.increase_version();
             }
-            let lines = batch.conf.drop_outgrown();
+            let lines = batch.conf.remove_incompatible_options();
             if !lines.is_empty() {
                 batch.conf.increase_version();
                 plan.notes.push(format!(
@@ -251,7 +251,7 @@ fn simulate(request: &Request, primary: &WantedNode, mut batch: Batch, decided: 
         ));
     }
     plan.notes.extend(advice(&batch.standing));
-    plan.notes.extend(timeouts::fault(&batch.conf, batch.conf.nodes().len()));
+    plan.notes.extend(timeouts::problem(&batch.conf, batch.conf.nodes().len()));
     plan.conf_after = batch.conf.render();
 }
 
@@ -295,8 +295,8 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
 /// Returns the joining nodes in join order. Nodes that are already admitted come first, because no other node can be
 /// admitted until they are online. Nodes that request a specific node ID come next, so that the ID is not assigned to
 /// another node.
-fn join_order<'a>(request: &'a Request, standing: &MembershipState, decided: &Decisions) -> Vec<&'a WantedNode> {
-    let mut nodes: Vec<&WantedNode> = request
+fn join_order<'a>(request: &'a Request, standing: &MembershipState, decided: &Decisions) -> Vec<&'a DesiredNode> {
+    let mut nodes: Vec<&DesiredNode> = request
         .nodes
         .iter()
         .filter(|node| !decided.contains_key(&node.name) && node.facts().is_some())
@@ -312,9 +312,9 @@ fn join_order<'a>(request: &'a Request, standing: &MembershipState, decided: &De
 /// guests.
 fn joiner_problems(
     request: &Request,
-    node: &WantedNode,
+    node: &DesiredNode,
     facts: &NodeFacts,
-    primary: &WantedNode,
+    primary: &DesiredNode,
     with_guests: &str,
 ) -> Vec<String> {
     let mut problems = Vec::new();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, anyhow};
 use formats::corosync_conf::MAX_LINK;
 use formats::facts::ClusterConfig;
-use formats::inventory::{WantedLink, WantedNode};
+use formats::inventory::{DesiredLink, DesiredNode};
 use formats::network::Network;
 use serde_json::{Map, Value};
 
@@ -48,7 +48,7 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
         .collect();
     for node in request.nodes.iter_mut().filter(|node| node.facts().is_none()) {
         if let Some((_, known)) = listed.iter().find(|(name, _)| *name == node.name) {
-            let links = known.iter().map(|(number, address)| WantedLink {
+            let links = known.iter().map(|(number, address)| DesiredLink {
                 number: *number,
                 address: address.clone(),
                 priority: None,
@@ -59,8 +59,8 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
 }
 
 /// Returns the nodes whose link addresses are all known. If the inventory specifies the addresses, these are all nodes.
-pub(super) fn nodes_with_known_links(request: &Request) -> Vec<WantedNode> {
-    let is_known = |node: &&WantedNode| {
+pub(super) fn nodes_with_known_links(request: &Request) -> Vec<DesiredNode> {
+    let is_known = |node: &&DesiredNode| {
         let links = node.addresses();
         request.link_networks.iter().all(|(number, _)| links.contains_key(number))
     };
@@ -81,8 +81,8 @@ pub(super) fn missing_link0_note(cluster: &ClusterConfig) -> Option<String> {
 
 /// Returns a node's links, using its address in each of `networks`. A link that has an address in the inventory keeps
 /// it.
-pub(crate) fn links_of(node: &WantedNode, networks: &[(u8, Network)]) -> Result<Vec<WantedLink>, String> {
-    let mut links: Vec<WantedLink> = node.links.clone().unwrap_or_default();
+pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result<Vec<DesiredLink>, String> {
+    let mut links: Vec<DesiredLink> = node.links.clone().unwrap_or_default();
     // Link 0 on the node's own address is only a default, so a network for that link overrides it.
     links.retain(|link| {
         link.address != node.address || !networks.iter().any(|(number, _)| *number == link.number)
@@ -100,7 +100,7 @@ pub(crate) fn links_of(node: &WantedNode, networks: &[(u8, Network)]) -> Result<
             .collect();
         match own.as_slice() {
             [address] => {
-                links.push(WantedLink { number: *number, address: (*address).to_owned(), priority: None });
+                links.push(DesiredLink { number: *number, address: (*address).to_owned(), priority: None });
             }
             [] => {
                 let all: Vec<&str> = facts.addresses.iter().map(|own| own.address.as_str()).collect();

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts, Quorum};
-use formats::inventory::WantedNode;
-use formats::network::is_same;
+use formats::inventory::DesiredNode;
+use formats::network::addresses_equal;
 
 use super::{Action, Decisions, Decision, Request, refusal};
 
@@ -16,7 +16,7 @@ const LINKS_REMEDY: &str = ". To change its links, run sddc.pve.links";
 /// An existing cluster, as seen by its primary.
 pub(super) struct Cluster<'a> {
     /// The member through which other nodes join.
-    pub(super) primary: &'a WantedNode,
+    pub(super) primary: &'a DesiredNode,
     /// The primary's facts.
     pub(super) facts: &'a NodeFacts,
     /// The cluster configuration on the primary.
@@ -49,7 +49,7 @@ impl Cluster<'_> {
 
 /// Finds the cluster, and refuses members whose corosync.conf differs from the primary's.
 pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'a> {
-    let members: Vec<(&WantedNode, &NodeFacts, &ClusterConfig)> = request
+    let members: Vec<(&DesiredNode, &NodeFacts, &ClusterConfig)> = request
         .nodes
         .iter()
         .filter_map(|node| {
@@ -66,7 +66,7 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'
         return Found::Conflict(reason);
     }
     // A member without a certificate has not finished its own join.
-    let is_quorate = |(_, facts, _): &&(&WantedNode, &NodeFacts, &ClusterConfig)| {
+    let is_quorate = |(_, facts, _): &&(&DesiredNode, &NodeFacts, &ClusterConfig)| {
         facts.state == ClusterState::Member && facts.fingerprint.is_some()
     };
     let preferred =
@@ -96,7 +96,7 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'
 
 /// Returns the nodes that were admitted but have not finished joining, provided that no other node is offline.
 fn awaited<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Quorum) -> Vec<&'a str> {
-    let is_waiting = |node: &&WantedNode| {
+    let is_waiting = |node: &&DesiredNode| {
         node.facts().is_some_and(|facts| facts.cluster.is_none() || facts.is_in_transition())
     };
     let missing = view.nodes.iter().filter(|listed| !quorum.members.contains(&listed.nodeid));
@@ -110,7 +110,7 @@ fn awaited<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Quorum) -> V
 }
 
 /// Detects separate clusters with the same name, which have different CAs. Returns the reason for refusing them.
-fn conflicting_clusters(members: &[(&WantedNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
+fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
     let mut authorities: BTreeMap<&str, &str> = BTreeMap::new();
     for (node, facts, _) in members.iter().filter(|(_, facts, _)| facts.pmxcfs.mounted) {
         if let Some(fingerprint) = &facts.ca_fingerprint {
@@ -130,7 +130,7 @@ fn conflicting_clusters(members: &[(&WantedNode, &NodeFacts, &ClusterConfig)]) -
 /// Makes the decision for a node that is a member, is in the node list, or could not be inspected. All other nodes are
 /// left to the join planning.
 pub(super) fn decide(
-    node: &WantedNode,
+    node: &DesiredNode,
     cluster: &Cluster<'_>,
     decided: &mut Decisions,
     notes: &mut Vec<String>,
@@ -170,10 +170,10 @@ pub(super) fn decide(
                 _ => refusal(no_quorum_reason(facts, cluster)),
             }
         }
-        (Some(facts), None) if facts.listed_as().is_some() => refusal(format!(
+        (Some(facts), None) if facts.entry_under_former_name().is_some() => refusal(format!(
             "the node was renamed: the cluster lists it as {:?} and stores its guests under that name. Run \
              sddc.pve.recover for instructions on restoring the name",
-            facts.listed_as().map_or("", |listed| &listed.name)
+            facts.entry_under_former_name().map_or("", |listed| &listed.name)
         )),
         (Some(facts), None) if facts.cluster.is_some() => refusal(format!(
             "this node still has the cluster's configuration, but {:?} no longer lists it: run sddc.pve.rejoin -e \
@@ -226,7 +226,7 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
 }
 
 /// Describes how a node's links, node ID or votes in the inventory differ from those in the cluster, if they do.
-pub(super) fn difference(node: &WantedNode, listed: &ClusterNode) -> Option<String> {
+pub(super) fn difference(node: &DesiredNode, listed: &ClusterNode) -> Option<String> {
     if !links_match(node, listed) {
         let (listed, wanted) = (&listed.links, node.addresses());
         return Some(format!("its links are {listed:?} in the cluster, but {wanted:?} in the inventory"));
@@ -243,9 +243,9 @@ pub(super) fn difference(node: &WantedNode, listed: &ClusterNode) -> Option<Stri
 
 /// Whether the node has the same links in the inventory and in the cluster. A manually created cluster may use names as
 /// link addresses. The plan does not resolve them, so a name matches any address.
-fn links_match(node: &WantedNode, listed: &ClusterNode) -> bool {
+fn links_match(node: &DesiredNode, listed: &ClusterNode) -> bool {
     let wanted = node.addresses();
-    let is_match = |own: &String, listed: &String| listed.parse::<IpAddr>().is_err() || is_same(own, listed);
+    let is_match = |own: &String, listed: &String| listed.parse::<IpAddr>().is_err() || addresses_equal(own, listed);
     wanted.len() == listed.links.len()
         && listed
             .links
@@ -253,7 +253,7 @@ fn links_match(node: &WantedNode, listed: &ClusterNode) -> bool {
             .all(|(number, address)| wanted.get(number).is_some_and(|own| is_match(own, address)))
 }
 
-fn priority_difference(node: &WantedNode, cluster: &ClusterConfig) -> Option<String> {
+fn priority_difference(node: &DesiredNode, cluster: &ClusterConfig) -> Option<String> {
     let links = CorosyncConf::parse(&cluster.text).ok()?.links();
     node.links().iter().find_map(|own| {
         let listed = links.iter().find(|link| link.number == own.number)?.priority.unwrap_or(0);

@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf, NewCluster};
 use formats::excerpts::ComparedFacts;
-use formats::facts::{ClusterNode, ClusterState, NodeFacts, what_to_do};
-use formats::inventory::Described;
-use formats::inventory::{self, WantedNode};
+use formats::facts::{ClusterNode, ClusterState, NodeFacts, leftover_remedy};
+use formats::inventory::NodeWithFacts;
+use formats::inventory::{self, DesiredNode};
 use formats::network::Network;
 use serde::{Deserialize, Serialize};
 use tools::packages;
@@ -64,7 +64,7 @@ pub struct Request {
     /// The name of the cluster.
     pub cluster_name: String,
     /// All nodes of the group, in inventory order.
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The preferred node for creating the cluster, or the preferred member for admitting new nodes.
     pub primary: Option<String>,
     /// The `token_coefficient` of a new cluster, in milliseconds.
@@ -93,7 +93,7 @@ pub struct Plan {
     /// The joining nodes, grouped into batches. The nodes of a batch are admitted together and then started together.
     pub waves: Vec<Vec<String>>,
     /// The requested nodes, with the links that were chosen for them.
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The members that are currently online, including those that are not in the inventory.
     pub members: Vec<String>,
     /// The members that are offline and remain so.
@@ -154,9 +154,9 @@ pub fn plan(request: &Request) -> Plan {
     links::choose(&mut request, &mut decided);
     let unknown = resolve_node_names(&mut request).err();
     let request = &request;
-    let problems: Vec<String> = inventory::cluster_name_fault(&request.cluster_name)
+    let problems: Vec<String> = inventory::cluster_name_problem(&request.cluster_name)
         .into_iter()
-        .chain(inventory::findings(&links::nodes_with_known_links(request)))
+        .chain(inventory::problems(&links::nodes_with_known_links(request)))
         .chain(unknown)
         .collect();
     if !problems.is_empty() {
@@ -191,7 +191,7 @@ pub fn plan(request: &Request) -> Plan {
         members::Found::Conflict(reason) => refuse_all(request, &mut decided, &reason),
     }
     record_decisions(request, decided, &mut plan);
-    let without_info = |node: &WantedNode| WantedNode {
+    let without_info = |node: &DesiredNode| DesiredNode {
         version: node.version().map(str::to_owned),
         host: None,
         info: None,
@@ -202,15 +202,15 @@ pub fn plan(request: &Request) -> Plan {
 }
 
 /// Returns the nodes that are not offline, with their links and the facts that preflight checks compare between nodes.
-pub fn peers(request: &Request, plan: &Plan) -> Vec<Described<ComparedFacts>> {
-    let peer = |node: &WantedNode| {
-        let facts = request.nodes.iter().find(|requested| requested.name == node.name).and_then(WantedNode::facts);
+pub fn peers(request: &Request, plan: &Plan) -> Vec<NodeWithFacts<ComparedFacts>> {
+    let peer = |node: &DesiredNode| {
+        let facts = request.nodes.iter().find(|requested| requested.name == node.name).and_then(DesiredNode::facts);
         let mut info = facts.cloned().map(ComparedFacts::from);
         // A joining node's keys are replaced by those of the primary.
         if let Some(info) = info.as_mut().filter(|_| plan.primary.as_ref() != Some(&node.name)) {
             info.forced_keys.clear();
         }
-        Described { node: node.clone(), info }
+        NodeWithFacts { node: node.clone(), info }
     };
     plan.nodes.iter().filter(|node| !plan.absent.contains(&node.name)).map(peer).collect()
 }
@@ -220,7 +220,7 @@ fn resolve_node_names(request: &mut Request) -> Result<(), String> {
     let clusters = request.nodes.iter().filter_map(|node| node.facts()?.cluster.as_ref());
     let cluster = clusters.into_iter().find(|cluster| cluster.name == request.cluster_name);
     let listed: Vec<ConfNode> =
-        cluster.into_iter().flat_map(|cluster| cluster.nodes.iter().map(ClusterNode::listed)).collect();
+        cluster.into_iter().flat_map(|cluster| cluster.nodes.iter().map(ClusterNode::to_conf_node)).collect();
     let primary = request.primary.iter_mut().map(|name| (name, "the preferred first node (pve_primary)"));
     for (name, what) in
         primary.chain(request.with_guests.iter_mut().map(|name| (name, "pve_join_with_guests")))
@@ -232,10 +232,10 @@ fn resolve_node_names(request: &mut Request) -> Result<(), String> {
 }
 
 /// Returns the reason why a node cannot take part regardless of the state of the other nodes, if there is one.
-fn ineligibility_reason(request: &Request, node: &WantedNode, facts: &NodeFacts) -> Option<String> {
+fn ineligibility_reason(request: &Request, node: &DesiredNode, facts: &NodeFacts) -> Option<String> {
     let is_member = facts.cluster.as_ref().is_some_and(|cluster| cluster.name == request.cluster_name);
     // A member's links are determined by the cluster's configuration, not by the inventory.
-    if let Some(reason) = node.misfit(&request.nodes).filter(|_| facts.node != node.name || !is_member) {
+    if let Some(reason) = node.mismatch(&request.nodes).filter(|_| facts.node != node.name || !is_member) {
         return Some(reason);
     }
     if facts.state == ClusterState::NotInstalled {
@@ -256,7 +256,7 @@ fn ineligibility_reason(request: &Request, node: &WantedNode, facts: &NodeFacts)
         return Some(format!(
             "the node has leftovers from an earlier cluster: {}: {}",
             leftovers.join(", "),
-            what_to_do(&facts.remnants)
+            leftover_remedy(&facts.remnants)
         ));
     }
     None
@@ -300,7 +300,7 @@ fn plan_creation(request: &Request, decided: &mut Decisions, plan: &mut Plan) {
         node: primary.name.clone(),
         nodeid: primary.nodeid.unwrap_or(1),
         votes: primary.votes.unwrap_or(1),
-        links: primary.new_links(),
+        links: primary.link_addresses(),
         token_coefficient: request.token_coefficient.or_else(|| {
             packages::token_coefficient(primary.facts().and_then(|facts| facts.version.as_ref()))
         }),
@@ -318,7 +318,7 @@ fn plan_creation(request: &Request, decided: &mut Decisions, plan: &mut Plan) {
 }
 
 /// Whether an earlier run has an unfinished cluster creation on this node.
-fn is_creating(node: &WantedNode) -> bool {
+fn is_creating(node: &DesiredNode) -> bool {
     node.facts().is_some_and(|facts| {
         facts.is_in_transition()
             && facts.operation.as_ref().is_some_and(|operation| operation.kind == "create")
@@ -327,11 +327,11 @@ fn is_creating(node: &WantedNode) -> bool {
 
 /// Chooses the node that creates the cluster. In order of preference, this is the node that is already creating it, the
 /// requested primary, the only node that has guests and may not import them, or the first node.
-fn choose_creator(request: &Request) -> Option<&WantedNode> {
+fn choose_creator(request: &Request) -> Option<&DesiredNode> {
     let creating = request.nodes.iter().find(|node| is_creating(node));
     let preferred =
         request.primary.as_ref().and_then(|wanted| request.nodes.iter().find(|node| node.name == *wanted));
-    let has_guests = |node: &&WantedNode| {
+    let has_guests = |node: &&DesiredNode| {
         node.facts().is_some_and(|facts| !facts.guests.is_empty())
             && !request.with_guests.contains(&node.name)
     };

@@ -67,7 +67,7 @@ pub(super) fn root_keys_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
         return member_keys(context);
     }
     let text = sshd::root_key_lines(context.node)?;
-    let own = root_keys::lines(&text).into_iter().filter(|line| line.command.is_none());
+    let own = root_keys::effective_lines(&text).into_iter().filter(|line| line.command.is_none());
     let own: Vec<String> = own.filter_map(|line| ssh_keys::fingerprint_of(line.key)).collect();
     let mut lost = Vec::new();
     for peer in context.peers() {

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use formats::facts::{ClusterNode, NodeFacts};
 use formats::finding::Finding;
-use formats::inventory::{self, WantedNode};
-use formats::network::is_same;
+use formats::inventory::{self, DesiredNode};
+use formats::network::addresses_equal;
 use tools::packages::major;
 
 use super::{Context, Purpose};
@@ -16,14 +16,14 @@ pub(super) const IN_TRANSITION: &str =
 
 pub(super) fn cluster_name_valid(context: &Context<'_>) -> anyhow::Result<Finding> {
     let name = &context.wanted.cluster_name;
-    match inventory::cluster_name_fault(name) {
+    match inventory::cluster_name_problem(name) {
         None => Finding::passed(format!("{name:?}")),
         Some(problem) => Finding::failed(problem, "change cluster_name"),
     }
 }
 
 pub(super) fn inventory_consistent(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let mut findings = inventory::findings(&context.wanted.nodes);
+    let mut findings = inventory::problems(&context.wanted.nodes);
     let mut seen = BTreeSet::new();
     let names = context.wanted.named.iter().filter(|name| name.parse::<IpAddr>().is_err());
     for name in names.map(|name| inventory::node_name(name).to_ascii_lowercase()) {
@@ -73,7 +73,7 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(own) = context.own() else {
         return Finding::skipped("this node is not one of the requested nodes");
     };
-    let views: Vec<&NodeFacts> = context.peers().filter_map(WantedNode::facts).collect();
+    let views: Vec<&NodeFacts> = context.peers().filter_map(DesiredNode::facts).collect();
     let mut is_known = false;
     for cluster in views.iter().filter_map(|view| view.cluster.as_ref()) {
         if cluster.name != context.wanted.cluster_name || context.purpose == Purpose::Member {
@@ -87,7 +87,7 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
                 continue;
             }
             let taken =
-                own.links().into_iter().find(|link| listed.links.values().any(|a| is_same(a, &link.address)));
+                own.links().into_iter().find(|link| listed.links.values().any(|a| addresses_equal(a, &link.address)));
             match taken {
                 _ if is_same_name => {
                     return Finding::failed(
@@ -117,12 +117,12 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn links_match(own: &WantedNode, listed: &ClusterNode) -> bool {
+fn links_match(own: &DesiredNode, listed: &ClusterNode) -> bool {
     let links = own.addresses();
     links.len() == listed.links.len()
         && links
             .iter()
-            .all(|(number, address)| listed.links.get(number).is_some_and(|known| is_same(known, address)))
+            .all(|(number, address)| listed.links.get(number).is_some_and(|known| addresses_equal(known, address)))
 }
 
 pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -162,7 +162,7 @@ pub(super) fn no_remnants(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     let list: Vec<String> =
         remnants.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
-    Finding::failed(list.join("; "), formats::facts::what_to_do(remnants))
+    Finding::failed(list.join("; "), formats::facts::leftover_remedy(remnants))
 }
 
 pub(super) fn corosync_not_running(context: &Context<'_>) -> anyhow::Result<Finding> {

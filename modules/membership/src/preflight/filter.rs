@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use formats::finding::Finding;
-use formats::inventory::WantedNode;
-use formats::network::is_same;
+use formats::inventory::DesiredNode;
+use formats::network::addresses_equal;
 use tools::packet_filter::{Fate, Filter, Packet, network};
 use tools::pve_firewall;
 
@@ -81,7 +81,7 @@ fn format_ranges(numbers: impl Iterator<Item = u16>) -> Vec<String> {
 }
 
 fn interface_of(context: &Context<'_>, address: &str) -> Option<String> {
-    let own = context.facts.addresses.iter().find(|own| is_same(&own.address, address));
+    let own = context.facts.addresses.iter().find(|own| addresses_equal(&own.address, address));
     own.map(|own| own.interface.clone())
 }
 
@@ -129,7 +129,7 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
 fn is_accepted_earlier(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bool> {
     let Some(filter) = Filter::read(context.node, context.timeout)? else { return Ok(false) };
     let own = context.own().map(|own| own.addresses()).unwrap_or_default();
-    let is_accepted = |link: &u8, peer: &WantedNode| {
+    let is_accepted = |link: &u8, peer: &DesiredNode| {
         let source = peer.addresses().remove(link).and_then(|address| address.parse().ok());
         source.is_none_or(|source| {
             let interface = own.get(link).and_then(|own| interface_of(context, own));

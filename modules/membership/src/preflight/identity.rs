@@ -3,15 +3,15 @@
 
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use formats::inventory::{self, WantedNode};
+use formats::inventory::{self, DesiredNode};
 use formats::known_hosts::{self, Identity};
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use host::{Cmd, SecretString};
 use tools::cloud_init::{self, Setting};
 
 use super::Context;
 
-fn known_peers<'a>(context: &'a Context<'_>) -> Vec<(&'a WantedNode, &'a NodeFacts)> {
+fn known_peers<'a>(context: &'a Context<'_>) -> Vec<(&'a DesiredNode, &'a NodeFacts)> {
     context.peers().filter_map(|peer| Some((peer, peer.facts()?))).collect()
 }
 
@@ -41,7 +41,7 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     };
     if let Some(setting) = cloud_init::managed_hosts(&config) {
         let template = context.node.read("/etc/cloud/templates/hosts.debian.tmpl")?.unwrap_or_default();
-        let is_in_template = |node: &WantedNode| template.split_whitespace().any(|word| word == node.address);
+        let is_in_template = |node: &DesiredNode| template.split_whitespace().any(|word| word == node.address);
         let nodes = &context.wanted.nodes;
         // A template that contains all nodes is a valid alternative to disabling the setting.
         let has_all = setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_template);
@@ -74,7 +74,7 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     else {
         return Finding::skipped("the node is not in a cluster");
     };
-    let is_own = |address: &str| facts.addresses.iter().any(|own| is_same(&own.address, address));
+    let is_own = |address: &str| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
     // A ring address that is a name is resolved by corosync and is not checked here.
     let is_missing = |address: &str| address.parse::<std::net::IpAddr>().is_ok() && !is_own(address);
     if let Some((link, address)) = listed.links.iter().find(|(_, address)| is_missing(address)) {
@@ -92,7 +92,7 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
         return Finding::skipped("the node's name does not resolve to any of its addresses");
     };
     let is_known =
-        |candidate: &&String| facts.name_addresses.iter().any(|address| is_same(address, candidate));
+        |candidate: &&String| facts.name_addresses.iter().any(|address| addresses_equal(address, candidate));
     if let Some(candidate) = facts.pmxcfs.address.as_ref().filter(|candidate| !is_known(candidate)) {
         return Finding::failed(
             format!("pmxcfs announces this node at {candidate}, but its name resolves to {current}"),
@@ -174,7 +174,7 @@ pub(super) fn addresses_unique(context: &Context<'_>) -> anyhow::Result<Finding>
             taken.push(format!("{} also has the host name {:?}", peer.name, facts.node));
         }
         for address in &mine {
-            if let Some(theirs) = facts.addresses.iter().find(|theirs| is_same(&theirs.address, address)) {
+            if let Some(theirs) = facts.addresses.iter().find(|theirs| addresses_equal(&theirs.address, address)) {
                 taken.push(format!("{address} is also configured on {} of {}", theirs.interface, peer.name));
             }
         }
@@ -190,7 +190,7 @@ pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding
     if known.is_empty() {
         return Finding::skipped("the other nodes' host keys are not known");
     }
-    let identities: Vec<Identity> = known.iter().map(|(peer, facts)| Identity::of(peer, facts)).collect();
+    let identities: Vec<Identity> = known.iter().map(|(peer, facts)| Identity::new(peer, facts)).collect();
     let mut problems = Vec::new();
     for path in known_hosts::FILES {
         let content = context.node.read_bytes(path)?.unwrap_or_default();

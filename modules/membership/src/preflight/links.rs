@@ -2,8 +2,8 @@
 
 use formats::facts::Address;
 use formats::finding::Finding;
-use formats::inventory::WantedLink;
-use formats::network::{Network, is_same};
+use formats::inventory::DesiredLink;
+use formats::network::{Network, addresses_equal};
 pub(super) use preparation::link_probe::FIRST_PORT;
 use tools::network::{InterfaceState, interface};
 
@@ -16,10 +16,10 @@ const UNSUITABLE_BOND_MODES: [&str; 4] = ["balance-rr", "balance-xor", "balance-
 const MAX_INTERFACE_DEPTH: usize = 4;
 
 /// Returns this node's links whose addresses are configured locally, each with its address.
-fn local_links<'a>(context: &'a Context<'_>) -> Vec<(WantedLink, &'a Address)> {
-    let links = context.own().map(formats::inventory::WantedNode::links).unwrap_or_default();
+fn local_links<'a>(context: &'a Context<'_>) -> Vec<(DesiredLink, &'a Address)> {
+    let links = context.own().map(formats::inventory::DesiredNode::links).unwrap_or_default();
     let own =
-        |link: &WantedLink| context.facts.addresses.iter().find(|own| is_same(&own.address, &link.address));
+        |link: &DesiredLink| context.facts.addresses.iter().find(|own| addresses_equal(&own.address, &link.address));
     links.into_iter().filter_map(|link| Some((own(&link)?, link))).map(|(own, link)| (link, own)).collect()
 }
 
@@ -66,9 +66,9 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     let mut problems = Vec::new();
     for (link, own) in &links {
-        let Some(network) = Network::of(&own.address, own.prefix) else { continue };
+        let Some(network) = Network::containing(&own.address, own.prefix) else { continue };
         for other in &context.facts.addresses {
-            let is_same_address = is_same(&other.address, &own.address);
+            let is_same_address = addresses_equal(&other.address, &own.address);
             if is_same_address && other.interface != own.interface {
                 problems.push(format!("address {} of link {} is also configured on {}", own.address, link.number, other.interface));
             // An interface gets several IPv6 addresses automatically. A second link in the network is reported by
@@ -76,7 +76,7 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
             } else if !is_same_address
                 && network.contains(&other.address)
                 && !other.address.contains(':')
-                && !links.iter().any(|(_, of_link)| is_same(&of_link.address, &other.address))
+                && !links.iter().any(|(_, of_link)| addresses_equal(&of_link.address, &other.address))
             {
                 problems.push(format!(
                     "address {} on {} is also in {network}, the network of link {}",
@@ -103,7 +103,7 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     let mut problems = Vec::new();
     for (link, own) in &links {
-        let Some(network) = Network::of(&own.address, own.prefix) else { continue };
+        let Some(network) = Network::containing(&own.address, own.prefix) else { continue };
         for peer in context.peers() {
             if let Some(theirs) =
                 peer.addresses().get(&link.number).filter(|theirs| !network.contains(theirs))
@@ -133,7 +133,7 @@ pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
             let (Some(facts), Some(address)) = (peer.facts(), peer.addresses().remove(&link.number)) else {
                 continue;
             };
-            let theirs = facts.addresses.iter().find(|theirs| is_same(&theirs.address, &address));
+            let theirs = facts.addresses.iter().find(|theirs| addresses_equal(&theirs.address, &address));
             let Some(theirs) = theirs.and_then(|theirs| theirs.mtu) else { continue };
             count += 1;
             if theirs != mtu {
@@ -210,7 +210,7 @@ pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Findi
     if preparation::link_probe::unit::is_running(context.node) {
         return Finding::skipped("the ports are used by a link probe, which stops when corosync needs them");
     }
-    let links = context.own().map(formats::inventory::WantedNode::links).unwrap_or_default();
+    let links = context.own().map(formats::inventory::DesiredNode::links).unwrap_or_default();
     let wanted: Vec<u16> = links.iter().map(|link| FIRST_PORT + u16::from(link.number)).collect();
     let mut taken = Vec::new();
     for file in ["/proc/net/udp", "/proc/net/udp6"] {

@@ -107,7 +107,7 @@ pub(super) fn apt_usable(context: &Context<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn subscription(context: &Context<'_>) -> anyhow::Result<Finding> {
     let has_subscription = apt::has_subscription(context.node)?;
-    let enterprise = apt::sources(context.node)?.iter().any(|source| source.is_on(apt::ENTERPRISE));
+    let enterprise = apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE));
     match (has_subscription, enterprise) {
         (true, _) => Finding::passed("the node has a subscription"),
         (false, true) => Finding::failed(

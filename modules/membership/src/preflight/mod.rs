@@ -18,7 +18,7 @@ use std::time::Duration;
 use formats::check::{self, Check, Selection};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::Node;
 
 use table::CHECKS;
@@ -49,7 +49,7 @@ pub struct Wanted {
     /// The name of the cluster.
     pub cluster_name: String,
     /// The cluster's nodes whose addresses are known.
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The nodes that were specified only by a name or an address.
     pub named: Vec<String>,
     /// This node's name in `nodes`.
@@ -87,11 +87,11 @@ struct Context<'a> {
 }
 
 impl Context<'_> {
-    fn own(&self) -> Option<&WantedNode> {
+    fn own(&self) -> Option<&DesiredNode> {
         self.wanted.nodes.iter().find(|node| node.name == self.wanted.own)
     }
 
-    fn peers(&self) -> impl Iterator<Item = &WantedNode> {
+    fn peers(&self) -> impl Iterator<Item = &DesiredNode> {
         self.wanted.nodes.iter().filter(|node| node.name != self.wanted.own)
     }
 

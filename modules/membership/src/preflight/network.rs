@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use formats::finding::Finding;
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use host::Cmd;
 use host::threads::NETWORK_CONCURRENCY;
 use preparation::prepare::firewall;
@@ -53,7 +53,7 @@ pub(super) fn own_name_resolves(context: &Context<'_>) -> anyhow::Result<Finding
     }
     let is_own = |address: &&String| {
         let bare = address.split('%').next().unwrap_or_default();
-        context.facts.addresses.iter().any(|own| is_same(&own.address, bare))
+        context.facts.addresses.iter().any(|own| addresses_equal(&own.address, bare))
     };
     match found.iter().find(is_own) {
         Some(own) => Finding::passed(format!("{name:?} resolves to {own}")),
@@ -101,7 +101,7 @@ fn resolution_problem(context: &Context<'_>, name: &str, address: &str) -> anyho
         Some(format!("the address {address:?} of {name:?} does not resolve"))
     } else if found.is_empty() {
         Some(format!("{name:?} does not resolve"))
-    } else if found.iter().any(|found| wanted.iter().any(|wanted| is_same(found, wanted))) {
+    } else if found.iter().any(|found| wanted.iter().any(|wanted| addresses_equal(found, wanted))) {
         None
     } else {
         Some(format!("{name:?} resolves to {} instead of {}", found.join(", "), wanted.join(", ")))
@@ -135,7 +135,7 @@ pub(super) fn links_local(context: &Context<'_>) -> anyhow::Result<Finding> {
     };
     let links = own.links();
     let is_foreign =
-        |address: &str| !context.facts.addresses.iter().any(|own| is_same(&own.address, address));
+        |address: &str| !context.facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
     let foreign: Vec<String> = links
         .iter()
         .filter(|link| is_foreign(&link.address))

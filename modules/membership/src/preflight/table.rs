@@ -336,19 +336,19 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Use the join method `brokered` or `ticket`.",
         membership::root_without_second_factor,
     ),
-    Check::guard(
+    Check::mandatory(
         "not-in-foreign-cluster",
         "The node is not a member of a different cluster.",
         "Correct `cluster_name` or the inventory, or remove the node from its cluster first.",
         cluster::not_in_foreign_cluster,
     ),
-    Check::guard(
+    Check::mandatory(
         "no-name-clash",
         "No other host in the cluster has this node's name or one of its addresses.",
         "Give the node a different name or address. If it replaces that member, run `rejoin`.",
         cluster::no_name_clash,
     ),
-    Check::guard(
+    Check::mandatory(
         "no-guests",
         "A joining node has no guests, unless it imports them into the cluster. The join replaces its \
          C(/etc/pve), including the guest configurations.",

@@ -311,14 +311,14 @@ fn change(
 fn edit(conf: &mut CorosyncConf, request: &Request, lines: &[String]) -> Option<Vec<String>> {
     if request.host.is_empty() {
         let is_there = conf.remove_qdevice();
-        conf.put_quorum_options(lines);
+        conf.restore_quorum_options(lines);
         return is_there.then(Vec::new);
     }
     if conf.has_qdevice() {
         return None;
     }
     conf.put_qdevice(&request.host);
-    Some(conf.drop_outgrown())
+    Some(conf.remove_incompatible_options())
 }
 
 fn shared_conf(node: &Node, request: &Request) -> anyhow::Result<CorosyncConf> {

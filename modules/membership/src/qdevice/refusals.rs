@@ -7,7 +7,7 @@ use std::time::Duration;
 use formats::check::Check;
 use formats::corosync_conf::ConfNode;
 use formats::finding::Finding;
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use formats::votequorum::{Options, votes};
 use host::Node;
 use tools::lrm::DISARM;
@@ -16,63 +16,63 @@ use super::{Facts, PORT, Request, UNIT, address, helps};
 
 /// Describes every refusal to add or remove a quorum device, for the documentation.
 pub const REFUSALS: &[Check] = &[
-    Check::guard(
+    Check::mandatory(
         "not-installed",
         "The package corosync-qdevice is installed on the members, and corosync-qnetd on the QNetd host.",
         "Run `qdevice`, which installs them.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "other-device",
         "The cluster has no other quorum device.",
         "First run `qdevice` with `pve_qdevice_state=absent`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "odd-votes",
         "The cluster has an even number of votes. With an odd number, the whole cluster would depend on the \
          device.",
         "Add or remove a node first.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "corosync-conf",
         "The cluster's corosync.conf would be valid with the device.",
         "Correct the setting in `/etc/pve/corosync.conf` that is given in the message, and increase \
          `config_version`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "nodes-offline",
         "All members are online. An offline member would come back with an outdated corosync.conf.",
         "Bring all nodes online.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "no-quorum",
         "The cluster has quorum.",
         "Bring the members online. See [No quorum](trouble.md#no-quorum).",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "host-is-member",
         "The address of the QNetd host does not belong to a member.",
         "Use a host outside the cluster.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "qnetd-unreachable",
         "Every member can reach TCP port 5403 on the QNetd host.",
         "Check the address and the firewalls.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "quorum-forecast",
         "The cluster keeps quorum during and after the removal of the device.",
         "Bring the other members online.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ha-active",
         "HA is not active when the device is removed. Without the device, the next node failure could cost \
          quorum and fence the remaining nodes.",
@@ -123,7 +123,7 @@ pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::R
             );
         }
     }
-    for finding in facts.wanted(request).findings() {
+    for finding in facts.wanted(request).problems() {
         // Each names what to change.
         refuse_if(true, "corosync-conf", finding);
     }
@@ -142,7 +142,7 @@ pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::R
         "the cluster has no quorum: bring its nodes up first".to_owned(),
     );
     let address = address(request)?;
-    let is_own = |node: &ConfNode| node.links.values().any(|own| is_same(own, host));
+    let is_own = |node: &ConfNode| node.links.values().any(|own| addresses_equal(own, host));
     refuse_if(
         nodes.iter().any(is_own),
         "host-is-member",

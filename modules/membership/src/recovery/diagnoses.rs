@@ -4,127 +4,127 @@ use formats::check::Check;
 
 /// Every diagnosis that [`super::diagnose`] can report.
 pub const DIAGNOSES: &[Check] = &[
-    Check::guard(
+    Check::mandatory(
         "no-quorum",
         "At least one reachable member has quorum.",
         "Bring the missing nodes online, or repair the network. See [No quorum](trouble.md#no-quorum).",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "two-quorate-parts",
         "The cluster is not split into two partitions that both have quorum.",
         "Repair the network between them. If they do not merge, choose the partition to keep, and run \
          `rejoin` for the nodes of the other one.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "cut-off",
         "A member whose corosync is running is connected to the quorate members.",
         "Repair the links, and allow their UDP ports in both directions. Also check that \
          `/etc/corosync/authkey` is the same as on the other members.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "unreachable",
         "The controller can reach every node in the inventory.",
         "Bring the node online, or restore SSH access from its console. If it is permanently lost, run \
          `remove` once the cluster has quorum.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "not-known",
         "Every reachable node reported all of its facts.",
         "Run `recover` again when the node is less busy.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "unknown-node",
         "Every offline node in corosync.conf is in the inventory.",
         "Bring the node online and add it to the inventory. If it is permanently lost, run `remove` once the \
          cluster has quorum.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "other-cluster",
         "No node is a member of a different cluster.",
         "Correct `cluster_name`, or remove the node from the inventory.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "renamed",
         "Every member still has the name under which it joined.",
         "Restore the previous name with the commands in the message, and use that name in the inventory.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "removed",
         "No node that was removed from the cluster still has the cluster's configuration.",
         "Run `remove` to clean the node up, or `rejoin` to add it again.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "remnants",
         "No standalone node has leftovers from a cluster.",
         "If the message gives a command that moves guests, run that first. Then run `remove` or `rejoin` for \
          the node, or `reset` if no member is left.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "address-not-local",
         "Each of a member's links uses an address that is configured on it.",
         "Configure the address on the node, or run `rejoin`. In a single-node cluster, run `reset` and then \
          `site`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "broken-configuration",
         "Each member's corosync.conf can be parsed.",
         "On a node with an intact `/etc/corosync/corosync.conf`, run the command in the message to restore \
          the cluster's file from it.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "authkey-differs",
         "Each member has a corosync key of the same size as the running members.",
         "Copy `/etc/corosync/authkey` from a running member and restart corosync, using the command in the \
          message.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "service-down",
         "The cluster services are running on every member.",
         "Run `recover` with `pve_recover=apply`, which starts them. If `pve-cluster` cannot start, see \
          [/etc/pve is not mounted](trouble.md#etcpve-is-not-mounted).",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "older-configuration",
         "No member is excluded from the cluster by an outdated corosync.conf.",
         "Run `recover` with `pve_recover=apply`. If HA is active on the node, copy the current file to \
          `/etc/corosync/corosync.conf` yourself, and restart corosync.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "not-reloaded",
         "On every member, corosync is running with the current version of corosync.conf.",
         "Run `recover` with `pve_recover=apply`, or `corosync-cfgtool -R` on any member.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "old-address",
         "The address that pmxcfs announces for a member is configured on it.",
         "Correct `/etc/hosts` on the node if necessary, then run `recover` with `pve_recover=apply`, which \
          restarts `pve-cluster`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "unfinished-operation",
         "No node has an interrupted operation.",
         "Run `recover` with `pve_recover=apply`, which resumes it or rolls it back. If a member with active \
          HA would lose quorum, run `site` with `pve_ha_disarm=true` instead.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "half-member",
         "Every node in corosync.conf is actually a member. This is not the case after an unfinished join or \
          a reinstallation.",
@@ -132,14 +132,14 @@ pub const DIAGNOSES: &[Check] = &[
          `reinstate` or `rejoin`, as the message advises.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "duplicate-nodeid",
         "No two nodes in corosync.conf have the same node ID.",
         "If the cluster has lost quorum, run `recover` with `pve_recover=apply`, or follow the steps in the \
          message. Then run `rejoin` for the node that joined last.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "incomplete-member",
         "Every online member has a certificate.",
         "Run `recover` with `pve_recover=apply`, which creates it.",

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use formats::facts::NodeFacts;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::{Deadline, Node, Progress};
 use tools::{quorumtool, services};
 
@@ -51,10 +51,10 @@ fn seen<'a>(own: &'a NodeFacts, gone: &'a [String]) -> impl Iterator<Item = &'a 
 pub fn plan(
     cluster: &str,
     own: &NodeFacts,
-    nodes: &[WantedNode],
+    nodes: &[DesiredNode],
     gone: &[String],
 ) -> Result<Plan, Vec<String>> {
-    let known = || nodes.iter().filter_map(WantedNode::facts);
+    let known = || nodes.iter().filter_map(DesiredNode::facts);
     let survivors: Vec<(&NodeFacts, CorosyncConf)> = known()
         .filter(|facts| !gone.contains(&facts.node))
         .filter_map(|facts| Some((facts, CorosyncConf::parse(&facts.cluster.as_ref()?.text).ok()?)))
@@ -98,8 +98,8 @@ pub fn plan(
     if after.expected_votes() == 0 {
         faults.push("no survivor has a vote".to_owned());
     }
-    let known = before.findings();
-    faults.extend(after.findings().into_iter().filter(|found| !known.contains(found)));
+    let known = before.problems();
+    faults.extend(after.problems().into_iter().filter(|found| !known.contains(found)));
     if faults.is_empty() { Ok(Plan { before, after }) } else { Err(faults) }
 }
 
@@ -109,7 +109,7 @@ pub fn leave_out(conf: &mut CorosyncConf, gone: &[String]) {
         conf.remove_node(name);
     }
     if !gone.is_empty() {
-        conf.drop_quorum_options(&["expected_votes", "two_node"]);
+        conf.remove_quorum_options(&["expected_votes", "two_node"]);
     }
     conf.remove_qdevice();
     conf.increase_version();
@@ -117,7 +117,7 @@ pub fn leave_out(conf: &mut CorosyncConf, gone: &[String]) {
 
 impl Plan {
     /// Where a machine answers this node that is said to be gone.
-    pub fn answers(&self, node: &Node, nodes: &[WantedNode]) -> Vec<String> {
+    pub fn answers(&self, node: &Node, nodes: &[DesiredNode]) -> Vec<String> {
         let mut found = Vec::new();
         for member in self.before.nodes().into_iter().filter(|member| self.after.node(&member.name).is_none())
         {

@@ -12,8 +12,8 @@ mod members;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, FORMER_NAME, NodeFacts};
 use formats::finding::{Action, Finding};
-use formats::inventory::WantedNode;
-use formats::network::is_same;
+use formats::inventory::DesiredNode;
+use formats::network::addresses_equal;
 use observe::membership_state::MembershipState;
 
 use crate::pmxcfs_down;
@@ -59,9 +59,9 @@ impl Picture {
 }
 
 /// Diagnoses a cluster. A remedy comes before those that depend on it: quorum first, and pmxcfs first on each node.
-pub fn diagnose(cluster: &str, nodes: &[WantedNode]) -> Picture {
+pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Picture {
     let mut diagnosis = find_problems(cluster, nodes);
-    for facts in nodes.iter().filter_map(WantedNode::facts) {
+    for facts in nodes.iter().filter_map(DesiredNode::facts) {
         pmxcfs_first(&mut diagnosis, facts);
     }
     diagnosis.diagnoses.sort_by_key(|found| found.id != "no-quorum");
@@ -90,9 +90,9 @@ fn pmxcfs_first(diagnosis: &mut Picture, facts: &NodeFacts) {
     }
 }
 
-fn find_problems(cluster: &str, nodes: &[WantedNode]) -> Picture {
+fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Picture {
     let mut diagnosis = Picture::default();
-    let known: Vec<&NodeFacts> = nodes.iter().filter_map(WantedNode::facts).collect();
+    let known: Vec<&NodeFacts> = nodes.iter().filter_map(DesiredNode::facts).collect();
     // sddc.pve.remove needs a quorate member.
     let is_in_cluster = |facts: &&&NodeFacts| facts.cluster.as_ref().is_some_and(|conf| conf.name == cluster);
     let states = Vec::from_iter(known.iter().filter(is_in_cluster).map(|facts| facts.state));
@@ -183,7 +183,7 @@ fn find_problems(cluster: &str, nodes: &[WantedNode]) -> Picture {
             format!("bring it up and put it into the inventory; {}", if_gone(&listed.name)),
         );
     }
-    for (listed, has) in conf.behind() {
+    for (listed, has) in conf.outdated_nodes() {
         diagnosis.add(
             Action::Reload,
             "not-reloaded",
@@ -199,7 +199,7 @@ fn find_problems(cluster: &str, nodes: &[WantedNode]) -> Picture {
                 listed_node(&mut diagnosis, facts, conf, sees.contains(&listed.nodeid), is_certain);
                 old_address(&mut diagnosis, facts);
             }
-            None if facts.listed_as().is_some() => renamed(&mut diagnosis, facts),
+            None if facts.entry_under_former_name().is_some() => renamed(&mut diagnosis, facts),
             None if members.iter().any(|(member, _)| member.node == facts.node) => diagnosis.add(
                 Action::Person,
                 "removed",
@@ -218,7 +218,7 @@ fn find_problems(cluster: &str, nodes: &[WantedNode]) -> Picture {
 
 /// A member under a name that the cluster does not know. Its guests lie below the one that it knows.
 fn renamed(diagnosis: &mut Picture, facts: &NodeFacts) {
-    let (name, former) = (&facts.node, facts.listed_as().map_or("", |listed| listed.name.as_str()));
+    let (name, former) = (&facts.node, facts.entry_under_former_name().map_or("", |listed| listed.name.as_str()));
     diagnosis.add(
         Action::Person,
         "renamed",
@@ -233,7 +233,7 @@ fn renamed(diagnosis: &mut Picture, facts: &NodeFacts) {
 
 /// pmxcfs gives the others an address that the node has no more.
 fn old_address(diagnosis: &mut Picture, facts: &NodeFacts) {
-    let is_own = |address: &String| facts.addresses.iter().any(|own| is_same(&own.address, address));
+    let is_own = |address: &String| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
     // That its links are on it is reported already.
     let is_reported =
         diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "address-not-local");
@@ -321,7 +321,7 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
             let own = conf.nodes.iter().find(|listed| listed.name == name);
             let is_strange = |address: &&String| {
                 !facts.addresses.is_empty()
-                    && !facts.addresses.iter().any(|own| is_same(&own.address, address))
+                    && !facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
             };
             let remedy = match conf.nodes.len() {
                 1 => format!("sddc.pve.reset -e pve_reset_confirm={cluster}, then sddc.pve.site"),

@@ -2,7 +2,7 @@
 
 use fake::{Fake, golden};
 use formats::corosync_conf::{ConfNode, CorosyncConf};
-use formats::facts::{Quorum, UnendedOperation};
+use formats::facts::{Quorum, UnfinishedOperation};
 use observe::gather::gather;
 
 use super::*;
@@ -42,12 +42,12 @@ fn found(facts: Vec<NodeFacts>, silent: &[&str]) -> Vec<(&'static str, String, A
 }
 
 fn picture(facts: Vec<NodeFacts>, silent: &[&str]) -> Picture {
-    let known = facts.into_iter().map(|facts| WantedNode {
+    let known = facts.into_iter().map(|facts| DesiredNode {
         name: facts.node.clone(),
         info: Some(Box::new(facts)),
-        ..WantedNode::default()
+        ..DesiredNode::default()
     });
-    let silent = silent.iter().map(|name| WantedNode { name: (*name).to_owned(), ..WantedNode::default() });
+    let silent = silent.iter().map(|name| DesiredNode { name: (*name).to_owned(), ..DesiredNode::default() });
     diagnose("oracle", &known.chain(silent).collect::<Vec<_>>())
 }
 
@@ -76,13 +76,13 @@ fn one_down_one_removed_one_installed_again() {
     assert_eq!(found(reinstalled, &[]), [is("half-member", "pve3", Action::Withdraw)]);
     // Whose join may be under way is nobody's to take off the list.
     let mut joining = here();
-    joining.push(NodeFacts { operation: Some(UnendedOperation::default()), ..fresh("pve3") });
+    joining.push(NodeFacts { operation: Some(UnfinishedOperation::default()), ..fresh("pve3") });
     assert_eq!(found(joining, &[]), [is("unfinished-operation", "pve3", Action::Settle)]);
     // While high availability is active nothing is undone that costs a member its quorum.
     let pair = conf(2, &["pve1", "pve3"]);
     let mut first = member("pve1", &pair, &["pve1", "pve3"]);
     first.ha.active = true;
-    let operation = UnendedOperation { kind: "join".to_owned(), ..UnendedOperation::default() };
+    let operation = UnfinishedOperation { kind: "join".to_owned(), ..UnfinishedOperation::default() };
     let joining = NodeFacts { operation: Some(operation), ..fresh("pve3") };
     assert_eq!(found(vec![first, joining], &[]), [is("unfinished-operation", "pve3", Action::Person)]);
     let mut placed = here();
@@ -182,7 +182,7 @@ fn what_pve_accepts_and_then_breaks_is_named() {
     let down = one(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
     assert_eq!(down, [is("service-down", "pve1", Action::Start)]);
     let unended =
-        one(&|facts| facts.operation = Some(UnendedOperation { kind: "admit".into(), ..Default::default() }));
+        one(&|facts| facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() }));
     assert_eq!(unended, [is("unfinished-operation", "pve1", Action::Settle)]);
     let foreign = one(&|facts| facts.cluster.as_mut().unwrap().name = "prod".into());
     assert!(foreign.contains(&is("other-cluster", "pve1", Action::Person)), "{foreign:?}");
@@ -328,7 +328,7 @@ fn a_duplicate_node_id_is_repaired_only_where_nothing_is_guessed() {
     assert_eq!(repairs(|nodes| nodes[0].ha.active = true), "");
     assert_eq!(repairs(|nodes| nodes[0].fingerprint = None), "");
     assert_eq!(repairs(|nodes| nodes[1].fingerprint = Some("AB".into())), "");
-    assert_eq!(repairs(|nodes| nodes[1].operation = Some(UnendedOperation::default())), "");
+    assert_eq!(repairs(|nodes| nodes[1].operation = Some(UnfinishedOperation::default())), "");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::ConfNode;
 use formats::facts::{NodeFacts, Service};
-use formats::inventory::{self, WantedNode};
+use formats::inventory::{self, DesiredNode};
 use formats::known_hosts::{self, Identity};
 use formats::root_keys;
 use formats::root_keys::keys_of_former_nodes;
@@ -93,7 +93,7 @@ fn identities(
     let own_facts = own_facts(node)?;
     for member in members {
         let entry = request.nodes.iter().find(|wanted| wanted.name == member.name);
-        let facts = if member.name == own { Some(&own_facts) } else { entry.and_then(WantedNode::facts) };
+        let facts = if member.name == own { Some(&own_facts) } else { entry.and_then(DesiredNode::facts) };
         let Some(facts) = facts.filter(|facts| !facts.host_keys.is_empty()) else {
             unverified.push(member.name.clone());
             continue;
@@ -105,8 +105,8 @@ fn identities(
             facts.node
         );
         let mut identity = match entry {
-            Some(entry) => Identity::of(entry, facts),
-            None => Identity::of(&WantedNode { name: member.name.clone(), ..WantedNode::default() }, facts),
+            Some(entry) => Identity::new(entry, facts),
+            None => Identity::new(&DesiredNode { name: member.name.clone(), ..DesiredNode::default() }, facts),
         };
         member.links.values().for_each(|address| identity.add_name(address));
         known.push(identity);
@@ -132,7 +132,7 @@ fn known_hosts_files(node: &Node, members: &[ConfNode]) -> anyhow::Result<Vec<Kn
     let mut files = Vec::new();
     for path in known_hosts::FILES.map(str::to_owned).into_iter().chain(published) {
         let link = link_target(node, &path);
-        if link.as_deref() == Some(known_hosts::CLUSTER) {
+        if link.as_deref() == Some(known_hosts::CLUSTER_FILE) {
             continue;
         }
         if let Some(content) = node.read_bytes(&path)? {

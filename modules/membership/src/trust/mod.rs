@@ -8,7 +8,7 @@ mod apply;
 mod look;
 
 use formats::finding::Finding;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use formats::known_hosts::{self, Conflict, Identity, Repaired};
 use formats::root_keys;
 use observe::node_certificate::{EXPIRING, CertificateState};
@@ -24,7 +24,7 @@ pub struct Request {
     /// Its name.
     pub cluster_name: String,
     /// Its nodes, with the facts of those that could be asked.
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// A certificate that ends within so many days is made again.
     pub renew_days: u32,
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
 use formats::facts::{Address, Link};
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use host::threads::NETWORK_CONCURRENCY;
 use host::{Cmd, Deadline, Node, Socket};
 use serde_json::Value;
@@ -171,7 +171,7 @@ fn diagnose_silent_paths(node: &Node, measurements: &mut [Measurement]) {
     }
     let missing = missing_neighbours(node);
     for measurement in silent {
-        let is_missing = missing.iter().any(|address| is_same(address, &measurement.endpoint.address));
+        let is_missing = missing.iter().any(|address| addresses_equal(address, &measurement.endpoint.address));
         measurement.silence = Some(if is_missing { SilenceReason::Absent } else { SilenceReason::Unknown });
     }
 }
@@ -191,7 +191,7 @@ fn missing_neighbours(node: &Node) -> Vec<String> {
 
 impl Measurement {
     fn prober(&self, node: &Node, request: &Request, local: &Endpoint, addresses: &[Address]) -> Prober {
-        let own = addresses.iter().find(|own| is_same(&own.address, &local.address));
+        let own = addresses.iter().find(|own| addresses_equal(&own.address, &local.address));
         let template = Datagram {
             kind: Kind::Probe,
             link: local.number,

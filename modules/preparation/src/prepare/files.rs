@@ -3,8 +3,8 @@
 
 use std::fmt::Write;
 
-use formats::hosts_file::{self, Named};
-use formats::inventory::WantedNode;
+use formats::hosts_file::{self, NodeEntry};
+use formats::inventory::DesiredNode;
 use host::Node;
 
 use super::{Change, Request};
@@ -21,7 +21,7 @@ pub(super) fn pending_changes(node: &Node, request: &Request, own: &str) -> anyh
     let mut desired = Vec::new();
     if request.names {
         let text = read(node, HOSTS)?;
-        desired.push((HOSTS, hosts_file::name_nodes(&text, &request.cluster_name, own, &hosts_entries(request))));
+        desired.push((HOSTS, hosts_file::with_nodes(&text, &request.cluster_name, own, &hosts_entries(request))));
     }
     // Write the keys only if all nodes were reached. Otherwise, keys would disappear and reappear from one run to the
     // next.
@@ -65,11 +65,11 @@ pub(super) fn encode(text: &str) -> Vec<u8> {
     bytes
 }
 
-fn hosts_entries(request: &Request) -> Vec<Named> {
-    let node = |node: &WantedNode| Named {
+fn hosts_entries(request: &Request) -> Vec<NodeEntry> {
+    let node = |node: &DesiredNode| NodeEntry {
         name: node.name.clone(),
         address: node.address.clone(),
-        others: node
+        other_addresses: node
             .facts()
             .map(|facts| facts.addresses.iter().map(|own| own.address.clone()).collect())
             .unwrap_or_default(),
@@ -77,9 +77,9 @@ fn hosts_entries(request: &Request) -> Vec<Named> {
     request.nodes.iter().map(node).collect()
 }
 
-fn known_hosts(nodes: &[WantedNode]) -> String {
+fn known_hosts(nodes: &[DesiredNode]) -> String {
     let mut text = "# Written by the role sddc.pve.node_prepare.\n".to_owned();
-    let mut nodes: Vec<&WantedNode> = nodes.iter().collect();
+    let mut nodes: Vec<&DesiredNode> = nodes.iter().collect();
     nodes.sort_by_key(|node| node.name.clone());
     for node in nodes {
         let mut names = vec![node.name.clone()];

@@ -11,7 +11,7 @@ mod time;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use formats::inventory::{self, WantedNode};
+use formats::inventory::{self, DesiredNode};
 use host::{Deadline, Node};
 use tools::names;
 
@@ -34,7 +34,7 @@ pub struct Request {
     /// Name of the cluster that the node belongs to or will join.
     pub cluster_name: String,
     /// All nodes of the cluster, with their facts if available.
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The repository to install Proxmox VE packages from.
     pub repository: Repository,
     /// Packages that must be installed.
@@ -89,8 +89,8 @@ pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Res
 }
 
 fn verify_inventory(request: &Request, own: &str) -> anyhow::Result<()> {
-    let mut problems = inventory::findings(&request.nodes);
-    problems.extend(inventory::cluster_name_fault(&request.cluster_name));
+    let mut problems = inventory::problems(&request.nodes);
+    problems.extend(inventory::cluster_name_problem(&request.cluster_name));
     // /etc/hosts does not accept a host name in place of an address, and a line break in the value would start a new
     // entry.
     for node in request.nodes.iter().filter(|node| node.address.parse::<IpAddr>().is_err()) {
@@ -101,10 +101,10 @@ fn verify_inventory(request: &Request, own: &str) -> anyhow::Result<()> {
         ));
     }
     for node in &request.nodes {
-        problems.extend(node.misfit(&request.nodes).map(|reason| format!("{}: {reason}", node.describe())));
+        problems.extend(node.mismatch(&request.nodes).map(|reason| format!("{}: {reason}", node.describe())));
     }
     if !request.nodes.iter().any(|node| node.name == own) {
-        let names: Vec<String> = request.nodes.iter().map(WantedNode::describe).collect();
+        let names: Vec<String> = request.nodes.iter().map(DesiredNode::describe).collect();
         problems.push(format!("this node is {own:?}, which is not one of the specified nodes: {}", names.join(", ")));
     }
     anyhow::ensure!(

@@ -1,7 +1,7 @@
 //! Installs required packages non-interactively with apt-get, and verifies the result in the dpkg status file.
 
 use anyhow::{Context, ensure};
-use formats::package::Wanted;
+use formats::package::PackageSpec;
 use host::{Deadline, Node, Output};
 use tools::apt_get;
 use tools::packages::missing;
@@ -13,7 +13,7 @@ pub fn install(node: &Node, names: &[String], deadline: Deadline) -> anyhow::Res
     }
     let install: Vec<&str> = ["install", "--yes", "--no-install-recommends", "--"]
         .into_iter()
-        .chain(names.iter().map(|text| Wanted::for_apt(text)))
+        .chain(names.iter().map(|text| PackageSpec::for_apt(text)))
         .collect();
     // Success is determined from the dpkg status file, not from the exit status of apt-get.
     apt(node, &install, deadline)?;

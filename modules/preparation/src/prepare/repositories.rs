@@ -2,7 +2,7 @@
 //! entries, and only those that the requested repository replaces.
 
 use anyhow::{Context, bail, ensure};
-use formats::apt_sources::{self, Source, host_of, place_of};
+use formats::apt_sources::{self, Source, host_of, host_and_path};
 use host::Node;
 use tools::{apt, packages};
 
@@ -72,7 +72,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     let mut products = vec![PVE.to_owned()];
     let mut add = |source: &Source| {
         for uri in &source.uris {
-            let product = place_of(uri).rsplit('/').next().unwrap_or_default().to_owned();
+            let product = host_and_path(uri).rsplit('/').next().unwrap_or_default().to_owned();
             if !products.contains(&product) {
                 products.push(product);
             }
@@ -81,7 +81,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     existing.iter().filter(is_managed).flat_map(|file| &file.sources).for_each(&mut add);
     for file in existing.iter().filter(|file| !is_managed(file) && desired == Repository::NoSubscription) {
         let mut after = file.text.clone();
-        for source in file.sources.iter().filter(|source| source.is_enabled && source.is_on(apt::ENTERPRISE))
+        for source in file.sources.iter().filter(|source| source.is_enabled && source.uses_host(apt::ENTERPRISE))
         {
             if let Some(other) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE) {
                 bail!(
@@ -97,7 +97,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
                 .iter()
                 .find(|one| one.is_enabled && one.uris == source.uris && one.suites == source.suites);
             if let Some(same) = same {
-                after = apt_sources::switched_off(&after, same);
+                after = apt_sources::disable_entry(&after, same);
             }
         }
         if after != file.text {
@@ -111,7 +111,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     let [deb822, one_line] = MANAGED_FILES;
     let (own, obsolete) =
         if major >= FIRST_DEB822_RELEASE { (deb822, one_line) } else { (one_line, deb822) };
-    let render = if own == deb822 { apt_sources::as_paragraph } else { apt_sources::as_line };
+    let render = if own == deb822 { apt_sources::format_stanza } else { apt_sources::format_line };
     let texts: Vec<String> = entries.iter().map(render).collect();
     let after = match texts.is_empty() {
         true => String::new(),
@@ -139,15 +139,15 @@ fn entry(desired: Repository, release: &str, major: u32, product: &str, others: 
     let component = if product.starts_with("ceph") { kind.to_owned() } else { format!("{product}-{kind}") };
     let uri = format!("{base}/{product}");
     let provides_product = |source: &&&Source| {
-        source.offers(release, &component)
-            && (product == PVE || source.uris.iter().any(|uri| place_of(uri).ends_with(product)))
+        source.provides(release, &component)
+            && (product == PVE || source.uris.iter().any(|uri| host_and_path(uri).ends_with(product)))
     };
     if others.iter().any(|source| provides_product(&source)) {
         return None;
     }
     // apt refuses to read any source if two entries for the same repository specify different keys.
     let same_repository = others.iter().find(|source| {
-        let is_same = |own: &String| place_of(own) == place_of(&uri);
+        let is_same = |own: &String| host_and_path(own) == host_and_path(&uri);
         source.is_enabled
             && source.uris.iter().any(is_same)
             && source.suites.iter().any(|suite| suite == release)

@@ -14,7 +14,7 @@ fn request(fakes: &[&Fake]) -> Request {
     let node = |fake: &&Fake| {
         let facts = gather(&fake.node(), SECOND);
         let (name, address) = (facts.node.clone(), facts.address.clone().unwrap());
-        WantedNode { name, address, info: Some(Box::new(facts)), ..WantedNode::default() }
+        DesiredNode { name, address, info: Some(Box::new(facts)), ..DesiredNode::default() }
     };
     Request {
         cluster_name: "prod".to_owned(),

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use formats::guest_config::GuestConfig;
-use formats::room::Room;
+use formats::capacity::NodeCapacity;
 
 /// MiB that are copied to each storage.
 pub(super) type Copies<'a> = BTreeMap<&'a str, u64>;
 
 /// What is left on each node that has reported.
-pub(super) struct Budget(pub(super) BTreeMap<String, Room>);
+pub(super) struct Budget(pub(super) BTreeMap<String, NodeCapacity>);
 
 impl Budget {
     /// A machine with huge pages takes the free ones first (PVE/QemuServer/Memory.pm, `hugepages_allocate`).
@@ -40,7 +40,7 @@ impl Budget {
     pub(super) fn lacks_space(&self, node: &str, copies: &Copies<'_>) -> Option<String> {
         let storages = self.0.get(node)?.storages.as_ref()?;
         copies.iter().find_map(|(id, needed)| {
-            let spare = storages.get(*id)?.spare();
+            let spare = storages.get(*id)?.usable();
             (spare < *needed).then(|| {
                 format!("its disks on {id} have {needed} MiB, and {node} can spare {spare} MiB there")
             })

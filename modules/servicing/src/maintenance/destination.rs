@@ -1,6 +1,6 @@
 //! Where one guest goes: to the node with the most memory left that has what it needs, or wherever high availability sends it. Pure.
 
-use formats::ha_config::{apart, choice};
+use formats::ha_config::{separated_from, candidate_nodes};
 
 use super::Request;
 use super::budget::Budget;
@@ -41,10 +41,10 @@ pub(super) fn way<'a>(
 }
 
 fn unknown(case: &Case<'_>) -> Option<String> {
-    let (sid, keys) = (case.guest.sid(), &case.guest.config.unknown);
+    let (sid, keys) = (case.guest.sid(), &case.guest.config.unknown_keys);
     let mut rules = case.facts.rules.iter().filter(|rule| rule.list("resources").contains(&sid.as_str()));
     let what = match keys.is_empty() {
-        true => rules.find_map(|rule| Some(format!("its rule {} has {}", rule.id, rule.unknown()?)))?,
+        true => rules.find_map(|rule| Some(format!("its rule {} has {}", rule.id, rule.unrecognised()?)))?,
         false => format!("it has {}", keys.join(", ")),
     };
     Some(format!(
@@ -175,14 +175,14 @@ fn managed<'a>(
 
 /// Nodes among which high availability chooses when this one is out of service.
 fn choice_of<'a>(facts: &Facts, sid: &str, others: &[&'a str]) -> Vec<&'a str> {
-    let apart = apart(&facts.rules, sid);
+    let apart = separated_from(&facts.rules, sid);
     // Where one is that it must not meet, it does not go.
     let is_taken = |name: &str| {
         let services = facts.ha.iter().flat_map(|ha| &ha.services);
         let mut there = services.filter(|(_, (at, state))| at == name && !OFF.contains(&state.as_str()));
         there.any(|(other, _)| apart.contains(other.as_str()))
     };
-    let mut nodes = choice(&facts.rules, sid, others);
+    let mut nodes = candidate_nodes(&facts.rules, sid, others);
     nodes.retain(|name| !is_taken(name));
     nodes
 }

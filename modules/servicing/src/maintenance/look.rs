@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use ha::places::{self, Supplies};
 use host::{Deadline, Node, Progress};
 use observe::replicas;
@@ -24,7 +24,7 @@ pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
 }
 
 /// Looks at this node. `nodes` report what the others have for guests.
-pub fn look(node: &Node, nodes: &[WantedNode], action: &Action) -> anyhow::Result<Facts> {
+pub fn look(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let conf = observe::shared_conf(node)?
         .context("this node is not in a cluster: there is nowhere for its guests to go")?;
@@ -33,7 +33,7 @@ pub fn look(node: &Node, nodes: &[WantedNode], action: &Action) -> anyhow::Resul
     let paused = if has_machines { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
     for (vmid, kind) in running {
         let config = guests::config(node, &own, kind, vmid)?;
-        let machine = if config.has_clipboard { guests::machine(node, vmid, TOOL_TIMEOUT)? } else { None };
+        let machine = if config.has_vnc_clipboard { guests::machine(node, vmid, TOOL_TIMEOUT)? } else { None };
         here.push(Guest { vmid, kind, config, machine, is_paused: paused.contains(&vmid) });
     }
     let mut rooms = places::rooms(nodes);

@@ -24,7 +24,7 @@ pub(super) struct Case<'a> {
 
 impl<'a> Case<'a> {
     pub(super) fn new(facts: &'a Facts, guest: &'a Guest) -> Self {
-        let storages = storages::of_node(&facts.supplies.storages, &facts.own).into_iter().collect();
+        let storages = storages::used_by(&facts.supplies.storages, &facts.own).into_iter().collect();
         Self { facts, guest, storages }
     }
 
@@ -53,7 +53,7 @@ impl<'a> Case<'a> {
     /// What keeps it here, whichever node it is to go to.
     pub(super) fn anywhere(&self) -> Vec<String> {
         let config = &self.guest.config;
-        let bound = config.devices.iter().filter(|device| self.is_bound(device)).chain(&config.bonds);
+        let bound = config.devices.iter().filter(|device| self.is_bound(device)).chain(&config.live_migration_blockers);
         let mut why: Vec<String> = bound.map(|device| format!("it uses {device} of this node")).collect();
         if !self.is_machine() && self.facts.is_controller(self.guest) {
             why.push(
@@ -63,13 +63,13 @@ impl<'a> Case<'a> {
         }
         // Proxmox VE asks that of the node that has the guest, too (PVE/Storage.pm, `storage_check_enabled`).
         let closed = config.used_storages().into_iter().filter(|id| !self.storages.contains_key(*id));
-        why.extend(closed.map(|id| match storages::has(&self.facts.supplies.storages, id) {
+        why.extend(closed.map(|id| match storages::is_defined(&self.facts.supplies.storages, id) {
             true => format!("storage {id}, which it uses, is disabled or not for this node: enable it (pvesm set {id} --disable 0)"),
             false => format!("storage {id}, which it uses, does not exist: remove that disk or image from its hardware"),
         }));
         why.extend(
             config
-                .images
+                .image_storages
                 .iter()
                 .filter(|id| self.is_local(id))
                 .map(|id| format!("a CD image on {id} is inserted, which is local: eject it")),
@@ -86,12 +86,12 @@ impl<'a> Case<'a> {
         );
         why.extend(self.clipboard());
         let content = if self.is_machine() { "images" } else { "rootdir" };
-        let is_refused = |id: &&String| !storages::takes(&self.facts.supplies.storages, id, content);
+        let is_refused = |id: &&String| !storages::accepts_content(&self.facts.supplies.storages, id, content);
         why.extend(config.storages.iter().filter(is_refused).map(|id| {
             format!("its disks are on {id}, which no longer allows that content type: add {content} to the content of that storage")
         }));
         let mut others =
-            config.others.iter().filter(|one| one.part != Part::Unused && self.is_local(&one.storage));
+            config.inactive_volumes.iter().filter(|one| one.part != Part::Unused && self.is_local(&one.storage));
         // `scan_local_volumes`; a container has none.
         why.extend(others.clone().find(|one| one.is_image).map(|one| {
             let (whose, remedy) = match one.part {
@@ -100,7 +100,7 @@ impl<'a> Case<'a> {
             };
             format!("{whose} has a CD image on {}, which is local: {remedy}", one.storage)
         }));
-        why.extend(config.other_paths.first().map(|(part, path)| match part {
+        why.extend(config.inactive_paths.first().map(|(part, path)| match part {
             Part::Snapshot => format!("a snapshot of it has {path} of this node: remove that snapshot"),
             _ => {
                 format!("a pending change has {path} of this node: revert that change")
@@ -109,15 +109,15 @@ impl<'a> Case<'a> {
         let clone = config
             .volumes
             .iter()
-            .chain(&config.others)
-            .find(|one| one.is_clone && self.is_local(&one.storage));
+            .chain(&config.inactive_volumes)
+            .find(|one| one.is_linked_clone && self.is_local(&one.storage));
         why.extend(clone.map(|one| {
             format!(
                 "its disk {} is a linked clone on {}, which is local: move that disk to another storage, which makes it a full clone",
                 one.key, one.storage
             )
         }));
-        let foreign = config.volumes.iter().chain(&config.others).find(|one| self.is_foreign(one));
+        let foreign = config.volumes.iter().chain(&config.inactive_volumes).find(|one| self.is_foreign(one));
         why.extend(foreign.map(|one| {
             format!(
                 "its disk {} on {}, which is local, has the name of a disk of guest {}, and Proxmox VE does not copy another \
@@ -141,15 +141,15 @@ impl<'a> Case<'a> {
 
     /// Whether a device is one that it can't take along, nor find on any other node.
     fn is_bound(&self, device: &str) -> bool {
-        match self.facts.supplies.mappings.of(device) {
-            Some(mapped) => !(device.starts_with("hostpci") && mapped.moves_live()),
+        match self.facts.supplies.mappings.for_device(device) {
+            Some(mapped) => !(device.starts_with("hostpci") && mapped.supports_live_migration()),
             None => !self.facts.supplies.has_device(device, &self.facts.own),
         }
     }
 
     /// Whether a local disk is named after another guest, as where somebody has changed a guest's number by hand.
     fn is_foreign(&self, disk: &Volume) -> bool {
-        let is_copied = !disk.is_image && !disk.is_renewed && self.is_local(&disk.storage);
+        let is_copied = !disk.is_image && !disk.is_regenerated && self.is_local(&disk.storage);
         is_copied && disk.owner.is_some_and(|owner| owner != self.guest.vmid)
     }
 
@@ -161,7 +161,7 @@ impl<'a> Case<'a> {
         };
         let machine = self.guest.machine.as_deref();
         let is_kept =
-            self.guest.config.has_clipboard && machine.and_then(version).is_none_or(|it| it < CLIPBOARD);
+            self.guest.config.has_vnc_clipboard && machine.and_then(version).is_none_or(|it| it < CLIPBOARD);
         is_kept.then(|| {
             format!(
                 "it uses the VNC clipboard, which prevents migration before machine version 10.1, and it runs as {}: restart \
@@ -176,9 +176,9 @@ impl<'a> Case<'a> {
         match self.is_machine() {
             // Its state travels beside it, and so does the drive of cloud-init.
             true => {
-                !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_renewed
+                !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_regenerated
             }
-            false => !storages::moves_snapshots(&self.facts.supplies.storages, &disk.storage),
+            false => !storages::migrates_snapshots(&self.facts.supplies.storages, &disk.storage),
         }
     }
 
@@ -198,11 +198,11 @@ impl<'a> Case<'a> {
     pub(super) fn copied(&self, node: &str) -> Copies<'a> {
         let config = &self.guest.config;
         let has_replica = self.has_replica(node);
-        let others = config.others.iter().filter(|one| one.part != Part::Snapshot);
+        let others = config.inactive_volumes.iter().filter(|one| one.part != Part::Snapshot);
         // The drive of cloud-init is made again.
         let is_copied = |volume: &&Volume| {
             // That of a TPM has 4 MiB, and travels beside the machine (`scan_local_volumes`).
-            let is_small = volume.is_renewed || volume.key.starts_with("tpmstate");
+            let is_small = volume.is_regenerated || volume.key.starts_with("tpmstate");
             let stays = volume.is_image || is_small || (has_replica && volume.is_replicated);
             !stays && self.is_local(&volume.storage)
         };

@@ -84,7 +84,7 @@ impl Plan {
             let how = if guest.kind == Kind::Lxc { ", where it is restarted" } else { "" };
             self.report.push(format!("{title} migrates to {to}{how}"));
             self.moves.push(Moved { vmid: guest.vmid, kind: guest.kind, to: (*to).to_owned() });
-            if !guest.config.processor.is_empty() {
+            if !guest.config.cpu_type.is_empty() {
                 self.alternatives.insert(guest.vmid, further.iter().map(|name| (*name).to_owned()).collect());
             }
         }

@@ -4,7 +4,7 @@ use formats::check::Check;
 
 /// Every refusal to take a node out of service or to return it, including those whose ID only appears in a hint.
 pub const REFUSALS: &[Check] = &[
-    Check::guard(
+    Check::mandatory(
         "no-quorum",
         "The cluster has quorum.",
         "Run `recover` to find the cause. See [No quorum](trouble.md#no-quorum).",
@@ -37,13 +37,13 @@ pub const REFUSALS: &[Check] = &[
         "Run the playbook again later, or increase `pve_maintenance_timeout`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ha-disarmed",
         "HA is armed. While it is disarmed, it does not move guests.",
         "Run `ha-manager crm-command arm-ha`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "guest-stays",
         "Every guest can either be moved or be shut down with your permission.",
         "Remove the [obstacle](../collection/roles/maintenance/README.md#refusals) given in the message, or \

@@ -5,7 +5,7 @@ use formats::corosync_conf::CorosyncConf;
 use formats::guest_config;
 use formats::ha_config::parse;
 use formats::replication::jobs;
-use formats::room::{Room, Space};
+use formats::capacity::{NodeCapacity, StorageSpace};
 use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
@@ -33,7 +33,7 @@ fn facts(guests: Vec<Guest>) -> Facts {
     facts
 }
 
-fn room<'f>(facts: &'f mut Facts, name: &str) -> &'f mut Room {
+fn room<'f>(facts: &'f mut Facts, name: &str) -> &'f mut NodeCapacity {
     facts.supplies.rooms.entry(name.to_owned()).or_default()
 }
 
@@ -442,7 +442,7 @@ fn in_the_middle_of_an_upgrade_guests_stay_within_their_release() {
 
 /// Gives a node the active storages `nas` and `thin`, of which the second has 100 GiB and so many free.
 fn thin(facts: &mut Facts, name: &str, free: u64) {
-    let spaces = [("nas", Space::default()), ("thin", Space { total: 100 << 10, free: free << 10 })];
+    let spaces = [("nas", StorageSpace::default()), ("thin", StorageSpace { total: 100 << 10, free: free << 10 })];
     room(facts, name).storages = Some(spaces.map(|(id, space)| (id.to_owned(), space)).into());
 }
 
@@ -522,7 +522,7 @@ fn nodes_to_avoid_are_avoided_and_what_is_not_known_is_asked() {
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by high availability"]);
     facts.rules.extend(parse(b"rack-affinity: racks\n\tresources vm:1\n"));
     assert!(describe(&facts, &Request::default())[0].contains("its rule racks has the type rack-affinity"));
-    facts.guests[0].config.unknown.push("warp0".to_owned());
+    facts.guests[0].config.unknown_keys.push("warp0".to_owned());
     assert!(describe(&facts, &Request::default())[0].contains("it has warp0, which this version"));
     assert!(
         plan(&facts, &Request { ignore: vec!["unknown-settings".to_owned()], ..Request::default() }).is_ok()

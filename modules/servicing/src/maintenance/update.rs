@@ -75,7 +75,7 @@ pub struct Due {
 /// the node one of Proxmox VE.
 pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
     if let Err(error) = apt::refresh(node, limit) {
-        let is_enterprise = apt::sources(node)?.iter().any(|source| source.is_on(apt::ENTERPRISE));
+        let is_enterprise = apt::sources(node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE));
         let remedy = match is_enterprise && !apt::has_subscription(node)? {
             true => {
                 "the enterprise repository needs a subscription: run sddc.pve.site with -e \

@@ -45,7 +45,7 @@ pub(super) fn lost(node: &Node, own: &str, all: &[Stopped]) -> anyhow::Result<Ve
     let mut lost = Vec::new();
     for guest in all {
         let config = guests::config(node, own, guest.kind, guest.vmid)?;
-        let needed = config.volumes.iter().filter(|volume| !volume.is_renewed);
+        let needed = config.volumes.iter().filter(|volume| !volume.is_regenerated);
         let faults =
             needed.filter_map(|volume| fault(volume).transpose()).collect::<anyhow::Result<BTreeSet<_>>>()?;
         if !faults.is_empty() {

@@ -42,7 +42,7 @@ pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
         let is_at = |host: &&str| {
             guests.get(*host).is_some_and(|all| all.iter().any(|guest| guest.vmid.to_string() == resource.id))
         };
-        let preferred = ha_config::choice(&rules, &sid, &up);
+        let preferred = ha_config::candidate_nodes(&rules, &sid, &up);
         // A resource in the error state does not move, and can't be changed.
         let can_move =
             online.iter().any(|host| is_at(&host.as_str())) && manager.state_of(&sid) != Some("error");

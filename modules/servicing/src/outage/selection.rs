@@ -72,7 +72,7 @@ impl Selection {
         for guest in here.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
             let is_wanted = match of_ha.contains(&guest.vmid) {
                 true => started.contains(&guest.vmid),
-                false => guests::config(node, own, guest.kind, guest.vmid)?.is_on_boot,
+                false => guests::config(node, own, guest.kind, guest.vmid)?.starts_on_boot,
             };
             if unfit.contains(&guest.vmid) {
                 self.kept_off.push(guest);

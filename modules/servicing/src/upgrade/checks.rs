@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use formats::apt_sources::{host_of, place_of};
+use formats::apt_sources::{host_of, host_and_path};
 use formats::check::{self, Check, Selection};
 use formats::finding::Finding;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::Node;
 use tools::apt::{self, Change};
 use tools::checklist::Message;
@@ -28,7 +28,7 @@ pub struct Question<'a> {
     /// Ids of findings that a person accepts.
     pub accepted: &'a [String],
     /// All nodes, with what each has for guests.
-    pub nodes: &'a [WantedNode],
+    pub nodes: &'a [DesiredNode],
     /// How this node would go out of service.
     pub leaving: &'a maintenance::Request,
     /// For each program that reads from the network or looks into guests.
@@ -53,7 +53,7 @@ const OF_PACKAGES: [&str; 3] = ["up-to-date", "held-packages", "space"];
 
 /// Our own checks.
 const CHECKS: &[Check<Look>] = &[
-    Check::guard(
+    Check::mandatory(
         "release",
         "The node runs a Proxmox VE version from which the upgrade is supported.",
         "Run `update` first, and upgrade one major release at a time.",
@@ -85,7 +85,7 @@ const CHECKS: &[Check<Look>] = &[
          source is switched to the new release too.",
         has_known_sources,
     ),
-    Check::guard(
+    Check::mandatory(
         "new-packages",
         "With the new sources, APT would install the new release without removing essential packages.",
         "Add or correct the source given in the message, or remove the conflicting package.",
@@ -137,7 +137,7 @@ const CHECKS: &[Check<Look>] = &[
         "Apply or revert pending changes under System → Network, or correct the line given in the message.",
         keeps_network,
     ),
-    Check::guard(
+    Check::mandatory(
         "guests",
         "The node's guests can be moved, and the cluster can operate without the node.",
         "See the refusals of [`maintenance`](#maintenance).",
@@ -274,7 +274,7 @@ fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 /// Host and path, without a login.
 fn shown(uri: &str) -> String {
-    place_of(uri).rsplit('@').next().unwrap_or_default().to_owned()
+    host_and_path(uri).rsplit('@').next().unwrap_or_default().to_owned()
 }
 
 fn would_arrive(subject: &Subject<'_>) -> anyhow::Result<Finding> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ceph::release;
-use formats::apt_sources::{self, Source, place_of};
+use formats::apt_sources::{self, Source, host_and_path};
 use host::Node;
 use tools::apt::{self, Change};
 use tools::apt_rehearsal::Rehearsal;
@@ -46,7 +46,7 @@ pub(super) fn entries(files: &Files) -> impl Iterator<Item = Source> {
 
 /// The release of Ceph that an address offers, as `…/debian/ceph-reef`.
 fn ceph_of(uri: &str) -> Option<u32> {
-    release::number(place_of(uri).rsplit('/').next()?.strip_prefix("ceph-")?)
+    release::number(host_and_path(uri).rsplit('/').next()?.strip_prefix("ceph-")?)
 }
 
 /// The newest release of Ceph that an entry in use offers.
@@ -61,7 +61,7 @@ pub(super) fn for_ceph(files: &Files, number: u32) -> Files {
         let (before, after) = word.rsplit_once(release::name(old)?)?;
         Some(format!("{before}{new}{after}"))
     };
-    files.iter().map(|(path, text)| (path.clone(), apt_sources::reworded(path, text, renamed))).collect()
+    files.iter().map(|(path, text)| (path.clone(), apt_sources::replace_tokens(path, text, renamed))).collect()
 }
 
 /// For the next release. Backports are switched off: Proxmox does not test the upgrade with them.
@@ -93,7 +93,7 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
     let switched = |(path, text): (String, String)| {
         let text =
             without(&path, text, |source| !source.suites.is_empty() && source.suites.iter().all(is_backport));
-        let text = apt_sources::reworded(&path, &text, renamed);
+        let text = apt_sources::replace_tokens(&path, &text, renamed);
         (path, text)
     };
     for_ceph(files, release.ceph).into_iter().map(switched).collect()
@@ -103,17 +103,17 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
 /// all where another file has that repository with another key. So it is switched off, unless it replaces the entry that was in use.
 pub(super) fn without_newcomers(now: &Files, before: &Files) -> Files {
     let places = |files: &Files| -> Vec<String> {
-        entries(files).flat_map(|source| source.uris).map(|uri| place_of(&uri).to_owned()).collect()
+        entries(files).flat_map(|source| source.uris).map(|uri| host_and_path(&uri).to_owned()).collect()
     };
     let (mut old, mut new) = (now.clone(), now.clone());
     old.retain(|path, _| before.contains_key(path));
     new.retain(|path, _| !before.contains_key(path));
     let (wanted, there) = (places(before), places(&old));
     let is_needed = |uri: &String| {
-        let has = |places: &[String]| places.iter().any(|place| place == place_of(uri));
+        let has = |places: &[String]| places.iter().any(|place| place == host_and_path(uri));
         has(&wanted) && !has(&there)
     };
-    let is_unwanted = |source: &Source| source.is_on(apt::ENTERPRISE) && !source.uris.iter().any(is_needed);
+    let is_unwanted = |source: &Source| source.uses_host(apt::ENTERPRISE) && !source.uris.iter().any(is_needed);
     new.into_iter().map(|(path, text)| (path.clone(), without(&path, text, is_unwanted))).collect()
 }
 
@@ -121,7 +121,7 @@ fn without(path: &str, mut text: String, is_unwanted: impl Fn(&Source) -> bool) 
     // From the end: a line that is inserted moves those after it.
     for source in apt_sources::parse(path, &text).iter().rev() {
         if source.is_enabled && is_unwanted(source) {
-            text = apt_sources::switched_off(&text, source);
+            text = apt_sources::disable_entry(&text, source);
         }
     }
     text

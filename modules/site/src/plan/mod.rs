@@ -9,7 +9,7 @@ use ansible_module::Failure;
 use formats::corosync_conf::LinkAddress;
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
-use formats::inventory::{Described, WantedNode};
+use formats::inventory::{NodeWithFacts, DesiredNode};
 use host::https::Fingerprint;
 use membership::plan::Device;
 use membership::preflight::Purpose;
@@ -49,11 +49,11 @@ pub(crate) struct Plan {
     /// Who joins, in this order; the nodes of one wave together.
     pub waves: Vec<Vec<String>>,
     /// All nodes of the inventory.
-    pub nodes: Vec<Described<PublicFacts>>,
+    pub nodes: Vec<NodeWithFacts<PublicFacts>>,
     /// Those that are up, with their links, where nodes are checked.
-    pub peers: Vec<Described<ComparedFacts>>,
+    pub peers: Vec<NodeWithFacts<ComparedFacts>>,
     /// All nodes, where a member is brought back.
-    pub facts: Vec<Described<NodeFacts>>,
+    pub facts: Vec<NodeWithFacts<NodeFacts>>,
     /// The members in the end.
     pub expected: Vec<String>,
     /// Members that were off before this run, and that it did not reach.
@@ -85,7 +85,7 @@ pub(crate) enum Phase {
 pub(crate) struct Part {
     pub host: String,
     /// With the links that were chosen for it.
-    pub node: WantedNode,
+    pub node: DesiredNode,
     /// None where only the role `node_prepare` is at work.
     pub variables: Option<Cluster>,
     pub standing: Standing,

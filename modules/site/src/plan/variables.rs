@@ -29,7 +29,7 @@ impl Variables {
     /// Or all mistakes in them.
     pub fn read(sent: &Fields) -> Result<Self, Vec<String>> {
         if let Some(invalid) = sent.get("invalid").and_then(Value::as_array) {
-            let explained = |text: &str| match inventory::comment_in(text) {
+            let explained = |text: &str| match inventory::inline_comment_hint(text) {
                 Some(cause) => format!("{text}: {cause}"),
                 None => text.to_owned(),
             };

@@ -1,7 +1,7 @@
 //! The hosts of the inventory, with what each has shared of its facts and variables. Pure.
 
 use ansible_module::Failure;
-use formats::inventory::{WantedNode, hosts};
+use formats::inventory::{DesiredNode, hosts};
 use membership::modules::pve_inventory_info;
 
 use crate::look::Look;
@@ -18,7 +18,7 @@ pub(super) struct Host {
 }
 
 /// The hosts that have answered, and all nodes of the inventory with what was found on them.
-pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<WantedNode>), Failure> {
+pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<DesiredNode>), Failure> {
     let mut written = pve_inventory_info::hosts(step.args.hosts.clone().unwrap_or_default())?;
     let (mut answers, mut mistakes) = (Vec::new(), Vec::new());
     for host in &mut written {

@@ -8,7 +8,7 @@ mod preview;
 mod spelling;
 
 use ansible_module::{Diff, Failure, Options, Outcome};
-use formats::inventory::{Described, WantedNode};
+use formats::inventory::{NodeWithFacts, DesiredNode};
 use membership::effects;
 use membership::modules::pve_cluster_plan_info;
 use membership::plan::{Plan as Decided, Request};
@@ -90,13 +90,13 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
             .filter(|name| hosts.iter().all(|host| host.name != **name))
             .cloned()
             .collect(),
-        nodes: nodes.iter().map(Described::of).collect(),
+        nodes: nodes.iter().map(NodeWithFacts::from_node).collect(),
         peers: if parts.iter().any(|part| part.check.is_some()) {
             membership::plan::peers(&request, &decided)
         } else {
             Vec::new()
         },
-        facts: nodes.iter().filter(|_| !decided.behind.is_empty()).map(Described::of).collect(),
+        facts: nodes.iter().filter(|_| !decided.behind.is_empty()).map(NodeWithFacts::from_node).collect(),
         tolerated_failures: decided.forecast.last().map(|last| last.after.tolerated_failures),
         passed,
         hosts: parts.iter().map(|part| part.host.clone()).collect(),
@@ -112,7 +112,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 /// What becomes of the cluster; nothing where only `node_prepare` is at work.
-fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[WantedNode]) -> Result<(Request, Decided), Failure> {
+fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<(Request, Decided), Failure> {
     let first = hosts.first().map(|host| &host.variables);
     let Some((inventory, cluster)) = first.and_then(|of| Some((&of.inventory, of.cluster.as_ref()?))) else {
         return Ok(Default::default());

@@ -1,6 +1,6 @@
 //! What one host does, from its facts and variables and what is decided for the cluster. Pure.
 
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use membership::plan::Plan as Decided;
 use preparation::modules::pve_node_prepare::spec::TimeService;
 
@@ -68,7 +68,7 @@ impl Situation<'_> {
             node: self
                 .node(name)
                 .cloned()
-                .unwrap_or_else(|| WantedNode { name: name.clone(), ..WantedNode::default() }),
+                .unwrap_or_else(|| DesiredNode { name: name.clone(), ..DesiredNode::default() }),
             variables: cluster.cloned(),
             standing: Standing::of(&host.look.facts),
             unsettled: cluster.and_then(|_| Unsettled::of(&host.look)),
@@ -93,7 +93,7 @@ impl Situation<'_> {
             && clusters.any(|cluster| cluster.qdevice_paused.is_some())
     }
 
-    fn node(&self, name: &str) -> Option<&WantedNode> {
+    fn node(&self, name: &str) -> Option<&DesiredNode> {
         self.decided.nodes.iter().find(|node| node.name == name)
     }
 

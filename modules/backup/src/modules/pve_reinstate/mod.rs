@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use anyhow::{Context, ensure};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::{Deadline, Node};
 use membership::credential::authorized_keys;
 use membership::revoked_keys;
@@ -66,7 +66,7 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     let is_restored = restored::is_held(node)? || Hold::in_force(node)?.archive.is_some();
     let version = facts.version.as_ref().map(|version| version.manager.as_str()).unwrap_or_default();
     for name in &args.names {
-        let own = args.nodes.iter().find(|node| node.name == *name).and_then(WantedNode::facts);
+        let own = args.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts);
         let is_member = own.is_some_and(|facts| facts.cluster.is_some());
         steps.warnings.extend(
             own.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated(facts, version)),

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS};
@@ -28,7 +28,7 @@ pub struct Args {
     pub gone: Vec<String>,
     /// All nodes with their facts, for O(step=plan).
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     #[option(like = FORKS)]
     pub forks: usize,
     /// RV(root_keys) of all reinstalled members, for O(step=revoke). These stay.

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::SecretString;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
@@ -30,7 +30,7 @@ pub struct Args {
     pub only: Vec<String>,
     /// All freshly installed nodes with their facts, for a whole cluster.
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// Names of the archive's members that do not come back.
     #[option(default = [])]
     pub gone: Vec<String>,

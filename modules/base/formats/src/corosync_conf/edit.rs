@@ -1,4 +1,4 @@
-//! Changing a corosync.conf: a new cluster, a node more or less, the next config version.
+//! Creates and edits a corosync.conf: its nodes, quorum settings and config version.
 
 use std::collections::BTreeMap;
 
@@ -6,36 +6,36 @@ use serde::{Deserialize, Serialize};
 
 use super::{ConfNode, CorosyncConf, Section, link_number};
 
-/// What `pvecm create` is given; its defaults are those of `PVE::API2::ClusterConfig`.
+/// The parameters of `pvecm create`. Their defaults are those of `PVE::API2::ClusterConfig`.
 #[derive(Clone, Debug)]
 pub struct NewCluster {
-    /// Cluster name.
+    /// The cluster name.
     pub cluster_name: String,
-    /// The first node.
+    /// The name of the first node.
     pub node: String,
-    /// Its node id.
+    /// The node ID of the first node.
     pub nodeid: u32,
-    /// Its votes.
+    /// The votes of the first node.
     pub votes: u32,
-    /// Its links.
+    /// The links of the first node.
     pub links: Vec<LinkAddress>,
-    /// Milliseconds added to the token time-out for each node above two.
+    /// The milliseconds added to the token timeout for each node beyond the second.
     pub token_coefficient: Option<u32>,
 }
 
-/// A link of a node, as arguments and requests have it.
+/// A node's address on a link, as used in arguments and requests.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 pub struct LinkAddress {
-    /// Link number, 0 to 7.
+    /// The link number, from 0 to 7.
     pub number: u8,
-    /// Address of this node on it.
+    /// The node's address on the link.
     pub address: String,
-    /// knet's priority, set once for the cluster; the highest number wins.
+    /// The knet link priority, which is set once for the whole cluster. The highest value wins.
     #[serde(default)]
     pub priority: Option<u32>,
 }
 
-/// Addresses of links by number.
+/// Returns the link addresses keyed by link number.
 pub fn by_number(links: &[LinkAddress]) -> BTreeMap<u8, String> {
     let mut addresses = BTreeMap::new();
     for link in links {
@@ -45,13 +45,13 @@ pub fn by_number(links: &[LinkAddress]) -> BTreeMap<u8, String> {
 }
 
 impl Section {
-    pub(super) fn drop_keys(&mut self, is_out: &dyn Fn(&str) -> bool) {
-        self.entries.retain(|key, _| !is_out(key));
+    pub(super) fn remove_keys(&mut self, should_remove: &dyn Fn(&str) -> bool) {
+        self.entries.retain(|key, _| !should_remove(key));
     }
 }
 
 impl CorosyncConf {
-    /// The configuration that `pvecm create` writes, config version 1.
+    /// Creates the configuration that `pvecm create` writes, with config version 1.
     pub fn create(new: &NewCluster) -> Self {
         let mut conf = Self::default();
         let logging = conf.root.section_mut("logging");
@@ -85,10 +85,10 @@ impl CorosyncConf {
         conf
     }
 
-    /// Adds a node or changes the one of that name; keys it does not know of are kept.
+    /// Adds a node or updates the node of the same name, preserving any unknown keys.
     pub fn put_node(&mut self, node: &ConfNode) {
         let nodes = self.root.section_mut("nodelist").sections_mut("node");
-        let index = match nodes.iter().position(|section| section.order() == node.name) {
+        let index = match nodes.iter().position(|section| section.sort_key() == node.name) {
             Some(index) => index,
             None => {
                 nodes.push(Section::default());
@@ -96,7 +96,7 @@ impl CorosyncConf {
             }
         };
         let section = &mut nodes[index];
-        section.drop_keys(&|key| link_number(key).is_some());
+        section.remove_keys(&|key| link_number(key).is_some());
         section.set("name", &node.name);
         section.set("nodeid", node.nodeid);
         section.set("quorum_votes", node.votes);
@@ -105,31 +105,32 @@ impl CorosyncConf {
         }
     }
 
-    /// Removes a node; returns whether it was listed.
+    /// Removes a node and returns whether it was in the node list.
     pub fn remove_node(&mut self, name: &str) -> bool {
         let nodes = self.root.section_mut("nodelist").sections_mut("node");
         let before = nodes.len();
-        nodes.retain(|section| section.order() != name);
+        nodes.retain(|section| section.sort_key() != name);
         nodes.len() < before
     }
 
-    /// Takes out of `quorum { }` what must not be there with the nodes and the device as they are; the lines that went.
-    pub fn drop_outgrown(&mut self) -> Vec<String> {
-        let keys = self.quorum_options().outgrown(&self.nodes());
-        self.drop_quorum_options(&keys)
+    /// Removes the options from `quorum { }` that are incompatible with the current nodes and quorum device, and
+    /// returns the removed lines.
+    pub fn remove_incompatible_options(&mut self) -> Vec<String> {
+        let keys = self.quorum_options().incompatible_options(&self.nodes());
+        self.remove_quorum_options(&keys)
     }
 
-    /// Takes options out of `quorum { }`; the lines that went.
-    pub fn drop_quorum_options(&mut self, keys: &[&str]) -> Vec<String> {
+    /// Removes the given options from `quorum { }` and returns the removed lines.
+    pub fn remove_quorum_options(&mut self, keys: &[&str]) -> Vec<String> {
         let quorum = self.root.section_mut("quorum");
         let line = |key: &&str| quorum.value(key).map(|value| format!("{key}: {value}"));
         let lines = keys.iter().filter_map(line).collect();
-        quorum.drop_keys(&|key| keys.contains(&key));
+        quorum.remove_keys(&|key| keys.contains(&key));
         lines
     }
 
-    /// Puts lines back that were taken out.
-    pub fn put_quorum_options(&mut self, lines: &[String]) {
+    /// Restores lines that were removed from `quorum { }`.
+    pub fn restore_quorum_options(&mut self, lines: &[String]) {
         for (key, value) in lines.iter().filter_map(|line| line.split_once(": ")) {
             self.root.section_mut("quorum").set(key, value);
         }
@@ -146,42 +147,44 @@ impl CorosyncConf {
         }
     }
 
-    /// Removes the quorum device; returns whether there was one.
+    /// Removes the quorum device and returns whether there was one.
     pub fn remove_qdevice(&mut self) -> bool {
-        // An empty list is written as nothing. Taking a key out of the map would be the only place that does so, and costs
-        // kilobytes of the binary.
+        // An empty list renders as nothing, so clearing it is enough. This would be the only place that removes a key
+        // from the map, and the code for that adds kilobytes to the binary.
         let devices = self.root.section_mut("quorum").sections_mut("device");
-        let is_there = !devices.is_empty();
+        let existed = !devices.is_empty();
         devices.clear();
-        is_there
+        existed
     }
 
-    /// Whether another node has the node id of this one: corosync starts with such a file on no node.
-    pub fn shares_id(&self, name: &str) -> bool {
+    /// Returns whether another node has the same node ID as `name`. corosync does not start with such a file on any
+    /// node.
+    pub fn has_duplicate_id(&self, name: &str) -> bool {
         let nodes = self.nodes();
         let own = nodes.iter().find(|node| node.name == name).map(|node| node.nodeid);
         own.is_some_and(|own| nodes.iter().any(|node| node.name != name && node.nodeid == own))
     }
 
-    /// The next config version: corosync and pmxcfs take no change without a higher one.
+    /// Increments the config version and returns the new value. corosync and pmxcfs only accept a change that has a
+    /// higher version.
     pub fn increase_version(&mut self) -> u64 {
         let next = self.config_version().unwrap_or(0) + 1;
         self.root.section_mut("totem").set("config_version", next);
         next
     }
 
-    /// The lowest node id above 0 that nobody has, as PVE picks it.
+    /// Returns the lowest unused node ID above 0, which is the one that Proxmox VE would choose.
     pub fn free_nodeid(&self) -> u32 {
         let taken: Vec<u32> = self.nodes().iter().map(|node| node.nodeid).collect();
         (1..).find(|id| !taken.contains(id)).unwrap_or(u32::MAX)
     }
 
-    /// Votes of all nodes.
+    /// Returns the total votes of all nodes.
     pub fn expected_votes(&self) -> u32 {
         self.nodes().iter().map(|node| node.votes).sum()
     }
 
-    /// Who has an address: address to node name and link.
+    /// Returns a map from each address to the name of its node and its link number.
     pub fn addresses(&self) -> BTreeMap<String, (String, u8)> {
         let mut addresses = BTreeMap::new();
         for node in self.nodes() {

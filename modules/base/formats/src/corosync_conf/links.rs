@@ -1,4 +1,5 @@
-//! The links of a corosync.conf as wholes: a link is an `interface` section, and an address in each node.
+//! Reads and writes each link of a corosync.conf as a unit, which consists of an `interface` section and an address in
+//! every node entry.
 
 use std::collections::BTreeMap;
 
@@ -6,38 +7,38 @@ use serde::{Deserialize, Serialize};
 
 use super::{ConfLink, CorosyncConf, Entry, Section, link_number};
 
-const PRIORITY: &str = "knet_link_priority";
-/// The keys of an `interface` that say which link it is.
-const NUMBERS: [&str; 2] = ["linknumber", "ringnumber"];
+const PRIORITY_KEY: &str = "knet_link_priority";
+/// The keys that can hold the link number in an `interface` section.
+const NUMBER_KEYS: [&str; 2] = ["linknumber", "ringnumber"];
 
-/// All links, by number.
-pub type Links = BTreeMap<u8, WholeLink>;
+/// All links of a cluster, by link number.
+pub type Links = BTreeMap<u8, ClusterLink>;
 
-/// One link of the cluster.
+/// A link with its settings and the addresses of all nodes.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-pub struct WholeLink {
-    /// The address of each node, by its name.
+pub struct ClusterLink {
+    /// The address of each node, by node name.
     pub addresses: BTreeMap<String, String>,
-    /// What its `interface` says beside its number.
+    /// The settings in the link's `interface` section, excluding the link number.
     pub settings: BTreeMap<String, String>,
 }
 
-impl WholeLink {
-    /// The highest one that is up carries the traffic.
+impl ClusterLink {
+    /// Returns the link priority. The available link with the highest priority carries the traffic.
     pub fn priority(&self) -> Option<u32> {
-        self.settings.get(PRIORITY)?.parse().ok()
+        self.settings.get(PRIORITY_KEY)?.parse().ok()
     }
 
-    /// 0 is none, as for `pvecm create`.
+    /// Sets the link priority. As with `pvecm create`, 0 means no priority.
     pub fn set_priority(&mut self, priority: u32) {
-        self.settings.retain(|key, _| key != PRIORITY);
-        self.settings.extend((priority > 0).then(|| (PRIORITY.to_owned(), priority.to_string())));
+        self.settings.retain(|key, _| key != PRIORITY_KEY);
+        self.settings.extend((priority > 0).then(|| (PRIORITY_KEY.to_owned(), priority.to_string())));
     }
 }
 
 impl CorosyncConf {
-    /// The links that the nodes have addresses on.
-    pub fn whole_links(&self) -> Links {
+    /// Returns the links on which the nodes have addresses.
+    pub fn cluster_links(&self) -> Links {
         let mut links = Links::new();
         for node in self.nodes() {
             for (number, address) in node.links {
@@ -45,10 +46,10 @@ impl CorosyncConf {
             }
         }
         for interface in self.totem().map(|totem| totem.sections("interface")).unwrap_or_default() {
-            let Some(link) = ConfLink::of(interface).and_then(|own| links.get_mut(&own.number)) else {
+            let Some(link) = ConfLink::from_section(interface).and_then(|own| links.get_mut(&own.number)) else {
                 continue;
             };
-            for (key, entry) in interface.entries.iter().filter(|(key, _)| !NUMBERS.contains(&key.as_str())) {
+            for (key, entry) in interface.entries.iter().filter(|(key, _)| !NUMBER_KEYS.contains(&key.as_str())) {
                 if let Entry::Value(value) = entry {
                     link.settings.insert(key.clone(), value.clone());
                 }
@@ -57,19 +58,19 @@ impl CorosyncConf {
         links
     }
 
-    /// Gives the cluster these links and no others.
+    /// Replaces all links of the cluster with `links`.
     pub fn set_links(&mut self, links: &Links) {
-        let interface = |(number, link): (&u8, &WholeLink)| {
+        let interface = |(number, link): (&u8, &ClusterLink)| {
             let mut section = Section::default();
-            section.set(NUMBERS[0], number);
+            section.set(NUMBER_KEYS[0], number);
             link.settings.iter().for_each(|(key, value)| section.set(key, value));
             section
         };
         *self.root.section_mut("totem").sections_mut("interface") = links.iter().map(interface).collect();
         for section in self.root.section_mut("nodelist").sections_mut("node") {
-            let name = section.order().to_owned();
-            section.drop_keys(&|key| link_number(key).is_some());
-            // An old file knows a node by its link 0 alone.
+            let name = section.sort_key().to_owned();
+            section.remove_keys(&|key| link_number(key).is_some());
+            // An old file identifies a node only by its link 0 address, so the name must be set explicitly.
             section.set("name", &name);
             for (number, link) in links {
                 if let Some(address) = link.addresses.get(&name) {

@@ -1,6 +1,8 @@
-//! corosync.conf: a document that keeps what it does not know, typed views of nodes and links, and exactly
-//! the text that PVE writes (`PVE/Corosync.pm`: keys sorted, nodes by name, an empty line after each top
-//! section). Pure text; who may replace the file is not known here.
+//! A model of corosync.conf that preserves unknown settings and provides typed views of nodes and links.
+//!
+//! It renders exactly the text that Proxmox VE writes (`PVE/Corosync.pm`): keys sorted, nodes ordered by name, and an
+//! empty line after each top-level section. This module only handles text; it does not decide when the file may be
+//! replaced.
 
 mod check;
 mod edit;
@@ -11,132 +13,136 @@ mod render;
 use std::collections::BTreeMap;
 
 pub use edit::{LinkAddress, NewCluster, by_number};
-pub use links::{Links, WholeLink};
+pub use links::{Links, ClusterLink};
 pub use parse::ConfError;
 
-/// Where pmxcfs has the cluster's configuration.
+/// The path of the cluster-wide configuration in pmxcfs.
 pub const SHARED_CONF: &str = "/etc/pve/corosync.conf";
-/// Where corosync reads it; pmxcfs copies it there.
+/// The path from which corosync reads its configuration. pmxcfs copies the file there.
 pub const LOCAL_CONF: &str = "/etc/corosync/corosync.conf";
-/// corosync's key.
+/// The path of the corosync key.
 pub const AUTHKEY: &str = "/etc/corosync/authkey";
-/// Highest link number: corosync knows links 0 to 7.
+/// The highest link number. corosync supports links 0 to 7.
 pub const MAX_LINK: u8 = 7;
 
 /// A parsed corosync.conf.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CorosyncConf {
     root: Section,
-    /// What corosync reads and PVE does not, line by line.
-    unread: Vec<String>,
-    /// The text, where PVE does not read it.
+    /// One message for each line that corosync accepts but Proxmox VE cannot parse.
+    pve_syntax_errors: Vec<String>,
+    /// The original text if Proxmox VE cannot parse it, otherwise empty.
     source: String,
 }
 
-/// A section: keys in the order PVE writes them, each a value or the sections of that name.
+/// A section, with its keys in the order in which Proxmox VE writes them. Each key holds either a value or the
+/// subsections of that name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Section {
     entries: BTreeMap<String, Entry>,
 }
 
-/// What stands at a key.
+/// The content stored under a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Entry {
     Value(String),
     Sections(Vec<Section>),
 }
 
-/// A node as the nodelist has it.
+/// A node entry in the node list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfNode {
-    /// Its name; the address of link 0 where an old file gives none, as PVE reads it.
+    /// The node name. If an old file has none, the address of link 0 is used, as in Proxmox VE.
     pub name: String,
-    /// corosync's node id.
+    /// The corosync node ID.
     pub nodeid: u32,
-    /// Votes; 1 where the file says nothing (votequorum(5)).
+    /// The node's votes, which default to 1 (votequorum(5)).
     pub votes: u32,
-    /// Address of each link.
+    /// The node's address on each link.
     pub links: BTreeMap<u8, String>,
 }
 
-/// A link as the totem section has it.
+/// A link as defined in the totem section.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConfLink {
-    /// Its number.
+    /// The link number.
     pub number: u8,
-    /// `knet_link_priority`: with `link_mode: passive` the highest one that is up carries the traffic.
+    /// The `knet_link_priority`. With `link_mode: passive`, the available link with the highest priority carries the
+    /// traffic.
     pub priority: Option<u32>,
 }
 
 impl CorosyncConf {
     /// Parses the text of a corosync.conf.
     pub fn parse(text: &str) -> Result<Self, ConfError> {
-        let (root, unread) = parse::document(text)?;
-        let source = if unread.is_empty() { String::new() } else { text.to_owned() };
-        Ok(Self { root, unread, source })
+        let (root, pve_syntax_errors) = parse::document(text)?;
+        let source = if pve_syntax_errors.is_empty() { String::new() } else { text.to_owned() };
+        Ok(Self { root, pve_syntax_errors, source })
     }
 
-    /// The text as it was read, but as PVE writes it where that says the same.
-    pub fn as_read(&self) -> String {
+    /// Returns the original text if Proxmox VE cannot parse it, and otherwise the equivalent text as Proxmox VE would
+    /// write it.
+    pub fn render_faithfully(&self) -> String {
         if self.source.is_empty() { self.render() } else { self.source.clone() }
     }
 
-    /// The text as PVE writes it.
+    /// Renders the configuration the way Proxmox VE writes it.
     pub fn render(&self) -> String {
         render::document(&self.root)
     }
 
-    /// `totem.cluster_name`.
+    /// Returns `totem.cluster_name`.
     pub fn cluster_name(&self) -> Option<&str> {
         self.totem()?.value("cluster_name")
     }
 
-    /// `totem.config_version`.
+    /// Returns `totem.config_version`.
     pub fn config_version(&self) -> Option<u64> {
         self.totem()?.value("config_version")?.parse().ok()
     }
 
-    /// `totem.token_coefficient`, in milliseconds.
+    /// Returns `totem.token_coefficient` in milliseconds.
     pub fn token_coefficient(&self) -> Option<u32> {
         self.totem()?.value("token_coefficient")?.parse().ok()
     }
 
-    /// The totem section.
+    /// Returns the `totem` section.
     pub fn totem(&self) -> Option<&Section> {
         self.root.section("totem")
     }
 
-    /// The section `quorum`.
+    /// Returns the `quorum` section.
     pub(crate) fn quorum(&self) -> Option<&Section> {
         self.root.section("quorum")
     }
 
-    /// Whether a quorum device is configured (`quorum.device`).
+    /// Returns whether a quorum device is configured (`quorum.device`).
     pub fn has_qdevice(&self) -> bool {
         self.quorum().is_some_and(|quorum| quorum.section("device").is_some())
     }
 
-    /// The host that a quorum device of the model `net` asks.
+    /// Returns the host that a quorum device of the `net` model connects to.
     pub fn qdevice_host(&self) -> Option<&str> {
         self.root.section("quorum")?.section("device")?.section("net")?.value("host")
     }
 
-    /// The nodes, by node id.
+    /// Returns the nodes, sorted by node ID.
     pub fn nodes(&self) -> Vec<ConfNode> {
-        let mut nodes: Vec<ConfNode> = self.node_sections().map(ConfNode::of).collect();
+        let mut nodes: Vec<ConfNode> = self.node_sections().map(ConfNode::from_section).collect();
         nodes.sort_by_key(|node| node.nodeid);
         nodes
     }
 
-    /// The node of that name.
+    /// Returns the node with the given name.
     pub fn node(&self, name: &str) -> Option<ConfNode> {
-        self.node_sections().map(ConfNode::of).find(|node| node.name == name)
+        self.node_sections().map(ConfNode::from_section).find(|node| node.name == name)
     }
 
-    /// The links: those of the totem section, else those the nodes have addresses for.
+    /// Returns the links defined in the totem section or, if there are none, the links on which the nodes have
+    /// addresses.
     pub fn links(&self) -> Vec<ConfLink> {
         let interfaces = self.totem().map(|totem| totem.sections("interface")).unwrap_or_default();
-        let mut links: Vec<ConfLink> = interfaces.iter().filter_map(ConfLink::of).collect();
+        let mut links: Vec<ConfLink> = interfaces.iter().filter_map(ConfLink::from_section).collect();
         if links.is_empty() {
             let numbers: std::collections::BTreeSet<u8> =
                 self.nodes().iter().flat_map(|node| node.links.keys().copied().collect::<Vec<_>>()).collect();
@@ -152,7 +158,7 @@ impl CorosyncConf {
 }
 
 impl Section {
-    /// The value at a key.
+    /// Returns the value of a key.
     pub fn value(&self, key: &str) -> Option<&str> {
         match self.entries.get(key) {
             Some(Entry::Value(value)) => Some(value),
@@ -160,12 +166,12 @@ impl Section {
         }
     }
 
-    /// The only section of a name.
+    /// Returns the first subsection with the given name.
     pub fn section(&self, name: &str) -> Option<&Section> {
         self.sections(name).first()
     }
 
-    /// All sections of a name.
+    /// Returns all subsections with the given name.
     pub fn sections(&self, name: &str) -> &[Section] {
         match self.entries.get(name) {
             Some(Entry::Sections(sections)) => sections,
@@ -173,7 +179,7 @@ impl Section {
         }
     }
 
-    /// Sets the value at a key.
+    /// Sets the value of a key.
     pub fn set(&mut self, key: &str, value: impl ToString) {
         self.entries.insert(key.to_owned(), Entry::Value(value.to_string()));
     }
@@ -193,12 +199,12 @@ impl Section {
         }
         match entry {
             Entry::Sections(sections) => sections,
-            Entry::Value(_) => unreachable!("a value was replaced by sections above"),
+            Entry::Value(_) => unreachable!("a value entry was replaced with sections above"),
         }
     }
 
-    /// What PVE sorts sections of one name by: a node's name, an interface's number.
-    fn order(&self) -> &str {
+    /// Returns the key by which Proxmox VE sorts sections with the same name: a node's name or an interface's number.
+    fn sort_key(&self) -> &str {
         ["name", "ring0_addr", "linknumber", "ringnumber"]
             .iter()
             .find_map(|key| self.value(key))
@@ -207,14 +213,14 @@ impl Section {
 }
 
 impl ConfNode {
-    fn of(section: &Section) -> Self {
+    fn from_section(section: &Section) -> Self {
         let number = |key: &str| section.value(key).and_then(|value| value.parse().ok());
         let links = section.entries.iter().filter_map(|(key, entry)| match entry {
             Entry::Value(address) => Some((link_number(key)?, address.clone())),
             Entry::Sections(_) => None,
         });
         Self {
-            name: section.order().to_owned(),
+            name: section.sort_key().to_owned(),
             nodeid: number("nodeid").unwrap_or(0),
             votes: number("quorum_votes").unwrap_or(1),
             links: links.collect(),
@@ -223,14 +229,14 @@ impl ConfNode {
 }
 
 impl ConfLink {
-    fn of(section: &Section) -> Option<Self> {
+    fn from_section(section: &Section) -> Option<Self> {
         let number = section.value("linknumber").or_else(|| section.value("ringnumber"))?.parse().ok()?;
         let priority = section.value("knet_link_priority").and_then(|value| value.parse().ok());
         Some(Self { number, priority })
     }
 }
 
-/// The link of `ringN_addr`; `linkN_addr` means the same to PVE.
+/// Returns the link number in a `ringN_addr` key. Proxmox VE treats `linkN_addr` as equivalent.
 fn link_number(key: &str) -> Option<u8> {
     let rest = key.strip_prefix("ring").or_else(|| key.strip_prefix("link"))?;
     rest.strip_suffix("_addr")?.parse().ok()

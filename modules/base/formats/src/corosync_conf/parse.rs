@@ -1,52 +1,55 @@
-//! Reading corosync.conf the way corosync itself does: line by line, `name {`, `}` and `key: value`. PVE goes by the words
-//! between blanks (`PVE::Corosync`, `parse_conf`), so some of what corosync reads stops its tools; that is noted.
+//! Parses corosync.conf the way corosync does: line by line, as `name {`, `}` or `key: value`.
+//!
+//! Proxmox VE instead splits the file at whitespace (PVE/Corosync.pm, `parse_conf`), so its tools fail on some lines
+//! that corosync accepts. The parser records those lines.
 
 use super::{CorosyncConf, Entry, Section};
 
-/// The text is no corosync.conf.
+/// A syntax error in corosync.conf.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("corosync.conf, line {line}: {what}")]
+#[error("corosync.conf, line {line}: {message}")]
 pub struct ConfError {
-    /// Line, counted from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// What is wrong with it.
-    pub what: String,
+    /// A description of the error.
+    pub message: String,
 }
 
-/// Sections of which there may be several under one name; PVE refuses any other repetition.
-const REPEATED: [&str; 3] = ["node", "interface", "logger_subsys"];
+/// The sections that may occur more than once. Proxmox VE rejects any other repeated section.
+const REPEATABLE_SECTIONS: [&str; 3] = ["node", "interface", "logger_subsys"];
 
-/// Sections inside of sections; corosync's own keys need three. What is nested without end would take the stack.
-const DEPTH: usize = 16;
+/// The maximum nesting depth of sections, which prevents a stack overflow. corosync's own keys need three levels.
+const MAX_DEPTH: usize = 16;
 
-/// The document, and a sentence for each line that PVE does not read.
+/// Parses the document and also returns a message for each line that Proxmox VE cannot parse.
 pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> {
-    let mut unread = Vec::new();
+    let mut pve_syntax_errors = Vec::new();
     let mut open: Vec<(String, Section)> = vec![(String::new(), Section::default())];
-    let mut last = 0;
+    let mut line_number = 0;
     for (index, line) in text.lines().enumerate() {
-        last = index + 1;
-        let error = |what: String| ConfError { line: index + 1, what };
-        // PVE drops everything behind a #, corosync only lines that start with it; no value of PVE's has one.
+        line_number = index + 1;
+        let error = |message: String| ConfError { line: index + 1, message };
+        // Proxmox VE drops everything after a #, whereas corosync only drops lines that start with one. No value
+        // written by Proxmox VE contains a #.
         let line = line.split('#').next().unwrap_or_default().trim();
-        if let Some(remedy) = unread_by_pve(line) {
-            unread.push(unread_line(last, line, &remedy));
+        if let Some(remedy) = pve_syntax_fix(line) {
+            pve_syntax_errors.push(pve_syntax_error(line_number, line, &remedy));
         }
         if line.is_empty() {
         } else if let Some(name) = line.strip_suffix('{') {
-            if open.len() > DEPTH {
-                return Err(error(format!("sections are nested deeper than {DEPTH}")));
+            if open.len() > MAX_DEPTH {
+                return Err(error(format!("sections are nested more than {MAX_DEPTH} levels deep")));
             }
             open.push((name.trim().to_owned(), Section::default()));
         } else if line == "}" {
             let (name, section) = open.pop().ok_or_else(|| error("unexpected '}'".to_owned()))?;
             let Some((_, parent)) = open.last_mut() else {
-                return Err(error("'}' closes nothing".to_owned()));
+                return Err(error("'}' has no matching '{'".to_owned()));
             };
             if name == "logger_subsys" && !parent.sections(&name).is_empty() {
-                unread.push(unread_line(last, &name, "one section of that name only"));
+                pve_syntax_errors.push(pve_syntax_error(line_number, &name, "only one section with that name"));
             }
-            add(parent, name, section).map_err(error)?;
+            add_section(parent, name, section).map_err(error)?;
         } else if let Some((key, value)) = line.split_once(':') {
             let (key, value) = (key.trim(), value.trim());
             if key.is_empty() || value.is_empty() {
@@ -60,40 +63,41 @@ pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> 
         }
     }
     match (open.pop(), open.is_empty()) {
-        (Some((_, root)), true) => Ok((root, unread)),
+        (Some((_, root)), true) => Ok((root, pve_syntax_errors)),
         (unclosed, _) => {
             let name = unclosed.map(|(name, _)| name).unwrap_or_default();
-            Err(ConfError { line: last, what: format!("section {name:?} is not closed") })
+            Err(ConfError { line: line_number, message: format!("section {name:?} is not closed") })
         }
     }
 }
 
-fn unread_line(number: usize, line: &str, remedy: &str) -> String {
-    format!("line {number}, \"{line}\": corosync reads it, and PVE's own tools stop there: write {remedy}")
+fn pve_syntax_error(number: usize, line: &str, remedy: &str) -> String {
+    format!("line {number}, \"{line}\": corosync accepts this, but the Proxmox VE tools cannot parse it: write {remedy} \
+         instead")
 }
 
-/// What to write in place of a line that PVE does not read.
-fn unread_by_pve(line: &str) -> Option<String> {
+/// Returns what to write instead of a line that Proxmox VE cannot parse, or `None` if it can parse the line.
+fn pve_syntax_fix(line: &str) -> Option<String> {
     if let Some(name) = line.strip_suffix('{') {
-        let written = format!("{} {{", name.trim().replace(char::is_whitespace, "_"));
+        let corrected = format!("{} {{", name.trim().replace(char::is_whitespace, "_"));
         return (name.trim().contains(char::is_whitespace) || !name.ends_with(char::is_whitespace))
-            .then(|| format!("{written:?}"));
+            .then(|| format!("{corrected:?}"));
     }
     let (key, value) = line.split_once(':')?;
     let is_one_word = !value.trim().contains(char::is_whitespace);
     if !is_one_word {
-        return Some("a value without blanks".to_owned());
+        return Some("a value without spaces".to_owned());
     }
     (key.ends_with(char::is_whitespace) || !value.starts_with(char::is_whitespace))
         .then(|| format!("\"{}: {}\"", key.trim(), value.trim()))
 }
 
-fn add(parent: &mut Section, name: String, section: Section) -> Result<(), String> {
+fn add_section(parent: &mut Section, name: String, section: Section) -> Result<(), String> {
     match parent.entries.get(&name) {
-        Some(Entry::Sections(_)) if !REPEATED.contains(&name.as_str()) => {
-            Err(format!("section {name:?} is there twice"))
+        Some(Entry::Sections(_)) if !REPEATABLE_SECTIONS.contains(&name.as_str()) => {
+            Err(format!("section {name:?} is defined twice"))
         }
-        Some(Entry::Value(_)) => Err(format!("{name:?} is a value and a section")),
+        Some(Entry::Value(_)) => Err(format!("{name:?} is used as both a value and a section")),
         _ => {
             parent.sections_mut(&name).push(section);
             Ok(())

@@ -1,26 +1,26 @@
-//! Writing corosync.conf byte for byte as PVE's `write_conf` does, so that a change of ours and the next one
-//! of PVE's differ in nothing but what was changed.
+//! Renders corosync.conf byte for byte like `write_conf` in Proxmox VE, so that versions written by this collection and
+//! by Proxmox VE differ only in what was actually changed.
 
 use super::{Entry, Section};
 
 pub(super) fn document(root: &Section) -> String {
     let mut text = String::new();
-    section(root, "", &mut text);
+    write_section(root, "", &mut text);
     text
 }
 
-fn section(section_: &Section, prefix: &str, text: &mut String) {
-    for (key, entry) in &section_.entries {
+fn write_section(parent: &Section, indent: &str, text: &mut String) {
+    for (key, entry) in &parent.entries {
         match entry {
-            Entry::Value(value) => text.push_str(&format!("{prefix}{key}: {value}\n")),
+            Entry::Value(value) => text.push_str(&format!("{indent}{key}: {value}\n")),
             Entry::Sections(sections) => {
                 let mut sections: Vec<&Section> = sections.iter().collect();
-                sections.sort_by(|a, b| a.order().cmp(b.order()));
+                sections.sort_by(|a, b| a.sort_key().cmp(b.sort_key()));
                 for child in sections {
-                    text.push_str(&format!("{prefix}{key} {{\n"));
-                    section(child, &format!("{prefix}  "), text);
-                    text.push_str(&format!("{prefix}}}\n"));
-                    if prefix.is_empty() {
+                    text.push_str(&format!("{indent}{key} {{\n"));
+                    write_section(child, &format!("{indent}  "), text);
+                    text.push_str(&format!("{indent}}}\n"));
+                    if indent.is_empty() {
                         text.push('\n');
                     }
                 }

@@ -1,32 +1,33 @@
-//! Changes some interfaces in the text of a file. Every line that does not have to change stays where and as it is.
+//! Edits selected interfaces in the text of an interfaces file. Lines that do not need to change keep their content and
+//! position.
 
 use anyhow::{bail, ensure};
 
-use super::lines::{self, Line, Says};
+use super::lines::{self, Line, LineKind};
 use super::{Interface, Interfaces, SETTINGS, family};
 
-/// The text in which the interfaces of these names are as in `after`.
+/// Returns `text` with the interfaces in `names` changed to match `after`.
 pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<String> {
     let lines = lines::split(text)?;
-    // ifupdown2 expands templates of Mako, and ranges such as `eno[1-4]`.
+    // ifupdown2 expands Mako templates and ranges such as `eno[1-4]`.
     let is_expanded = |line: &&Line<'_>| {
         line.text.starts_with(['%', '<'])
-            || line.says == Says::Head && line.words()[1..].concat().contains(['[', '$'])
+            || line.kind == LineKind::Header && line.words()[1..].concat().contains(['[', '$'])
     };
     if let Some(line) = lines.iter().find(is_expanded).filter(|_| !names.is_empty()) {
-        bail!("{:?} is a template or a range, which is not understood: write it out", line.text);
+        bail!("{:?} is a template or a range, which is not supported: replace it with explicit stanzas", line.text);
     }
-    let (before, none) = (Interfaces::of(&lines), Interface::default());
+    let (before, empty) = (Interfaces::from_lines(&lines), Interface::default());
     let texts = lines.iter().map(|line| line.raw.to_owned()).collect();
-    let mut draft = Draft { lines: &lines, texts, below: vec![String::new(); lines.len()] };
+    let mut draft = Draft { lines: &lines, texts, insertions: vec![String::new(); lines.len()] };
     names.iter().filter(|name| !after.all.contains_key(*name)).for_each(|name| draft.remove(name));
     let mut added = String::new();
-    for name in after.in_order().into_iter().filter(|name| names.iter().any(|own| own == name)) {
-        let (old, new) = (before.all.get(name).unwrap_or(&none), &after.all[name]);
-        if draft.find(name, |says| *says == Says::Head).is_empty() {
+    for name in after.sorted_names().into_iter().filter(|name| names.iter().any(|own| own == name)) {
+        let (old, new) = (before.all.get(name).unwrap_or(&empty), &after.all[name]);
+        if draft.find(name, |kind| *kind == LineKind::Header).is_empty() {
             let mut stanzas = String::new();
             Interface { is_auto: new.is_auto && !old.is_auto, ..new.clone() }
-                .write_all(&mut stanzas, name)?;
+                .write_stanzas(&mut stanzas, name)?;
             added.extend(["\n", stanzas.trim_end(), "\n"]);
         } else {
             draft.change(name, old, new)?;
@@ -35,42 +36,43 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
     let last = lines.iter().rposition(|line| line.stanza.is_some()).or(lines.len().checked_sub(1));
     let edited = match last {
         Some(last) => {
-            draft.below[last].push_str(&added);
+            draft.insertions[last].push_str(&added);
             draft.text()
         }
         None => added.trim_start().to_owned(),
     };
-    let read = Interfaces::parse(&edited)?;
-    for name in before.all.keys().chain(read.all.keys()).chain(names) {
-        let meant = if names.contains(name) { after } else { &before };
-        let [meant, is] = [meant, &read].map(|file| file.all.get(name).map(sorted));
-        ensure!(meant == is, "{name} is written in a way that is not understood: change it by hand");
+    let reparsed = Interfaces::parse(&edited)?;
+    for name in before.all.keys().chain(reparsed.all.keys()).chain(names) {
+        let expected = if names.contains(name) { after } else { &before };
+        let [expected, actual] = [expected, &reparsed].map(|file| file.all.get(name).map(sorted));
+        ensure!(expected == actual, "the definition of {name} uses a form that cannot be edited automatically: change it manually");
     }
     Ok(edited)
 }
 
-/// Without the order of what may stand in several stanzas.
-fn sorted(one: &Interface) -> Interface {
-    let mut one = one.clone();
-    one.addresses.iter_mut().for_each(|all| all.sort());
-    one.routes.iter_mut().for_each(|all| all.sort());
-    one.lines.iter_mut().for_each(|all| all.sort());
-    one.comments.sort();
-    one
+/// Returns a copy with its lists sorted, because the order of items that may be spread over several stanzas is not
+/// significant.
+fn sorted(interface: &Interface) -> Interface {
+    let mut interface = interface.clone();
+    interface.addresses.iter_mut().for_each(|all| all.sort());
+    interface.routes.iter_mut().for_each(|all| all.sort());
+    interface.custom_lines.iter_mut().for_each(|all| all.sort());
+    interface.comments.sort();
+    interface
 }
 
 struct Draft<'a> {
     lines: &'a [Line<'a>],
-    /// What each line has become; empty where it goes.
+    /// The new text of each line, which is empty if the line is removed.
     texts: Vec<String>,
-    /// What is added below each.
-    below: Vec<String>,
+    /// The text to insert after each line.
+    insertions: Vec<String>,
 }
 
 impl Draft<'_> {
     fn text(&self) -> String {
         let mut text = String::new();
-        for piece in self.texts.iter().zip(&self.below).flat_map(|(line, more)| [line, more]) {
+        for piece in self.texts.iter().zip(&self.insertions).flat_map(|(line, more)| [line, more]) {
             if !piece.is_empty() && !text.is_empty() && !text.ends_with('\n') {
                 text.push('\n');
             }
@@ -80,200 +82,203 @@ impl Draft<'_> {
     }
 
     fn remove(&mut self, name: &str) {
-        self.unlist(name);
-        self.find(name, |says| *says == Says::Head).into_iter().for_each(|head| self.remove_stanza(head));
+        self.remove_from_auto(name);
+        self.find(name, |kind| *kind == LineKind::Header).into_iter().for_each(|head| self.remove_stanza(head));
     }
 
-    /// With the blank line above it.
+    /// Removes a stanza together with the empty line above it.
     fn remove_stanza(&mut self, head: usize) {
-        (head..=self.end(head)).for_each(|at| self.texts[at].clear());
+        (head..=self.end(head)).for_each(|index| self.texts[index].clear());
         let above = self.texts[..head].iter_mut().rfind(|text| !text.is_empty());
         above.into_iter().filter(|text| text.trim().is_empty()).for_each(String::clear);
     }
 
-    /// Takes a name out of the `auto` lines.
-    fn unlist(&mut self, name: &str) {
-        let listing = self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.says == Says::Auto);
+    /// Removes an interface name from the `auto` lines.
+    fn remove_from_auto(&mut self, name: &str) {
+        let listing = self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.kind == LineKind::Auto);
         for (text, _) in listing.filter(|(_, line)| line.words()[1..].contains(&name)) {
-            let left: Vec<&str> =
+            let remaining: Vec<&str> =
                 text.split_whitespace().filter(|word| ![name, "\\"].contains(word)).collect();
-            let has_more = left.get(1).is_some_and(|word| !word.starts_with('#'));
-            *text = if has_more { left.join(" ") + "\n" } else { String::new() };
+            let has_more = remaining.get(1).is_some_and(|word| !word.starts_with('#'));
+            *text = if has_more { remaining.join(" ") + "\n" } else { String::new() };
         }
     }
 
     fn change(&mut self, name: &str, old: &Interface, new: &Interface) -> anyhow::Result<()> {
-        let heads = self.find(name, |says| *says == Says::Head);
-        let homes = [0, 1].map(|family| self.home(name, family));
-        let mut lacking = new.clone();
-        (0..2).for_each(|family| self.renumber(name, family, homes[family], old, &mut lacking));
+        let heads = self.find(name, |kind| *kind == LineKind::Header);
+        let main_stanzas = [0, 1].map(|family| self.main_stanza(name, family));
+        let mut pending = new.clone();
+        (0..2).for_each(|family| self.update_addressing(name, family, main_stanzas[family], old, &mut pending));
         for key in SETTINGS.into_iter().filter(|key| old.settings.get(key) != new.settings.get(key)) {
-            let places = self.find(name, |says| matches!(says, Says::Setting(own, _) if *own == key));
+            let indices = self.find(name, |kind| matches!(kind, LineKind::Setting(own, _) if *own == key));
             let line = new.settings.get(key).map(|value| format!("{key} {value}"));
-            self.replace(&places, line, self.end_of_settings(heads[0]));
+            self.replace(&indices, line, self.end_of_settings(heads[0]));
         }
-        for at in self.find(name, |says| matches!(says, Says::Route(_) | Says::Own | Says::Comment)) {
-            let line = &self.lines[at];
-            let is_kept = match &line.says {
-                Says::Route(route) => take(&mut lacking.routes[family(route.to.addr())], route),
-                Says::Comment => take(&mut lacking.comments, &line.text),
-                _ => take(&mut lacking.lines[self.family_of(at)], &line.text),
+        for index in self.find(name, |kind| matches!(kind, LineKind::Route(_) | LineKind::Custom | LineKind::Comment)) {
+            let line = &self.lines[index];
+            let is_kept = match &line.kind {
+                LineKind::Route(route) => remove_first(&mut pending.routes[family(route.to.addr())], route),
+                LineKind::Comment => remove_first(&mut pending.comments, &line.text),
+                _ => remove_first(&mut pending.custom_lines[self.family_of(index)], &line.text),
             };
             if !is_kept {
-                self.texts[at].clear();
+                self.texts[index].clear();
             }
         }
         let last = self.end(heads[heads.len() - 1]);
-        let mut further_stanzas = String::new();
-        for (family, home) in homes.into_iter().enumerate() {
-            let Some(home) = home else {
-                if lacking.is_used(family) {
-                    further_stanzas.push('\n');
-                    lacking.write(&mut further_stanzas, name, family, false)?;
-                    further_stanzas.pop();
+        let mut new_stanzas = String::new();
+        for (family, main_stanza) in main_stanzas.into_iter().enumerate() {
+            let Some(main_stanza) = main_stanza else {
+                if pending.uses_family(family) {
+                    new_stanzas.push('\n');
+                    pending.write_stanza(&mut new_stanzas, name, family, false)?;
+                    new_stanzas.pop();
                 }
                 continue;
             };
-            for address in &lacking.addresses[family] {
-                self.add(self.end_of_settings(home), &super::address_line(*address, name));
+            for address in &pending.addresses[family] {
+                self.add(self.end_of_settings(main_stanza), &super::address_line(*address, name));
             }
-            let routes = lacking.routes[family].iter().map(|route| new.route_line(*route, name));
-            for line in routes.chain(lacking.lines[family].iter().cloned()) {
-                self.add(self.end_of_options(home), &line);
+            let routes = pending.routes[family].iter().map(|route| new.route_line(*route, name));
+            for line in routes.chain(pending.custom_lines[family].iter().cloned()) {
+                self.add(self.end_of_options(main_stanza), &line);
             }
         }
-        lacking.comments.iter().for_each(|comment| self.below[last].extend([comment.as_str(), "\n"]));
+        pending.comments.iter().for_each(|comment| self.insertions[last].extend([comment.as_str(), "\n"]));
         for head in heads.iter().copied().skip(1) {
-            let is_empty = |at: usize| self.below[at].is_empty() && (at == head || self.texts[at].is_empty());
+            let is_empty = |index: usize| self.insertions[index].is_empty() && (index == head || self.texts[index].is_empty());
             let is_emptied = self.end(head) > head && (head..=self.end(head)).all(is_empty);
             if is_emptied && new.methods[self.family_of(head)].is_none() {
                 self.remove_stanza(head);
             }
         }
-        self.below[last].push_str(&further_stanzas);
+        self.insertions[last].push_str(&new_stanzas);
         match (old.is_auto, new.is_auto) {
             (false, true) => self.texts[heads[0]].insert_str(0, &format!("auto {name}\n")),
-            (true, false) => self.unlist(name),
+            (true, false) => self.remove_from_auto(name),
             _ => {}
         }
         Ok(())
     }
 
-    /// Changes method, main address and gateway of a family, and takes out of `lacking` what the text has then.
-    fn renumber(
+    /// Updates the method, primary address and gateway of one address family, and removes the addresses that the text
+    /// then contains from `pending`.
+    fn update_addressing(
         &mut self,
         name: &str,
-        own: usize,
-        home: Option<usize>,
+        family_index: usize,
+        main_stanza: Option<usize>,
         old: &Interface,
-        lacking: &mut Interface,
+        pending: &mut Interface,
     ) {
-        let gateways = self.find(name, |says| matches!(says, Says::Gateway(via) if family(*via) == own));
-        let Some(home) = home else {
-            return gateways.into_iter().for_each(|at| self.texts[at].clear());
+        let gateways = self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == family_index));
+        let Some(main_stanza) = main_stanza else {
+            return gateways.into_iter().for_each(|index| self.texts[index].clear());
         };
-        if (&old.methods[own], &old.addresses[own]) != (&lacking.methods[own], &lacking.addresses[own]) {
-            for head in self.find(name, |says| *says == Says::Head) {
+        if (&old.methods[family_index], &old.addresses[family_index]) != (&pending.methods[family_index], &pending.addresses[family_index]) {
+            for head in self.find(name, |kind| *kind == LineKind::Header) {
                 let text =
-                    if head == home { lacking.head(name, own) } else { Interface::default().head(name, own) };
-                // ifupdown2 takes addresses of both families below a bare name.
-                let is_bare = self.lines[head].words().len() == 2 && lacking.methods[own].is_none();
-                let has_addresses = head != home && (head..=self.end(head)).any(|at| {
-                    matches!(self.lines[at].says, Says::Address(one) if lacking.addresses[own].contains(&one))
+                    if head == main_stanza { pending.iface_line(name, family_index) } else { Interface::default().iface_line(name, family_index) };
+                // ifupdown2 accepts addresses of both families in a stanza that has only a name.
+                let is_bare = self.lines[head].words().len() == 2 && pending.methods[family_index].is_none();
+                let has_addresses = head != main_stanza && (head..=self.end(head)).any(|index| {
+                    matches!(self.lines[index].kind, LineKind::Address(address) if pending.addresses[family_index].contains(&address))
                 });
-                if self.family_of(head) == own && !is_bare && !has_addresses && self.lines[head].text != text
+                if self.family_of(head) == family_index && !is_bare && !has_addresses && self.lines[head].text != text
                 {
                     self.texts[head] = text + "\n";
                 }
             }
         }
-        let wanted = lacking.addresses[own].clone();
-        let keeps_main = old.addresses[own].first() == wanted.first();
-        let is_gone = |says: &Says| match says {
-            Says::Address(one) | Says::OfAddress(Some(one)) => {
-                family(one.addr()) == own && !(keeps_main && wanted.contains(one))
+        let desired = pending.addresses[family_index].clone();
+        let keeps_main = old.addresses[family_index].first() == desired.first();
+        let is_obsolete = |kind: &LineKind| match kind {
+            LineKind::Address(address) | LineKind::AddressOption(Some(address)) => {
+                family(address.addr()) == family_index && !(keeps_main && desired.contains(address))
             }
             _ => false,
         };
-        let main = wanted.first().filter(|_| !keeps_main).map(|main| format!("address {main}"));
-        self.replace(&self.find(name, is_gone), main, home);
+        let main = desired.first().filter(|_| !keeps_main).map(|main| format!("address {main}"));
+        self.replace(&self.find(name, is_obsolete), main, main_stanza);
         let is_written =
-            |one: &_| Some(one) == wanted.first() || keeps_main && old.addresses[own].contains(one);
-        lacking.addresses[own].retain(|one| !is_written(one));
-        if old.gateways[own] != lacking.gateways[own] {
-            let line = lacking.gateways[own].map(|via| format!("gateway {via}"));
-            self.replace(&gateways, line, self.end_of_settings(home));
+            |address: &_| Some(address) == desired.first() || keeps_main && old.addresses[family_index].contains(address);
+        pending.addresses[family_index].retain(|address| !is_written(address));
+        if old.gateways[family_index] != pending.gateways[family_index] {
+            let line = pending.gateways[family_index].map(|via| format!("gateway {via}"));
+            self.replace(&gateways, line, self.end_of_settings(main_stanza));
         }
     }
 
-    /// Removes these lines. The new one takes the place of the first, or goes below the line `otherwise`.
-    fn replace(&mut self, places: &[usize], line: Option<String>, otherwise: usize) {
-        places.iter().for_each(|at| self.texts[*at].clear());
-        match (line, places.first()) {
-            (Some(line), Some(&at)) => self.texts[at] = format!("{}{line}\n", self.indent(at)),
-            (Some(line), None) => self.add(otherwise, &line),
+    /// Removes the lines at `indices`. The new line replaces the first of them or, if there are none, is inserted after
+    /// the line `fallback`.
+    fn replace(&mut self, indices: &[usize], line: Option<String>, fallback: usize) {
+        indices.iter().for_each(|index| self.texts[*index].clear());
+        match (line, indices.first()) {
+            (Some(line), Some(&index)) => self.texts[index] = format!("{}{line}\n", self.indent(index)),
+            (Some(line), None) => self.add(fallback, &line),
             (None, _) => {}
         }
     }
 
-    fn add(&mut self, at: usize, line: &str) {
-        let line = format!("{}{line}\n", self.indent(at));
-        self.below[at].push_str(&line);
+    fn add(&mut self, index: usize, line: &str) {
+        let line = format!("{}{line}\n", self.indent(index));
+        self.insertions[index].push_str(&line);
     }
 
-    /// That of this option, or of the one below a head.
-    fn indent(&self, at: usize) -> &str {
-        let option = self.lines[at..].iter().take(2).find(|line| line.is_option());
+    /// Returns the indentation of the option at `index`, or of the first option if that line is a stanza header.
+    fn indent(&self, index: usize) -> &str {
+        let option = self.lines[index..].iter().take(2).find(|line| line.is_option());
         option.map_or("\t", |line| &line.raw[..line.raw.len() - line.raw.trim_start().len()])
     }
 
-    /// Numbers of an interface's lines.
-    fn find(&self, name: &str, is_it: impl Fn(&Says) -> bool) -> Vec<usize> {
+    /// Returns the indices of the interface's lines whose kind satisfies `predicate`.
+    fn find(&self, name: &str, predicate: impl Fn(&LineKind) -> bool) -> Vec<usize> {
         let is_own = |line: &Line<'_>| line.stanza.as_ref().is_some_and(|stanza| stanza.name == name);
-        (0..self.lines.len()).filter(|at| is_own(&self.lines[*at]) && is_it(&self.lines[*at].says)).collect()
+        (0..self.lines.len()).filter(|index| is_own(&self.lines[*index]) && predicate(&self.lines[*index].kind)).collect()
     }
 
-    /// The head of the stanza that has the addresses of a family, or would have them.
-    fn home(&self, name: &str, own: usize) -> Option<usize> {
+    /// Returns the header line of the stanza that holds, or would hold, the addresses of a family.
+    fn main_stanza(&self, name: &str, family_index: usize) -> Option<usize> {
         let addresses =
-            self.find(name, |says| matches!(says, Says::Address(one) if family(one.addr()) == own));
-        let heads = self.find(name, |says| *says == Says::Head);
-        let first = addresses.first().and_then(|at| self.head_of(*at));
-        first.or(heads.into_iter().find(|head| self.family_of(*head) == own))
+            self.find(name, |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == family_index));
+        let heads = self.find(name, |kind| *kind == LineKind::Header);
+        let first = addresses.first().and_then(|index| self.head_of(*index));
+        first.or(heads.into_iter().find(|head| self.family_of(*head) == family_index))
     }
 
-    fn head_of(&self, at: usize) -> Option<usize> {
-        self.lines[at].stanza.as_ref().map(|stanza| stanza.head)
+    fn head_of(&self, index: usize) -> Option<usize> {
+        self.lines[index].stanza.as_ref().map(|stanza| stanza.head)
     }
 
-    fn family_of(&self, at: usize) -> usize {
-        self.lines[at].stanza.as_ref().map_or(0, |stanza| stanza.family)
+    fn family_of(&self, index: usize) -> usize {
+        self.lines[index].stanza.as_ref().map_or(0, |stanza| stanza.family)
     }
 
     fn end(&self, head: usize) -> usize {
         self.last_of(head, |_| true)
     }
 
-    /// Of the settings that a stanza begins with: commands may need what is added there.
+    /// Returns the last of the settings at the start of a stanza. New settings are inserted there because later
+    /// commands may depend on them.
     fn end_of_settings(&self, head: usize) -> usize {
         self.last_of(head, |line| {
-            line.is_option() && line.says != Says::Own && !line.text.starts_with("post-up")
+            line.is_option() && line.kind != LineKind::Custom && !line.text.starts_with("post-up")
         })
     }
 
-    /// Before its first blank line, where a stanza ends for Proxmox VE.
+    /// Returns the last option before the stanza's first empty line, which is where the stanza ends for Proxmox VE.
     fn end_of_options(&self, head: usize) -> usize {
-        let last = self.last_of(head, |line| line.says != Says::Nothing);
-        (head..=last).rfind(|at| self.lines[*at].is_option()).unwrap_or(head)
+        let last = self.last_of(head, |line| line.kind != LineKind::Blank);
+        (head..=last).rfind(|index| self.lines[*index].is_option()).unwrap_or(head)
     }
 
-    fn last_of(&self, head: usize, goes_on: impl Fn(&Line<'_>) -> bool) -> usize {
-        let is_in = |at: &usize| self.head_of(*at) == Some(head) && goes_on(&self.lines[*at]);
+    fn last_of(&self, head: usize, continues: impl Fn(&Line<'_>) -> bool) -> usize {
+        let is_in = |index: &usize| self.head_of(*index) == Some(head) && continues(&self.lines[*index]);
         (head + 1..self.lines.len()).take_while(is_in).last().unwrap_or(head)
     }
 }
 
-/// Removes it once; returns whether it was there.
-fn take<T: PartialEq>(all: &mut Vec<T>, one: &T) -> bool {
-    all.iter().position(|own| own == one).map(|at| all.remove(at)).is_some()
+/// Removes the first occurrence of `item` and returns whether there was one.
+fn remove_first<T: PartialEq>(items: &mut Vec<T>, item: &T) -> bool {
+    items.iter().position(|own| own == item).map(|index| items.remove(index)).is_some()
 }

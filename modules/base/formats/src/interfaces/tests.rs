@@ -1,4 +1,4 @@
-//! Files as Proxmox VE, hosters and people write them.
+//! Tests with interfaces files as written by Proxmox VE, hosting providers and administrators.
 
 use fake::golden;
 
@@ -9,7 +9,7 @@ fn body(text: &str) -> String {
 }
 
 #[test]
-fn what_proxmox_ve_wrote_is_written_the_same() {
+fn files_written_by_proxmox_ve_round_trip() {
     for case in ["70-network/bond-and-vlans", "70-network/losses"] {
         let text = golden::stdout(case);
         assert_eq!(Interfaces::parse(&text).unwrap().to_string(), text, "{case}");
@@ -17,7 +17,7 @@ fn what_proxmox_ve_wrote_is_written_the_same() {
 }
 
 #[test]
-fn a_hoster_s_file_keeps_its_masks_and_lines() {
+fn hosting_provider_file_keeps_its_netmasks_and_custom_lines() {
     let text = "### by the installer\nsource /etc/network/interfaces.d/*\n\nauto lo\niface lo inet loopback\niface lo inet6 \
                 loopback\n\nallow-hotplug eno1\niface eno1 inet static\n  address 192.0.2.70\n  netmask 255.255.255.192\n  \
                 gateway 192.0.2.65\n\n  up route add -net 192.0.2.64/26 gw 192.0.2.65 dev eno1\n\niface eno1 inet6 static\n  \
@@ -30,7 +30,7 @@ fn a_hoster_s_file_keeps_its_masks_and_lines() {
 }
 
 #[test]
-fn further_addresses_and_routes_become_lines_that_proxmox_ve_keeps() {
+fn additional_addresses_and_routes_become_post_up_lines() {
     let text = "iface eno1\n address 10.0.0.1/24\n address fd00::1/64\niface eno1 inet static\n address 10.0.0.2\n post-up ip \
                 route replace 10.9.0.0/16 via 10.1.0.1 dev eno1 # sddc.pve\n";
     let written = "iface eno1 inet static\n\taddress 10.0.0.1/24\n\tpost-up ip address replace 10.0.0.2/32 dev eno1\n\tpost-up \
@@ -39,7 +39,7 @@ fn further_addresses_and_routes_become_lines_that_proxmox_ve_keeps() {
 }
 
 #[test]
-fn old_spellings_are_understood_and_no_is_no() {
+fn legacy_option_names_and_disabled_flags_are_normalised() {
     let text = "iface bond0 inet manual\n slaves eno2 eno1\n bond_mode 4\niface vmbr0 inet manual\n bridge_ports bond0\n \
                 bridge-vlan-aware no\n";
     assert_eq!(
@@ -50,9 +50,9 @@ fn old_spellings_are_understood_and_no_is_no() {
 }
 
 #[test]
-fn an_address_that_is_not_understood_is_an_error() {
+fn invalid_address_is_an_error() {
     let error = Interfaces::parse("iface eno1 inet static\n address ${mine}\n").unwrap_err();
-    assert_eq!(error.to_string(), "\"address ${mine}\" of eno1 is not understood");
+    assert_eq!(error.to_string(), "cannot parse \"address ${mine}\" in the definition of eno1");
 }
 
 fn edited(text: &str, change: impl Fn(&mut Interfaces)) -> anyhow::Result<String> {
@@ -63,15 +63,15 @@ fn edited(text: &str, change: impl Fn(&mut Interfaces)) -> anyhow::Result<String
 }
 
 #[test]
-fn an_edit_changes_only_the_lines_that_differ() {
+fn edit_changes_only_the_lines_that_differ() {
     let text = "# mine\nauto lo eno1 old\niface eno1 inet static\n  address 192.0.2.70\n  netmask 255.255.255.192\n  \
                 up true \\\n    || false\n\n  # off\n  up date\n\niface old inet manual\n#gone\n\niface eno1 inet6 static\n  \
                 address 2001:db8::2/64\n\n# the rest\nsource more";
     let written = edited(text, |file| {
         file.all.remove("old");
-        let one = file.entry("eno1");
-        one.addresses = [vec!["192.0.2.71/26".parse().unwrap(), "192.0.2.9/32".parse().unwrap()], Vec::new()];
-        one.settings.insert(MTU, "1400".to_owned());
+        let interface = file.entry("eno1");
+        interface.addresses = [vec!["192.0.2.71/26".parse().unwrap(), "192.0.2.9/32".parse().unwrap()], Vec::new()];
+        interface.settings.insert(MTU, "1400".to_owned());
         file.entry("eno2").is_auto = true;
     });
     assert_eq!(
@@ -83,15 +83,15 @@ fn an_edit_changes_only_the_lines_that_differ() {
 }
 
 #[test]
-fn a_file_with_a_template_or_a_range_is_not_edited() {
+fn file_with_a_template_or_range_is_not_edited() {
     for text in ["%for id in range(9):\niface v${id}\n%endfor\n", "iface eno[1-4] inet manual\n"] {
         let error = edited(text, |file| file.entry("eno2").is_auto = true).unwrap_err();
-        assert!(error.to_string().ends_with("is not understood: write it out"), "{error}");
+        assert!(error.to_string().ends_with("is not supported: replace it with explicit stanzas"), "{error}");
     }
 }
 
 #[test]
-fn each_address_has_its_own_mask() {
+fn each_address_uses_its_own_netmask() {
     let file = Interfaces::parse(
         "iface a\n address 10.0.0.1\n netmask 8\n address 10.1.0.1 # two\n netmask 255.255.0.0\n",
     );

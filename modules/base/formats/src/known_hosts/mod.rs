@@ -1,6 +1,8 @@
-//! Lines of known_hosts files (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT) that contradict keys which are known for certain.
-//! Hosts are told apart by exact name and address, hashed ones included, never by pattern; every other line stays as it
-//! is, byte for byte. Pure: reads and writes no file.
+//! Finds and repairs lines in known_hosts files (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT) that conflict with verified host
+//! keys.
+//!
+//! Hosts are matched by exact name or address, including hashed entries, and never by pattern. All other lines are
+//! preserved byte for byte.
 
 use std::net::IpAddr;
 
@@ -9,51 +11,52 @@ use sha1::Sha1;
 
 use crate::base64;
 use crate::facts::{HostKey, NodeFacts};
-use crate::inventory::WantedNode;
+use crate::inventory::DesiredNode;
 
-/// Where root's ssh looks for hosts: the cluster's list, the system's two, which may be a link to it, and root's own two.
+/// The files in which `ssh` looks up hosts for root: the cluster-wide file, the two system files, which may be links to
+/// it, and root's own two files.
 pub const FILES: [&str; 5] = [
-    CLUSTER,
+    CLUSTER_FILE,
     "/etc/ssh/ssh_known_hosts",
     "/etc/ssh/ssh_known_hosts2",
     "/root/.ssh/known_hosts",
     "/root/.ssh/known_hosts2",
 ];
-/// The cluster's list, which older versions of PVE merged and `pvecm create` still begins.
-pub const CLUSTER: &str = "/etc/pve/priv/known_hosts";
+/// The cluster-wide file. Older versions of Proxmox VE merged all keys into it, and `pvecm create` still creates it.
+pub const CLUSTER_FILE: &str = "/etc/pve/priv/known_hosts";
 
-/// A node, and the host keys that it really has.
+/// A node and its verified host keys.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
-    /// Its name.
+    /// The node name.
     pub node: String,
-    /// Exact names and addresses that ssh may reach it by.
+    /// The exact names and addresses by which `ssh` may connect to the node.
     pub names: Vec<String>,
-    /// Its keys.
+    /// The node's host keys.
     pub keys: Vec<HostKey>,
 }
 
-/// A key under a node's name that is not the node's.
+/// An entry that associates a node's name with a key that the node does not have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// Number of the line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// The node.
+    /// The affected node.
     pub node: String,
-    /// Key type.
+    /// The key type.
     pub algorithm: String,
 }
 
-/// A file as it should be, and what was wrong with it.
+/// A repaired file and the conflicts that were found in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repaired {
-    /// New content.
+    /// The new content.
     pub content: Vec<u8>,
-    /// What was wrong.
+    /// The conflicts that were resolved.
     pub conflicts: Vec<Conflict>,
 }
 
-/// The parts of a line that names hosts and their key.
+/// The parts of a line that associates hosts with a key.
 struct Entry<'a> {
     before: &'a str,
     hosts: &'a str,
@@ -63,50 +66,53 @@ struct Entry<'a> {
 }
 
 impl Identity {
-    /// A node as the inventory and its own facts have it; what its name resolves to counts, loopback does not.
-    pub fn of(wanted: &WantedNode, facts: &NodeFacts) -> Self {
+    /// Builds a node's identity from the inventory and its facts. It includes the addresses that the node's name
+    /// resolves to, except loopback addresses.
+    pub fn new(node: &DesiredNode, facts: &NodeFacts) -> Self {
         let mut identity =
-            Self { node: wanted.name.clone(), names: Vec::new(), keys: facts.host_keys.clone() };
-        for name in [&wanted.name, &wanted.address, &facts.hostname].into_iter().chain(&facts.name_addresses)
+            Self { node: node.name.clone(), names: Vec::new(), keys: facts.host_keys.clone() };
+        for name in [&node.name, &node.address, &facts.hostname].into_iter().chain(&facts.name_addresses)
         {
             identity.add_name(name);
         }
-        wanted.links().iter().for_each(|link| identity.add_name(&link.address));
+        node.links().iter().for_each(|link| identity.add_name(&link.address));
         identity
     }
 
-    /// One more name or address, unless it could be anybody's.
+    /// Adds a name or address, unless it does not identify a single host.
     pub fn add_name(&mut self, name: &str) {
         let name = name.to_ascii_lowercase();
-        if is_of_one_host(&name) && !self.names.contains(&name) {
+        if identifies_one_host(&name) && !self.names.contains(&name) {
             self.names.push(name);
         }
     }
 }
 
-fn is_of_one_host(name: &str) -> bool {
+fn identifies_one_host(name: &str) -> bool {
     let is_plain = !name.is_empty() && name != "localhost" && !name.contains(['*', '?', '!', ',', '|']);
     is_plain && !name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }
 
-/// The content without contradictions; `None` where there are none. A wrong key is replaced by the right one, or goes
-/// where the right one is known already. A key of a type that the node has no key of is no contradiction.
+/// Returns the content with all conflicts resolved, or `None` if there are none.
+///
+/// A wrong key is replaced with the correct one, or removed if the correct one is already listed. An entry is not a
+/// conflict if the node has no key of that type.
 pub fn repair(content: &[u8], known: &[Identity]) -> Option<Repaired> {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
-    // Name and key of what is right already: nothing is written twice.
-    let mut right: Vec<(&str, &str)> = Vec::new();
+    // Collect the names and keys that are already correct, so that no entry is written twice.
+    let mut correct: Vec<(&str, &str)> = Vec::new();
     for entry in lines.iter().filter_map(|line| parse(line)) {
         for host in entry.hosts.split(',') {
             if let Some((identity, name)) = owner(host, known)
                 && let Some(key) = identity.keys.iter().find(|key| key.key == entry.key)
             {
-                right.push((name, &key.key));
+                correct.push((name, &key.key));
             }
         }
     }
     let mut repaired = Repaired { content: Vec::with_capacity(content.len()), conflicts: Vec::new() };
     for (index, line) in lines.iter().enumerate() {
-        match parse(line).and_then(|entry| replacement(&entry, known, &mut right)) {
+        match parse(line).and_then(|entry| replacement(&entry, known, &mut correct)) {
             None => repaired.content.extend_from_slice(line),
             Some((texts, node, algorithm)) => {
                 repaired.content.extend_from_slice(texts.join("\n").as_bytes());
@@ -120,8 +126,8 @@ pub fn repair(content: &[u8], known: &[Identity]) -> Option<Repaired> {
     (!repaired.conflicts.is_empty()).then_some(repaired)
 }
 
-/// The content without these exact names and addresses; `None` where it has none of them. A line that names no other host
-/// goes.
+/// Returns the content without the given exact names and addresses, or `None` if it contains none of them. A line is
+/// removed if no other host remains on it.
 pub fn forget(content: &[u8], names: &[String]) -> Option<Vec<u8>> {
     let mut kept = Vec::with_capacity(content.len());
     for line in content.split_inclusive(|byte| *byte == b'\n') {
@@ -129,7 +135,7 @@ pub fn forget(content: &[u8], names: &[String]) -> Option<Vec<u8>> {
             kept.extend_from_slice(line);
             continue;
         };
-        let is_other = |host: &&str| !names.iter().any(|name| is_host(host, name));
+        let is_other = |host: &&str| !names.iter().any(|name| host_matches(host, name));
         let others: Vec<&str> = entry.hosts.split(',').filter(is_other).collect();
         if others.len() == entry.hosts.split(',').count() {
             kept.extend_from_slice(line);
@@ -144,16 +150,17 @@ pub fn forget(content: &[u8], names: &[String]) -> Option<Vec<u8>> {
     (kept != content).then_some(kept)
 }
 
-/// What takes the place of a line with a wrong key, of which node and type it is; `None` for any other line.
+/// For a line with a wrong key, returns its replacement lines, the affected nodes and the key type. Returns `None` for
+/// any other line.
 fn replacement<'a>(
     entry: &Entry<'_>,
     known: &'a [Identity],
-    right: &mut Vec<(&'a str, &'a str)>,
+    correct: &mut Vec<(&'a str, &'a str)>,
 ) -> Option<(Vec<String>, String, String)> {
     let (mut kept, mut wrong) = (Vec::new(), Vec::new());
     for host in entry.hosts.split(',') {
         match owner(host, known)
-            .and_then(|(identity, name)| Some((identity, name, right_key(identity, entry)?)))
+            .and_then(|(identity, name)| Some((identity, name, correct_key(identity, entry)?)))
         {
             Some((identity, name, key)) => wrong.push((host, identity, name, key)),
             None => kept.push(host),
@@ -174,12 +181,12 @@ fn replacement<'a>(
     }
     let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
     for (host, _, name, key) in &wrong {
-        let of_host = (*name, key.key.as_str());
-        if right.contains(&of_host) {
+        let name_and_key = (*name, key.key.as_str());
+        if correct.contains(&name_and_key) {
             continue;
         }
-        right.push(of_host);
-        match groups.iter_mut().find(|(of, _)| *of == key.key) {
+        correct.push(name_and_key);
+        match groups.iter_mut().find(|(group_key, _)| *group_key == key.key) {
             Some((_, hosts)) => hosts.push(host),
             None => groups.push((&key.key, vec![host])),
         }
@@ -188,35 +195,38 @@ fn replacement<'a>(
     Some((texts, nodes.join(", "), entry.algorithm.to_owned()))
 }
 
-/// The key that a node has in place of the one of this line; `None` where the line is right, or of a type that it has no
-/// key of.
-fn right_key<'a>(identity: &'a Identity, entry: &Entry<'_>) -> Option<&'a HostKey> {
+/// Returns the node's key that should replace the one in `entry`, or `None` if the entry is correct or the node has no
+/// key of that type.
+fn correct_key<'a>(identity: &'a Identity, entry: &Entry<'_>) -> Option<&'a HostKey> {
     let mut same_type = identity.keys.iter().filter(|key| key.algorithm == entry.algorithm).peekable();
     let first = same_type.peek().copied();
     if same_type.any(|key| key.key == entry.key) { None } else { first }
 }
 
-/// The node that a host of a line is, and by which name. A name that two nodes claim is nobody's.
+/// Returns the node that a host field refers to and the name that matched. A name that belongs to more than one node
+/// matches none.
 fn owner<'a>(host: &str, known: &'a [Identity]) -> Option<(&'a Identity, &'a str)> {
     let mut owners = known.iter().filter_map(|identity| {
-        Some((identity, identity.names.iter().find(|name| is_host(host, name))?.as_str()))
+        Some((identity, identity.names.iter().find(|name| host_matches(host, name))?.as_str()))
     });
     let first = owners.next()?;
     owners.next().is_none().then_some(first)
 }
 
-/// Whether a host of a line is of this name: as it stands, or hashed (`HashKnownHosts`): `|1|salt|HMAC-SHA1`.
-fn is_host(host: &str, name: &str) -> bool {
+/// Returns whether a host field matches `name`, either literally or in hashed form (`HashKnownHosts`):
+/// `|1|salt|HMAC-SHA1`.
+fn host_matches(host: &str, name: &str) -> bool {
     let Some(hashed) = host.strip_prefix("|1|") else { return host.eq_ignore_ascii_case(name) };
     let parts =
         hashed.split_once('|').and_then(|(salt, hash)| Some((base64::decode(salt)?, base64::decode(hash)?)));
     parts.is_some_and(|(salt, hash)| {
-        let mac = Hmac::<Sha1>::new_from_slice(&salt).expect("a key of any length is taken");
+        let mac = Hmac::<Sha1>::new_from_slice(&salt).expect("HMAC accepts keys of any length");
         mac.chain_update(name).verify_slice(&hash).is_ok()
     })
 }
 
-/// Comments, markers (`@revoked`, `@cert-authority`) and what is no text or no entry are `None`: they stay.
+/// Parses an entry. Returns `None` for comments, markers (`@revoked`, `@cert-authority`), invalid UTF-8 and malformed
+/// lines, so that they are preserved.
 fn parse(line: &[u8]) -> Option<Entry<'_>> {
     let text = std::str::from_utf8(line.strip_suffix(b"\n").unwrap_or(line)).ok()?;
     let body = text.trim_start_matches([' ', '\t']);

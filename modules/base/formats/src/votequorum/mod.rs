@@ -1,50 +1,52 @@
-//! Who has quorum, as corosync's votequorum counts it (votequorum(5), `exec/votequorum.c` of corosync 3.1). Pure: whoever asks
-//! whether votes suffice, or which options of `quorum { }` go together, asks here.
+//! Calculates quorum the way corosync's votequorum does (votequorum(5), `exec/votequorum.c` in corosync 3.1). This is
+//! the single place that decides whether votes suffice and which options in `quorum { }` are compatible.
 
 use crate::corosync_conf::{ConfNode, CorosyncConf, Section};
 
-/// `quorum { }` of corosync.conf, as far as it changes how votes are counted.
+/// The options in the `quorum { }` section of corosync.conf that affect how votes are counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Of two nodes each has quorum alone.
+    /// Whether each of two nodes has quorum on its own.
     pub two_node: bool,
-    /// Who has no quorum gets it when every node is there, or by a part that has it; follows `two_node` where nothing is said.
+    /// Whether a node without quorum only gains it once all nodes are present, or by joining a quorate partition. It
+    /// defaults to the value of `two_node`.
     pub wait_for_all: bool,
-    /// With each node that is lost fewer votes are expected, ten seconds later.
+    /// Whether the expected votes are lowered ten seconds after each loss of a node.
     pub last_man_standing: bool,
-    /// Of two halves the one with this node has quorum: `lowest`, `highest` or node ids (`auto_tie_breaker_node`).
+    /// The node whose half keeps quorum in an even split: `lowest`, `highest` or a list of node IDs
+    /// (`auto_tie_breaker_node`).
     pub auto_tie_breaker: Option<String>,
-    /// Nodes that are shut down are not expected.
+    /// Whether nodes that are shut down are removed from the expected votes.
     pub allow_downscale: bool,
-    /// What a node expects that starts, in place of what the nodelist says.
+    /// The votes that a starting node expects, overriding the total of the node list.
     pub expected_votes: Option<u32>,
-    /// A quorum device, and its votes where they are given.
+    /// `Some` if a quorum device is configured, containing its votes if they are specified.
     pub device: Option<Option<u32>>,
 }
 
-/// Options that corosync reads again when corosync.conf changes: they can go without a restart.
-const READ_AGAIN: [&str; 2] = ["two_node", "expected_votes"];
+/// The options that corosync reloads when corosync.conf changes, so that they can be removed without a restart.
+const RELOADABLE_OPTIONS: [&str; 2] = ["two_node", "expected_votes"];
 
-/// Votes of nodes.
+/// Returns the total votes of the given nodes.
 pub fn votes<'n>(nodes: impl IntoIterator<Item = &'n ConfNode>) -> u32 {
     nodes.into_iter().map(|node| node.votes).sum()
 }
 
 impl CorosyncConf {
-    /// How votes are counted.
+    /// Returns the options that affect how votes are counted.
     pub fn quorum_options(&self) -> Options {
-        self.quorum().map(Options::of).unwrap_or_default()
+        self.quorum().map(Options::from_section).unwrap_or_default()
     }
 
-    /// The quorum device's votes, 0 where none is configured.
+    /// Returns the votes of the quorum device, or 0 if none is configured.
     pub fn qdevice_votes(&self) -> u32 {
         self.quorum_options().device_votes(&self.nodes())
     }
 }
 
 impl Options {
-    /// As the section has them.
-    fn of(quorum: &Section) -> Self {
+    /// Reads the options from the `quorum` section.
+    fn from_section(quorum: &Section) -> Self {
         let number = |key: &str| quorum.value(key).and_then(|value| value.parse::<u32>().ok());
         let is_on = |key: &str| number(key).is_some_and(|value| value != 0);
         let tie_breaker = || quorum.value("auto_tie_breaker_node").unwrap_or("lowest").to_owned();
@@ -61,49 +63,50 @@ impl Options {
         }
     }
 
-    /// Votes of the quorum device: where none are given, one less than there are nodes.
+    /// Returns the votes of the quorum device. They default to one less than the number of nodes.
     pub fn device_votes(&self, nodes: &[ConfNode]) -> u32 {
         self.device.map_or(0, |given| given.unwrap_or_else(|| votes(nodes).saturating_sub(1)))
     }
 
-    /// Votes that are expected once all nodes were there.
+    /// Returns the expected votes once all nodes have been present.
     pub fn expected(&self, nodes: &[ConfNode]) -> u32 {
         (votes(nodes) + self.device_votes(nodes)).max(self.expected_votes.unwrap_or(0))
     }
 
-    /// Votes that so many nodes need which are left of these.
-    pub fn quorum(&self, nodes: &[ConfNode], left: usize) -> u32 {
-        // It looks at those it sees, however many are listed.
-        if self.is_two_node() && left <= 2 { 1 } else { self.expected(nodes) / 2 + 1 }
+    /// Returns the votes required for quorum when `remaining` of the nodes are still present.
+    pub fn quorum(&self, nodes: &[ConfNode], remaining: usize) -> u32 {
+        // corosync considers the nodes that it currently sees, regardless of how many are configured.
+        if self.is_two_node() && remaining <= 2 { 1 } else { self.expected(nodes) / 2 + 1 }
     }
 
-    /// Whether a part has quorum that was together with the nodes of `before`; the device votes for this part.
-    pub fn is_quorate(&self, nodes: &[ConfNode], before: &[&ConfNode], part: &[&ConfNode]) -> bool {
-        let (own, needed) = (votes(part.iter().copied()), self.quorum(nodes, part.len()));
-        let is_half = own == self.expected(nodes) / 2 && before.len() - part.len() < needed as usize;
-        own + self.device_votes(nodes) >= needed || (is_half && self.breaks_tie(nodes, before, part))
+    /// Returns whether `partition` has quorum after splitting off from the membership `before`. The quorum device is
+    /// assumed to vote for this partition.
+    pub fn is_quorate(&self, nodes: &[ConfNode], before: &[&ConfNode], partition: &[&ConfNode]) -> bool {
+        let (own, needed) = (votes(partition.iter().copied()), self.quorum(nodes, partition.len()));
+        let is_half = own == self.expected(nodes) / 2 && before.len() - partition.len() < needed as usize;
+        own + self.device_votes(nodes) >= needed || (is_half && self.breaks_tie(nodes, before, partition))
     }
 
-    /// How many of the nodes that are up may fail at once, whichever they are, before the others lose quorum.
-    pub fn tolerated_failures(&self, nodes: &[ConfNode], up: &[&ConfNode]) -> usize {
-        let mut up = up.to_vec();
-        // The heaviest first.
-        up.sort_by_key(|node| std::cmp::Reverse(node.votes));
+    /// Returns how many of the online nodes can fail simultaneously, in the worst case, without the rest losing quorum.
+    pub fn tolerated_failures(&self, nodes: &[ConfNode], online: &[&ConfNode]) -> usize {
+        let mut online = online.to_vec();
+        // The worst case is that the nodes with the most votes fail first.
+        online.sort_by_key(|node| std::cmp::Reverse(node.votes));
         let has_quorum = |failed: &usize| {
-            let left = &up[*failed..];
-            !left.is_empty()
-                && votes(left.iter().copied()) + self.device_votes(nodes) >= self.quorum(nodes, left.len())
+            let remaining = &online[*failed..];
+            !remaining.is_empty()
+                && votes(remaining.iter().copied()) + self.device_votes(nodes) >= self.quorum(nodes, remaining.len())
         };
-        (1..=up.len()).take_while(has_quorum).count()
+        (1..=online.len()).take_while(has_quorum).count()
     }
 
     fn is_two_node(&self) -> bool {
-        // With both corosync goes by the other.
+        // If both options are set, corosync uses `auto_tie_breaker`.
         self.two_node && self.auto_tie_breaker.is_none()
     }
 
-    fn breaks_tie(&self, nodes: &[ConfNode], before: &[&ConfNode], part: &[&ConfNode]) -> bool {
-        // With an odd number corosync goes by it only where every start waits for all.
+    fn breaks_tie(&self, nodes: &[ConfNode], before: &[&ConfNode], partition: &[&ConfNode]) -> bool {
+        // With an odd number of votes, corosync only applies the tie-breaker if `wait_for_all` is set.
         let rule = self.auto_tie_breaker.as_deref().filter(|_| self.wait_for_all || votes(nodes) % 2 == 0);
         let ids = || before.iter().map(|node| node.nodeid);
         let decisive = match rule {
@@ -111,43 +114,46 @@ impl Options {
             Some("lowest") => ids().min(),
             Some("highest") => ids().max(),
             Some(list) => {
-                list.split_whitespace().filter_map(|id| id.parse().ok()).find(|id| ids().any(|of| of == *id))
+                list.split_whitespace().filter_map(|id| id.parse().ok()).find(|id| ids().any(|candidate| candidate == *id))
             }
         };
-        decisive.is_some_and(|id| part.iter().any(|node| node.nodeid == id))
+        decisive.is_some_and(|id| partition.iter().any(|node| node.nodeid == id))
     }
 
-    /// Whether nodes that start apart could each have quorum by the votes they are told to expect.
+    /// Returns whether `expected_votes` is so low that partitions that start separately could each have quorum.
     fn expects_too_few(&self, nodes: &[ConfNode]) -> bool {
         self.expected_votes.is_some_and(|expected| nodes.len() > 2 && 2 * (expected / 2 + 1) <= votes(nodes))
     }
 
-    /// Options that must go before the cluster has these nodes, and can without a restart of corosync.
-    pub fn outgrown(&self, nodes: &[ConfNode]) -> Vec<&'static str> {
+    /// Returns the options that must be removed before the cluster has these nodes and that can be removed without
+    /// restarting corosync.
+    pub fn incompatible_options(&self, nodes: &[ConfNode]) -> Vec<&'static str> {
         let has_device = self.device.is_some();
-        let is_out = [
+        let is_removed = [
             self.two_node && (nodes.len() > 2 || has_device),
             self.expects_too_few(nodes) || (has_device && self.expected_votes.is_some()),
         ];
-        READ_AGAIN.into_iter().zip(is_out).filter(|(_, is_out)| *is_out).map(|(key, _)| key).collect()
+        RELOADABLE_OPTIONS.into_iter().zip(is_removed).filter(|(_, is_removed)| *is_removed).map(|(key, _)| key).collect()
     }
 
-    /// These options without some of [`Options::outgrown`].
+    /// Returns a copy without the given keys, which come from [`Options::incompatible_options`].
     pub fn without(&self, keys: &[&str]) -> Self {
-        let is_out = |key: &str| keys.contains(&key);
+        let is_removed = |key: &str| keys.contains(&key);
         Self {
-            two_node: self.two_node && !is_out("two_node"),
-            expected_votes: self.expected_votes.filter(|_| !is_out("expected_votes")),
+            two_node: self.two_node && !is_removed("two_node"),
+            expected_votes: self.expected_votes.filter(|_| !is_removed("expected_votes")),
             ..self.clone()
         }
     }
 
-    /// What is wrong with the options for these nodes: corosync would not start, or parts of the cluster would go on apart.
-    pub fn faults(&self, nodes: &[ConfNode]) -> Vec<String> {
-        const APART: &str = "parts of the cluster that don't see each other would each have quorum";
-        const DEVICE: &str = "corosync does not start with it beside a quorum device";
-        const UNGIVEN: &str =
-            "corosync does not start without \"votes\" in \"device { }\", since not every node has one vote";
+    /// Returns the problems with these options for the given nodes: either corosync would not start, or the cluster
+    /// could split into several quorate partitions.
+    pub fn problems(&self, nodes: &[ConfNode]) -> Vec<String> {
+        const SPLIT_BRAIN: &str = "partitions that cannot reach each other would each have quorum";
+        const DEVICE_CONFLICT: &str = "corosync does not start if this is combined with a quorum device";
+        const DEVICE_VOTES_MISSING: &str =
+            "corosync does not start without \"votes\" in \"device { }\", because not every node has exactly one \
+             vote";
         let has_device = self.device.is_some();
         let expected = format!("expected_votes: {}", self.expected_votes.unwrap_or(0));
         let is_uneven = nodes.iter().any(|node| node.votes != 1);
@@ -155,28 +161,29 @@ impl Options {
         let is_ambiguous =
             self.auto_tie_breaker.is_some() && self.last_man_standing && is_odd && !self.wait_for_all;
         let found = [
-            (self.is_two_node() && nodes.len() > 2, "two_node: 1", APART),
-            (self.expects_too_few(nodes), expected.as_str(), APART),
-            (has_device && self.two_node, "two_node: 1", DEVICE),
-            (has_device && self.last_man_standing, "last_man_standing: 1", DEVICE),
-            (has_device && self.auto_tie_breaker.is_some(), "auto_tie_breaker: 1", DEVICE),
-            (has_device && self.allow_downscale, "allow_downscale: 1", DEVICE),
-            (has_device && self.expected_votes.is_some(), expected.as_str(), DEVICE),
+            (self.is_two_node() && nodes.len() > 2, "two_node: 1", SPLIT_BRAIN),
+            (self.expects_too_few(nodes), expected.as_str(), SPLIT_BRAIN),
+            (has_device && self.two_node, "two_node: 1", DEVICE_CONFLICT),
+            (has_device && self.last_man_standing, "last_man_standing: 1", DEVICE_CONFLICT),
+            (has_device && self.auto_tie_breaker.is_some(), "auto_tie_breaker: 1", DEVICE_CONFLICT),
+            (has_device && self.allow_downscale, "allow_downscale: 1", DEVICE_CONFLICT),
+            (has_device && self.expected_votes.is_some(), expected.as_str(), DEVICE_CONFLICT),
             (
                 is_ambiguous,
                 "last_man_standing: 1",
-                "corosync does not start with it and auto_tie_breaker, but with wait_for_all, where the votes are odd",
+                "with an odd number of votes, corosync does not start if this is combined with auto_tie_breaker, \
+                 unless wait_for_all is set",
             ),
         ];
         let count = nodes.len();
-        let mut faults = Vec::new();
-        for (_, line, why) in found.into_iter().filter(|(is_so, ..)| *is_so) {
-            faults.push(format!("quorum has \"{line}\" with {count} nodes: {why}: take that line out"));
+        let mut problems = Vec::new();
+        for (_, line, reason) in found.into_iter().filter(|(applies, ..)| *applies) {
+            problems.push(format!("the quorum section has \"{line}\" with {count} nodes: {reason}: remove that line"));
         }
         if self.device == Some(None) && is_uneven {
-            faults.push(UNGIVEN.to_owned());
+            problems.push(DEVICE_VOTES_MISSING.to_owned());
         }
-        faults
+        problems
     }
 }
 

@@ -1,5 +1,5 @@
-//! Rows as corosync 3.1 itself answered them: four containers with the options and votes of a row, together until all were members,
-//! then separated.
+//! Tests against results recorded from corosync 3.1. For each row, four containers were started with the row's options
+//! and votes, left connected until all were members, and then partitioned.
 
 use super::*;
 use crate::corosync_conf::CorosyncConf;
@@ -19,8 +19,8 @@ fn options(text: &str) -> Options {
     CorosyncConf::parse(&format!("quorum {{\n{}}}\n", lines.replace("  \n", ""))).unwrap().quorum_options()
 }
 
-/// `quorum { }`, votes of the nodes, what all together have (expected votes, quorum), and a part after them: its nodes, whether it
-/// has quorum.
+/// A test case: the `quorum { }` options, the nodes' votes, the expected votes and quorum of the whole cluster, and for
+/// each resulting partition its node IDs and whether it has quorum.
 type Row<'r> = (&'r str, &'r [u32], (u32, u32), &'r [(&'r [u32], bool)]);
 
 const ROWS: &[Row<'_>] = &[
@@ -58,8 +58,8 @@ const ROWS: &[Row<'_>] = &[
 ];
 
 #[test]
-fn parts_have_quorum_as_corosync_says() {
-    for (text, votes, whole, parts) in ROWS {
+fn quorum_of_partitions_matches_corosync() {
+    for (text, votes, whole, partitions) in ROWS {
         let (options, nodes) = (options(text), nodes(votes));
         let all: Vec<&ConfNode> = nodes.iter().collect();
         assert_eq!(
@@ -67,25 +67,25 @@ fn parts_have_quorum_as_corosync_says() {
             *whole,
             "{text} {votes:?}"
         );
-        for (ids, has_quorum) in *parts {
-            let part: Vec<&ConfNode> = nodes.iter().filter(|node| ids.contains(&node.nodeid)).collect();
-            assert_eq!(options.is_quorate(&nodes, &all, &part), *has_quorum, "{text} {votes:?}: {ids:?}");
+        for (ids, has_quorum) in *partitions {
+            let partition: Vec<&ConfNode> = nodes.iter().filter(|node| ids.contains(&node.nodeid)).collect();
+            assert_eq!(options.is_quorate(&nodes, &all, &partition), *has_quorum, "{text} {votes:?}: {ids:?}");
         }
     }
 }
 
-/// What corosync answers to a start with these: both parts have quorum when they start apart, or it does not start.
+/// With these options, corosync either gives quorum to two partitions that start separately, or does not start at all.
 #[test]
-fn what_starts_badly_is_a_fault() {
-    let faults = |text: &str, votes: &[u32]| options(text).faults(&nodes(votes));
-    let describe = |line: &str, count: u8, why: &str| {
-        vec![format!("quorum has \"{line}\" with {count} nodes: {why}: take that line out")]
+fn options_that_prevent_a_safe_start_are_reported() {
+    let problems = |text: &str, votes: &[u32]| options(text).problems(&nodes(votes));
+    let describe = |line: &str, count: u8, reason: &str| {
+        vec![format!("the quorum section has \"{line}\" with {count} nodes: {reason}: remove that line")]
     };
-    let apart = "parts of the cluster that don't see each other would each have quorum";
-    assert_eq!(faults("expected_votes: 2", &[1, 1, 1, 1]), describe("expected_votes: 2", 4, apart));
-    assert_eq!(faults("expected_votes: 3", &[1, 1, 1, 1]), describe("expected_votes: 3", 4, apart));
-    assert_eq!(faults("two_node: 1, wait_for_all: 0", &[1, 1, 1]), describe("two_node: 1", 3, apart));
-    let beside = "corosync does not start with it beside a quorum device";
+    let split_brain = "partitions that cannot reach each other would each have quorum";
+    assert_eq!(problems("expected_votes: 2", &[1, 1, 1, 1]), describe("expected_votes: 2", 4, split_brain));
+    assert_eq!(problems("expected_votes: 3", &[1, 1, 1, 1]), describe("expected_votes: 3", 4, split_brain));
+    assert_eq!(problems("two_node: 1, wait_for_all: 0", &[1, 1, 1]), describe("two_node: 1", 3, split_brain));
+    let device_conflict = "corosync does not start if this is combined with a quorum device";
     for line in [
         "two_node: 1",
         "last_man_standing: 1",
@@ -93,15 +93,15 @@ fn what_starts_badly_is_a_fault() {
         "expected_votes: 2",
         "allow_downscale: 1",
     ] {
-        assert_eq!(faults(&format!("{line}, {DEVICE}"), &[1, 1]), describe(line, 2, beside));
+        assert_eq!(problems(&format!("{line}, {DEVICE}"), &[1, 1]), describe(line, 2, device_conflict));
     }
-    assert_eq!(faults("auto_tie_breaker: 1, last_man_standing: 1", &[1, 1, 1]).len(), 1);
-    assert_eq!(faults(DEVICE, &[2, 1]).len(), 1);
-    let fine: [(&str, &[u32]); 9] = [
+    assert_eq!(problems("auto_tie_breaker: 1, last_man_standing: 1", &[1, 1, 1]).len(), 1);
+    assert_eq!(problems(DEVICE, &[2, 1]).len(), 1);
+    let valid: [(&str, &[u32]); 9] = [
         ("", &[1, 1]),
         ("two_node: 1", &[1, 1]),
         ("two_node: 1, wait_for_all: 0", &[1, 1]),
-        // As with two_node, who has two nodes has chosen it.
+        // As with `two_node`, this is assumed to be deliberate in a two-node cluster.
         ("expected_votes: 1", &[1, 1]),
         ("expected_votes: 2", &[1, 1, 1]),
         ("expected_votes: 5", &[1, 1, 1]),
@@ -109,15 +109,15 @@ fn what_starts_badly_is_a_fault() {
         ("auto_tie_breaker: 1, last_man_standing: 1", &[1, 1]),
         (DEVICE, &[1, 1]),
     ];
-    for (text, votes) in fine {
-        assert_eq!(faults(text, votes), Vec::<String>::new(), "{text}");
+    for (text, votes) in valid {
+        assert_eq!(problems(text, votes), Vec::<String>::new(), "{text}");
     }
 }
 
 const DEVICE: &str = "device {, model: net, }";
 
 #[test]
-fn a_device_counts_by_its_votes_or_by_the_nodes() {
+fn device_votes_are_explicit_or_derived_from_the_node_count() {
     for (text, count, device, whole) in
         [(DEVICE, 3, 2, (5, 3)), (DEVICE, 2, 1, (3, 2)), ("device {, model: net, votes: 1, }", 4, 1, (5, 3))]
     {
@@ -128,15 +128,15 @@ fn a_device_counts_by_its_votes_or_by_the_nodes() {
 }
 
 #[test]
-fn failures_that_are_survived_are_those_of_the_heaviest() {
-    let survived = |text: &str, votes: &[u32]| {
+fn tolerated_failures_assume_that_the_nodes_with_most_votes_fail() {
+    let tolerated = |text: &str, votes: &[u32]| {
         let nodes = nodes(votes);
         options(text).tolerated_failures(&nodes, &nodes.iter().collect::<Vec<_>>())
     };
-    assert_eq!([1_usize, 2, 3, 4, 5].map(|count| survived("", &vec![1; count])), [0, 0, 1, 1, 2]);
+    assert_eq!([1_usize, 2, 3, 4, 5].map(|count| tolerated("", &vec![1; count])), [0, 0, 1, 1, 2]);
     assert_eq!(
-        [survived("two_node: 1", &[1, 1]), survived(DEVICE, &[1, 1]), survived(DEVICE, &[1, 1, 1])],
+        [tolerated("two_node: 1", &[1, 1]), tolerated(DEVICE, &[1, 1]), tolerated(DEVICE, &[1, 1, 1])],
         [1, 1, 2]
     );
-    assert_eq!([survived("", &[3, 1, 1]), survived("auto_tie_breaker: 1", &[1, 1, 1, 1])], [0, 1]);
+    assert_eq!([tolerated("", &[3, 1, 1]), tolerated("auto_tie_breaker: 1", &[1, 1, 1, 1])], [0, 1]);
 }

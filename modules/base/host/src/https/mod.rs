@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::pasted;
+use formats::pasted_text;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +57,7 @@ impl FromStr for Fingerprint {
             Some(end) => upper[end..].trim_start_matches(|letter: char| !letter.is_ascii_hexdigit()),
             None => &upper,
         };
-        let digits = pasted::letters(value, "");
+        let digits = pasted_text::keep_characters(value, "");
         let mut bytes = [0; 32];
         if digits.len() != 2 * bytes.len() || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return Err(invalid());

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use formats::facts::NodeFacts;
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use host::Node;
 use operation::audit;
 
@@ -16,7 +16,7 @@ use operation::audit;
 /// 4. The first address.
 pub(super) fn primary(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<String>> {
     let is_own = |address: &&str| {
-        is_usable(address) && facts.addresses.iter().any(|own| is_same(&own.address, address))
+        is_usable(address) && facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
     };
     if let Some(resolved) = facts.name_addresses.iter().map(String::as_str).find(is_own) {
         return Ok(Some(resolved.to_owned()));

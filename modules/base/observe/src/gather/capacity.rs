@@ -123,7 +123,7 @@ pub(super) fn hook_scripts(
     if !node.exists("/etc/pve/storage.cfg") {
         return Ok(None);
     }
-    let mut directories = storages::own_snippets(&crate::storage_list(node)?, name);
+    let mut directories = storages::local_snippet_dirs(&crate::storage_list(node)?, name);
     directories.retain(|(_, directory)| directory.starts_with('/'));
     if directories.is_empty() {
         return Ok(Some(Vec::new()));

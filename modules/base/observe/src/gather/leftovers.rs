@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
-use formats::facts::{FORMER_NAME, Guest, HostKey, NodeFacts, Remnant};
+use formats::facts::{FORMER_NAME, Guest, HostKey, NodeFacts, Leftover};
 use formats::known_hosts;
 use formats::root_keys;
 use host::Node;
 use operation::journal;
 use tools::ssh_keys;
 
-pub(super) fn find(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Remnant>> {
+pub(super) fn find(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Leftover>> {
     let mut found = Vec::new();
     let (has_conf, has_key) = (node.exists(LOCAL_CONF), node.exists(AUTHKEY));
     match &facts.cluster {
@@ -38,7 +38,7 @@ pub(super) fn find(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Remnant
             ));
         }
         Some(cluster) if !cluster.nodes.iter().any(|listed| listed.name == facts.node) => {
-            let why = match facts.listed_as() {
+            let why = match facts.entry_under_former_name() {
                 Some(former) => format!("it was renamed, and is listed as {:?}", former.name),
                 None => "it was removed".to_owned(),
             };
@@ -58,7 +58,7 @@ pub(super) fn find(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Remnant
 
 /// Finds the directories in /etc/pve/nodes that have other names. If a standalone node was renamed, the guests stored
 /// under its former name still belong to it.
-fn other_node_directories(node: &Node, own: &str) -> anyhow::Result<Vec<Remnant>> {
+fn other_node_directories(node: &Node, own: &str) -> anyhow::Result<Vec<Leftover>> {
     let former = former_names(node, own)?;
     let mut found = Vec::new();
     for name in node.list("/etc/pve/nodes")?.into_iter().filter(|name| name != own) {
@@ -116,7 +116,7 @@ impl NodeKeys {
             root_key: node.read("/root/.ssh/id_rsa.pub")?.unwrap_or_default(),
             host_keys: ssh_keys::host_keys(node)?,
             authorized: node.read(root_keys::SHARED)?.unwrap_or_default(),
-            known: node.read(known_hosts::CLUSTER)?.unwrap_or_default(),
+            known: node.read(known_hosts::CLUSTER_FILE)?.unwrap_or_default(),
         })
     }
 
@@ -126,7 +126,7 @@ impl NodeKeys {
         let key_field = |line: &str| line.split_whitespace().nth(1).unwrap_or_default().to_owned();
         let own = key_field(&self.root_key);
         let root_key_lines: Vec<&str> =
-            self.authorized.lines().filter(|line| root_keys::is_of_node(line, name)).collect();
+            self.authorized.lines().filter(|line| root_keys::is_node_key(line, name)).collect();
         // Newer versions of Proxmox VE keep one file per node.
         let node_known_hosts = node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default();
         let is_named = |line: &&str| {
@@ -142,6 +142,6 @@ impl NodeKeys {
     }
 }
 
-fn leftover(id: &str, path: &str, detail: &str) -> Remnant {
-    Remnant { id: id.to_owned(), path: path.to_owned(), detail: detail.to_owned() }
+fn leftover(id: &str, path: &str, detail: &str) -> Leftover {
+    Leftover { id: id.to_owned(), path: path.to_owned(), detail: detail.to_owned() }
 }

@@ -17,9 +17,9 @@ use std::time::Duration;
 use formats::corosync_conf::{AUTHKEY, CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::{
     Certificate, ClusterConfig, ClusterNode, ClusterState, Link, LinkPeer, NodeFacts, Pmxcfs, Quorum,
-    Service, UnendedOperation,
+    Service, UnfinishedOperation,
 };
-use formats::pmxcfs::certificate as member_certificate;
+use formats::pmxcfs::certificate_path as member_certificate;
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
@@ -223,14 +223,14 @@ fn read_certificate(node: &Node, dir: &str, file: &str) -> anyhow::Result<Option
     use anyhow::Context;
     let path = format!("{dir}/{file}");
     let Some(pem) = node.read(&path)? else { return Ok(None) };
-    let der = certificate::first_of_pem(&pem).with_context(|| format!("cannot read {path:?}"))?;
-    let (fingerprint, ends) = (certificate::fingerprint_of_der(&der), certificate::end_of_der(&der));
+    let der = certificate::first_der_in_pem(&pem).with_context(|| format!("cannot read {path:?}"))?;
+    let (fingerprint, ends) = (certificate::fingerprint_of_der(&der), certificate::expiry_of_der(&der));
     Ok(Some(Certificate { file: file.to_owned(), fingerprint, ends }))
 }
 
-fn unfinished_operation(node: &Node) -> anyhow::Result<Option<UnendedOperation>> {
+fn unfinished_operation(node: &Node) -> anyhow::Result<Option<UnfinishedOperation>> {
     let journal = operation::unfinished(node)?;
-    Ok(journal.map(|journal| UnendedOperation {
+    Ok(journal.map(|journal| UnfinishedOperation {
         kind: journal.kind.clone(),
         id: journal.id,
         target: journal.target,
@@ -255,7 +255,7 @@ fn cluster_config(
     quorum: Option<&Quorum>,
     versions: &BTreeMap<u32, u64>,
 ) -> ClusterConfig {
-    let text = conf.as_read();
+    let text = conf.render_faithfully();
     // Errors in reading these files are already listed as problems, or are reported by a separate check.
     let members = pmxcfs::members_if_mounted(node).ok().flatten().unwrap_or_default();
     let hosts = node.read("/etc/hosts").ok().flatten().unwrap_or_default();
@@ -339,7 +339,7 @@ fn cluster_state(facts: &NodeFacts) -> ClusterState {
 /// manually added keys are included, not tokens or entries written by cloud-init.
 fn forced_keys(node: &Node) -> anyhow::Result<BTreeMap<String, u32>> {
     let text = node.read(root_keys::SHARED)?.unwrap_or_default();
-    let lines = root_keys::lines(&text).into_iter();
+    let lines = root_keys::effective_lines(&text).into_iter();
     let manual = lines.filter(|line| {
         line.command.is_some() && !line.is_cloud_init_refusal() && !root_keys::is_token(line.text)
     });

@@ -178,7 +178,7 @@ fn guests_under_a_former_node_name_belong_to_this_node() {
     let message = "the configuration of this node's guests 100 is stored under a former node name: mv \
          /etc/pve/nodes/pve/qemu-server/*.conf /etc/pve/nodes/pve1/qemu-server/";
     assert_eq!(leftover.detail, message);
-    assert!(!formats::facts::what_to_do(&facts.remnants).contains("remove the listed leftovers"));
+    assert!(!formats::facts::leftover_remedy(&facts.remnants).contains("remove the listed leftovers"));
 }
 
 /// This is the state after following "Separate a Node Without Reinstalling" in the Proxmox VE manual.

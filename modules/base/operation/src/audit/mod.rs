@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
-pub use formats::dates::utc;
+pub use formats::dates::format_utc;
 use host::{Cmd, Deadline, Node};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -143,7 +143,7 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
         line => line,
     };
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let line = Line { time: utc(now), entry, previous: previous.map_or(INITIAL_HASH.to_owned(), |l| hash(&l)) };
+    let line = Line { time: format_utc(now), entry, previous: previous.map_or(INITIAL_HASH.to_owned(), |l| hash(&l)) };
     let mut text = serde_json::to_string(&line).context("cannot serialise the audit entry as JSON")?;
     text.push('\n');
     append_line(&mut file, &text).with_context(|| format!("cannot append to audit log {LOG:?}"))?;
@@ -303,7 +303,7 @@ mod tests {
             (1_795_359_600, "2026-11-22T15:00:00Z"),
             (u64::MAX, "9999-12-31T23:59:59Z"),
         ] {
-            assert_eq!(utc(seconds), expected);
+            assert_eq!(format_utc(seconds), expected);
         }
     }
 }

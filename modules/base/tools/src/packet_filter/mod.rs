@@ -250,7 +250,7 @@ pub fn network(text: &str) -> Option<Network> {
         return text.parse().ok();
     }
     let length = if text.contains(':') { 128 } else { 32 };
-    Network::of(text, length)
+    Network::containing(text, length)
 }
 
 #[cfg(test)]

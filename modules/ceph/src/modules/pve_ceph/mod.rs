@@ -18,7 +18,7 @@ pub static MODULE: Module =
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    if let Some(fault) = args.pools.iter().find_map(formats::ceph::WantedPool::fault) {
+    if let Some(fault) = args.pools.iter().find_map(formats::ceph::DesiredPool::problem) {
         return Err(Failure::new(fault));
     }
     let osds = disks(&args.osds, "this node")?;

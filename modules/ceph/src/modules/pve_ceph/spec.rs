@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use formats::ceph::WantedPool;
+use formats::ceph::DesiredPool;
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
@@ -44,7 +44,7 @@ pub struct Args {
     /// Pools that the cluster should have. Any node can create them. Settings of an existing pool that are not given stay
     /// as they are.
     #[option(options = POOL, default = [])]
-    pub pools: Vec<WantedPool>,
+    pub pools: Vec<DesiredPool>,
     /// Name of a CephFS that the cluster should have, with a storage.
     pub filesystem: Option<String>,
     #[option(like = AUDIT)]

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Failure, Kind, Opt, Options, Ret, SeeAlso, Spec};
-use formats::ceph::{WantedOsd, WantedPool};
+use formats::ceph::{DesiredOsd, DesiredPool};
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, ELAPSED, MSG};
 use serde::Deserialize;
@@ -40,7 +40,7 @@ pub struct Args {
     pub metadata_servers: Option<Vec<String>>,
     /// Pools. For an existing pool, only the given settings are applied.
     #[option(options = POOL, default = [])]
-    pub pools: Vec<WantedPool>,
+    pub pools: Vec<DesiredPool>,
     /// Name of a CephFS.
     pub filesystem: Option<String>,
     /// Release of Ceph for nodes that lack its packages, as in V(squid). That of the other nodes when not given, and
@@ -92,8 +92,8 @@ pub struct PlannedNode {
 }
 
 /// The disks that a person wrote for a node.
-pub(crate) fn disks(written: &[Value], node: &str) -> Result<Vec<WantedOsd>, Failure> {
-    let disks: anyhow::Result<Vec<WantedOsd>> = written.iter().map(WantedOsd::read).collect();
+pub(crate) fn disks(written: &[Value], node: &str) -> Result<Vec<DesiredOsd>, Failure> {
+    let disks: anyhow::Result<Vec<DesiredOsd>> = written.iter().map(DesiredOsd::parse).collect();
     disks.map_err(|error| Failure::new(format!("disks of {node}: {error:#}")))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ansible_module::Failure;
-use formats::ceph::WantedPool;
+use formats::ceph::DesiredPool;
 use formats::network::Network;
 use module_support::comma_list;
 use serde_json::Value;
@@ -16,7 +16,7 @@ impl TryFrom<spec::Args> for Wanted {
 
     fn try_from(args: spec::Args) -> Result<Self, Failure> {
         let network = |name: &str, text: Option<String>| {
-            let parsed = Network::list(&text.unwrap_or_default());
+            let parsed = Network::parse_list(&text.unwrap_or_default());
             parsed.map_err(|error: anyhow::Error| Failure::new(format!("option {name:?}: {error:#}")))
         };
         let mut hosts = Vec::new();
@@ -48,7 +48,7 @@ impl TryFrom<spec::Args> for Wanted {
         }
         let mut pools = args.pools;
         pools.extend(args.default_pool.and_then(|name| default_pool(name, &hosts)));
-        if let Some(fault) = pools.iter().find_map(WantedPool::fault) {
+        if let Some(fault) = pools.iter().find_map(DesiredPool::problem) {
             return Err(Failure::new(fault));
         }
         Ok(Self {
@@ -104,12 +104,12 @@ fn ensure_named(written: &BTreeMap<String, Value>, nodes: &[PlannedNode]) -> Res
 }
 
 /// A Ceph that somebody else has set up has the pools that it should have.
-fn default_pool(name: String, hosts: &[Host]) -> Option<WantedPool> {
+fn default_pool(name: String, hosts: &[Host]) -> Option<DesiredPool> {
     let there: Vec<&String> =
         hosts.iter().flat_map(|host| &host.facts).flat_map(|facts| &facts.pools).collect();
-    (there.is_empty() || there.contains(&&name)).then(|| WantedPool {
+    (there.is_empty() || there.contains(&&name)).then(|| DesiredPool {
         name,
         storage: true,
-        ..WantedPool::default()
+        ..DesiredPool::default()
     })
 }

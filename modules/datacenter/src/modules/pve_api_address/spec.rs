@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
@@ -20,7 +20,7 @@ pub struct Args {
     pub address: String,
     /// All members with their facts, which have their addresses.
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The migration network that is about to be set, which must not have the address.
     pub migration_network: Option<String>,
     /// Whether to wait until one member's API has answered at the address for five seconds.

@@ -94,7 +94,7 @@ fn it_is_set_up_once_and_removed_wholly() {
     ] {
         assert!(conf.contains(part), "{conf}");
     }
-    let signed = formats::certificate::first_of_pem(&fake.machine().read(SERVED)).unwrap();
+    let signed = formats::certificate::first_der_in_pem(&fake.machine().read(SERVED)).unwrap();
     assert!(
         String::from_utf8(signed)
             .unwrap()

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
@@ -44,7 +44,7 @@ pub struct Args {
     pub backup_keep: Option<String>,
     /// All nodes with their facts, which have their addresses in the migration network.
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// Checks that may fail, by id.
     #[option(choices = ["migration-network", "mail-server", "backup-schedule", "backup-storage", "backup-shared"])]
     #[option(default = [])]

@@ -335,7 +335,7 @@ fn overdue(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<Strin
     }
     let node = fake.node();
     let found = overdue::look(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
-    let found = formats::check::Selection::default().judge(&overdue::CHECK, found);
+    let found = formats::check::Selection::default().evaluate(&overdue::CHECK, found);
     assert_eq!(found.severity, formats::finding::Severity::Warning);
     let words = found.finding.split(' ');
     Some(

@@ -9,7 +9,7 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use anyhow::{bail, ensure};
 use formats::check::Selection;
 use formats::finding::{Finding, fatal_lines, warning_lines};
-use formats::ha_config::{WantedResource, render};
+use formats::ha_config::{DesiredResource, render};
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::steps::Steps;
@@ -29,8 +29,8 @@ const TOOL_LIMIT: Duration = Duration::from_secs(10);
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let resources: anyhow::Result<Vec<WantedResource>> =
-        args.resources.iter().map(WantedResource::read).collect();
+    let resources: anyhow::Result<Vec<DesiredResource>> =
+        args.resources.iter().map(DesiredResource::parse).collect();
     let wanted = Wanted {
         resources: resources?,
         rules: args.rules.clone(),
@@ -60,7 +60,7 @@ fn look_and_apply(
         let text = "nothing was changed: rules wait until all nodes have the same release. Finish sddc.pve.upgrade first";
         return Err(Failure::new(text));
     }
-    if wanted.rules.iter().any(|rule| rule.is_avoiding() && !rule.is_absent())
+    if wanted.rules.iter().any(|rule| rule.avoids_nodes() && !rule.is_absent())
         && plan.after.rules != there.rules
     {
         ensure_avoiding_is_known(node, args)?;

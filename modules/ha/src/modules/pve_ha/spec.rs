@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
-use formats::ha_config::WantedRule;
-use formats::inventory::WantedNode;
+use formats::ha_config::DesiredRule;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
@@ -28,13 +28,13 @@ pub struct Args {
     pub resources: Vec<Value>,
     /// Rules, either about O(rules[].nodes) or with an O(rules[].affinity).
     #[option(options = RULE, default = [])]
-    pub rules: Vec<WantedRule>,
+    pub rules: Vec<DesiredRule>,
     /// What happens to the resources of a node that is shut down or rebooted (C(datacenter.cfg)).
     #[option(choices = ["freeze", "failover", "conditional", "migrate"])]
     pub shutdown_policy: Option<String>,
     /// All nodes with their facts, which say who could be reached, and what each has for guests.
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// Checks that may fail, by id.
     #[option(choices = [
         "ha-nodes", "ha-votes", "ha-links", "ha-networks", "ha-timeouts", "ha-services", "ha-rules",

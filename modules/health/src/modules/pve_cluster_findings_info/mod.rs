@@ -8,7 +8,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use formats::inventory::hosts::{self, Host};
 use host::{Deadline, Node};
 use membership::modules::pve_inventory_info;
@@ -72,7 +72,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 /// A host as the inventory and its own look have it.
-fn seen_on(host: &Host, node: &WantedNode, report: Option<&Reported>) -> Observed {
+fn seen_on(host: &Host, node: &DesiredNode, report: Option<&Reported>) -> Observed {
     let facts: Option<NodeFacts> = host.info.as_deref().cloned();
     let (mut checks, msg) = report
         .map(|report| (report.checks.clone(), report.msg.clone()))

@@ -58,7 +58,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 }
 
 fn nodes(node: &Node, cluster: &ClusterConfig, text: &mut Text, limit: Duration) -> anyhow::Result<()> {
-    let links = CorosyncConf::parse(&cluster.text)?.whole_links();
+    let links = CorosyncConf::parse(&cluster.text)?.cluster_links();
     // corosync.conf may have names.
     let resolved = |address: &String| {
         match address.parse::<IpAddr>() {
@@ -109,7 +109,7 @@ fn describe_ceph(
         text.variable(&format!("pve_ceph_{kind}"), json!(Vec::from_iter(hosts.iter().filter(member))));
     }
     let storages = observe::storage_list(node)?;
-    let own = formats::storages::OwnCeph { monitors: &conf.monitors };
+    let own = formats::storages::LocalCeph { monitors: &conf.monitors };
     text.variable(
         "pve_ceph_pools",
         json!(Vec::from_iter(facts.pools.iter().filter(|pool| own.has_pool(&storages, pool)))),
@@ -151,7 +151,7 @@ fn describe_ha(config: &ha::Config, text: &mut Text) {
     text.variable("pve_ha_resources", config.resources.iter().map(|resource| resource.sid()).collect());
     let mut rules = Vec::new();
     for rule in config.rules.iter().filter(|rule| rule.is_enabled()) {
-        if let Some(unknown) = rule.unknown() {
+        if let Some(unknown) = rule.unrecognised() {
             text.left_out.push(format!("the rule {} is not in pve_ha_rules: it has {unknown}", rule.id));
             continue;
         }

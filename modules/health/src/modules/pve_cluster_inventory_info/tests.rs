@@ -13,7 +13,7 @@ fn call(fake: &Fake) -> Map<String, Value> {
 #[test]
 fn nodes_links_device_and_rules_are_written_down() {
     let mut conf = CorosyncConf::parse(&conf_with_second_node().replace("10.88.0.11", "pve1")).unwrap();
-    let mut links = conf.whole_links();
+    let mut links = conf.cluster_links();
     links.entry(2).or_default().addresses =
         [1, 2].map(|id| (format!("pve{id}"), format!("fd00::{id}"))).into();
     links.entry(2).or_default().set_priority(9);

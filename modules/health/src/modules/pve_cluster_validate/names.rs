@@ -2,14 +2,14 @@
 
 use formats::corosync_conf::ConfNode;
 use formats::inventory::node_name;
-use formats::network::is_same;
+use formats::network::addresses_equal;
 use formats::pmxcfs::Members;
 
 /// The node that a name with or without its domain, or one of its addresses, stands for; else the word itself.
 pub(super) fn listed_as(word: &str, listed: &[ConfNode], members: Option<&Members>) -> String {
     let is_at = |node: &&ConfNode| {
         let own = members.and_then(|members| members.nodelist.get(&node.name)?.ip.as_ref());
-        node.links.values().chain(own).any(|address| is_same(address, word))
+        node.links.values().chain(own).any(|address| addresses_equal(address, word))
     };
     let is_address = word.parse::<std::net::IpAddr>().is_ok();
     let name = if is_address { word } else { node_name(word) };

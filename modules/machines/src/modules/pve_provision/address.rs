@@ -74,7 +74,7 @@ fn own(node: &Node, args: &Args) -> anyhow::Result<IpAddr> {
         args.nodes.iter().filter_map(|wanted| wanted.network.as_ref()?.parse().ok()).collect();
     let own = network::addresses(node, TOOL_LIMIT)?;
     let is_near = |own: &&formats::facts::Address| {
-        let beside = Network::of(&own.address, own.prefix);
+        let beside = Network::containing(&own.address, own.prefix);
         let has_node = |network: &Network| args.nodes.iter().any(|wanted| network.contains(&wanted.address));
         networks.iter().any(|network| network.contains(&own.address)) || beside.as_ref().is_some_and(has_node)
     };

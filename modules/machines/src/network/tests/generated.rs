@@ -166,7 +166,7 @@ fn a_route_is_one_more_line_in_any_interface() {
     check(|case, look| {
         let file = Interfaces::parse(&case.main).unwrap();
         let is_numbered = |name: &&String| !name.contains(':') && !file.all[*name].addresses[0].is_empty();
-        for name in file.all.keys().filter(is_numbered).filter(|name| !file.all[*name].is_of_ovs()) {
+        for name in file.all.keys().filter(is_numbered).filter(|name| !file.all[*name].is_ovs()) {
             let edited =
                 look(&case.main, &[json!({"name": name, "routes": [{"to": "203.0.113.0/24"}]})]).edited;
             let (added, rest): (Vec<&str>, Vec<&str>) =

@@ -15,7 +15,7 @@ use crypto_box::aead::rand_core::RngCore;
 use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{Cmd, Deadline, FileMode, Node, replace};
 use operation::Deferred;
-use operation::audit::{self, Entry, utc};
+use operation::audit::{self, Entry, format_utc};
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use tools::names;
@@ -112,7 +112,7 @@ pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
             "temporary password {} is in place until {}, and temporary passwords are not stacked: wait for that join \
              to finish, or revoke the password with state=absent",
             saved.id,
-            utc(saved.expires)
+            format_utc(saved.expires)
         ));
     }
     Ok(problems)
@@ -120,7 +120,7 @@ pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Returns the current temporary password's ID and expiry time, if there is one.
 pub fn current(node: &Node) -> anyhow::Result<Option<PasswordInfo>> {
-    Ok(read_state(node)?.map(|saved| PasswordInfo { id: saved.id, expires: utc(saved.expires), ends: saved.expires }))
+    Ok(read_state(node)?.map(|saved| PasswordInfo { id: saved.id, expires: format_utc(saved.expires), ends: saved.expires }))
 }
 
 /// Sets a random root password that is valid for `ttl` seconds.

@@ -18,7 +18,7 @@ use anyhow::{Context as _, ensure};
 use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
 use formats::root_keys;
-use formats::{base64, pasted};
+use formats::{base64, pasted_text};
 use secrecy::{ExposeSecret, SecretString};
 use ssh_key::private::{Ed25519Keypair, KeypairData};
 use ssh_key::{LineEnding, PrivateKey, PublicKey};
@@ -89,7 +89,7 @@ impl Token {
     pub fn parse(text: &SecretString) -> anyhow::Result<Self> {
         let text = text.expose_secret();
         ensure!(text.len() <= MAX_INPUT_LENGTH, "the text is too long for a join token: {REMEDY}");
-        let letters = pasted::letters(text, "._-");
+        let letters = pasted_text::keep_characters(text, "._-");
         // A label in front of the token may contain the prefix too, so every occurrence is tried.
         let mut candidates = letters.match_indices(PREFIX).map(|(at, _)| &letters[at + PREFIX.len()..]);
         let first = candidates.next().with_context(|| {

@@ -1,7 +1,7 @@
 //! What lets a node use its cluster's Ceph. It goes as the node leaves the others, who go on with that Ceph: two sides without common locks
 //! would overwrite each other's disks.
 
-use formats::storages::OwnCeph;
+use formats::storages::LocalCeph;
 use host::{FileMode, Node};
 use tools::ceph;
 use tools::mounts::mounted;
@@ -22,7 +22,7 @@ const FILES: [&str; 4] = [
 
 /// Where its CephFS are mounted.
 pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
-    let own = OwnCeph { monitors: &ceph::monitors(node)? };
+    let own = LocalCeph { monitors: &ceph::monitors(node)? };
     mounted(node, own.mounts(&node.read(LIST)?.unwrap_or_default()))
 }
 
@@ -30,7 +30,7 @@ pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
 pub(super) fn forget(node: &Node) -> anyhow::Result<()> {
     let text = node.read(LIST)?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
-    let own = OwnCeph { monitors: &monitors };
+    let own = LocalCeph { monitors: &monitors };
     for id in own.storages(&text) {
         for ending in ["keyring", "secret"] {
             node.remove(&format!("/etc/pve/priv/ceph/{id}.{ending}"))?;

@@ -262,7 +262,7 @@ fn take_guests(node: &Node, former: &str, own: &str) -> anyhow::Result<()> {
 }
 
 fn is_key_of(line: &str, others: &[Other]) -> bool {
-    others.iter().any(|other| root_keys::is_of_node(line, &other.name))
+    others.iter().any(|other| root_keys::is_node_key(line, &other.name))
 }
 
 /// A line of known_hosts names hosts in its first word, separated by commas.

@@ -1,7 +1,7 @@
 //! Joining without a controller: `pve pve_cluster_join --token-file FILE` at a shell or in a unit of the first boot.
 //! Makes the module's arguments of the command line and the file; the module does the rest.
 
-use formats::pasted;
+use formats::pasted_text;
 use host::{Node, SecretString};
 use serde_json::{Map, Value, json};
 
@@ -61,5 +61,5 @@ fn secret(node: &Node, file: &str) -> Result<SecretString, String> {
         ));
     }
     let bytes = node.read_bytes(file).map_err(|error| format!("{error:#}"))?;
-    Ok(SecretString::from(pasted::decode(&bytes.unwrap_or_default()).as_str()))
+    Ok(SecretString::from(pasted_text::decode(&bytes.unwrap_or_default()).as_str()))
 }

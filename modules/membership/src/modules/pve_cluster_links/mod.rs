@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::corosync_conf::{Links, SHARED_CONF};
-use formats::inventory::{WantedLink, WantedNode, hosts};
+use formats::inventory::{DesiredLink, DesiredNode, hosts};
 use host::Node;
 use module_support::session::Session;
 use operation::Operation;
@@ -26,7 +26,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let written = pve_inventory_info::hosts(args.hosts)?;
     // Only what somebody has named moves a link: none of the defaults of a node that joins.
     let named = hosts::nodes(&written, &cluster_name).into_iter().zip(written);
-    let nodes = Vec::from_iter(named.map(|(node, host)| WantedNode {
+    let nodes = Vec::from_iter(named.map(|(node, host)| DesiredNode {
         links: host.links,
         address: String::new(),
         ..node
@@ -72,11 +72,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 fn described(outcome: Outcome, seen: &Seen, wanted: &Links, changes: &[Change]) -> Outcome {
-    let mut new_links = BTreeMap::<&String, Vec<WantedLink>>::new();
+    let mut new_links = BTreeMap::<&String, Vec<DesiredLink>>::new();
     for change in changes {
         let Change::Add(number, link) = change else { continue };
         for (name, address) in &link.addresses {
-            new_links.entry(name).or_default().push(WantedLink {
+            new_links.entry(name).or_default().push(DesiredLink {
                 number: *number,
                 address: address.clone(),
                 priority: None,

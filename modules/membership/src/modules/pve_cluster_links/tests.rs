@@ -28,9 +28,9 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 /// The links of pve2 in the cluster's file.
 fn links(fake: &Fake) -> String {
     let conf = CorosyncConf::parse(&fake.machine().read(SHARED_CONF)).unwrap();
-    assert_eq!(conf.findings(), [""; 0]);
-    let links = conf.whole_links();
-    let link = |(number, link): (&u8, &formats::corosync_conf::WholeLink)| {
+    assert_eq!(conf.problems(), [""; 0]);
+    let links = conf.cluster_links();
+    let link = |(number, link): (&u8, &formats::corosync_conf::ClusterLink)| {
         format!("{number} {} {}", link.addresses["pve2"], link.priority().unwrap_or(0))
     };
     Vec::from_iter(links.iter().map(link)).join(", ")

@@ -43,7 +43,7 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         return Err(faults);
     }
     let mut wanted = conf.clone();
-    if !wanted.drop_quorum_options(&decision.outgrown).is_empty() {
+    if !wanted.remove_quorum_options(&decision.outgrown).is_empty() {
         wanted.increase_version();
     }
     let listed = decision.admit.iter().filter(|_| args.state == State::Present);

@@ -215,7 +215,7 @@ fn a_third_node_is_listed_after_two_node_went_and_gives_it_back_when_it_does_not
     });
     let result = call(&fake, json!([asked("pve3", 13, &sample_key())]));
     assert_eq!(result["msg"], "cluster \"oracle\": two_node taken out of corosync.conf; pve3 admitted");
-    assert!(conf(&fake).findings().is_empty() && !conf(&fake).quorum_options().two_node);
+    assert!(conf(&fake).problems().is_empty() && !conf(&fake).quorum_options().two_node);
     assert_eq!(withdraw(&fake, "pve3", true)["removed"], json!(["pve3"]));
     assert_eq!(conf(&fake).quorum_options(), before.quorum_options());
 }

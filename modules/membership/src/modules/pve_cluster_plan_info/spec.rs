@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
 use serde::Deserialize;
@@ -19,7 +19,7 @@ pub struct Args {
     /// All nodes of the desired cluster, in the order in which they should join. Include the facts of every node that
     /// could be reached.
     #[option(options = &NODE, most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The name of the node that should create the cluster, or of the member that should admit the other nodes. By
     /// default, if exactly one node has guests and is not in O(with_guests), that node creates the cluster. Otherwise
     /// the first node does. In an existing cluster, the first quorate member admits the other nodes by default.

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
@@ -16,7 +16,7 @@ pub struct Args {
     pub cluster_name: String,
     /// All nodes of the cluster, with the facts of those that could be asked.
     #[option(options = &NODE, most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// Names of the members that are gone for good.
     pub gone: Vec<String>,
     #[option(like = AUDIT)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use formats::finding::{Action, Finding};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::{Deadline, Node};
 use module_support::audit::{AuditPolicy, Entry};
 use module_support::steps::Steps;
@@ -92,7 +92,7 @@ fn as_result(found: &Finding) -> serde_json::Value {
 }
 
 /// Who sees whom, then what is wrong, with its remedy.
-fn report(nodes: &[WantedNode], diagnosis: &Picture) -> Vec<String> {
+fn report(nodes: &[DesiredNode], diagnosis: &Picture) -> Vec<String> {
     let mut lines = vec![format!("{:16} {:12} {:7} {:9} {}", "NODE", "STATE", "CONFIG", "VOTES", "SEES")];
     for node in nodes {
         let Some(facts) = node.facts() else {

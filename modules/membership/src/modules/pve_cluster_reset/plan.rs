@@ -1,8 +1,8 @@
 //! What resetting means for a node with these facts. Pure.
 
 use formats::check::Check;
-use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts, Remnant};
-use formats::network::is_same;
+use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts, Leftover};
+use formats::network::addresses_equal;
 use tools::ceph;
 
 use super::spec::{Args, Scope};
@@ -141,7 +141,7 @@ fn renamed(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<St
     })
 }
 
-fn former_names(facts: &NodeFacts) -> impl Iterator<Item = &Remnant> {
+fn former_names(facts: &NodeFacts) -> impl Iterator<Item = &Leftover> {
     facts.remnants.iter().filter(|trace| trace.id == FORMER_NAME)
 }
 
@@ -278,7 +278,7 @@ fn sum<'a>(nodes: impl IntoIterator<Item = &'a ClusterNode>) -> u32 {
 /// Every other node that the configuration lists, or of which files are left.
 fn others(facts: &NodeFacts) -> Vec<Other> {
     let listed = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_own = |address: &String| facts.addresses.iter().any(|own| is_same(&own.address, address));
+    let is_own = |address: &String| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
     listed
         .filter(|node| node.name != facts.node)
         .map(|node| Other {

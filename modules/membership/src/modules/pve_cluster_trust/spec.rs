@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
@@ -19,7 +19,7 @@ pub struct Args {
     /// The nodes of the cluster, with their facts: their host keys come over the connection to each node, which is
     /// trusted already. Nothing is changed about a member whose facts are not given.
     #[option(options = &NODE, most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// A certificate that expires within this many days is renewed. Proxmox VE makes it for 730 days.
     #[option(default = 30, range = 0..=700)]
     pub renew_days: u32,

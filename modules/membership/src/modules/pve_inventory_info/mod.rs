@@ -8,7 +8,7 @@ use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::ConfNode;
 use formats::facts::ClusterState;
 use formats::inventory::hosts::{self, Host};
-use formats::inventory::{WantedNode, is_node_name, node_name};
+use formats::inventory::{DesiredNode, is_node_name, node_name};
 use host::Node;
 use module_support::steps::Steps;
 use serde_json::{Map, Value, json};
@@ -59,9 +59,9 @@ pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
 }
 
 /// Returns the result fields that list the nodes and map between hosts and nodes.
-pub fn fields_of(hosts: &[Host], nodes: &[WantedNode]) -> Value {
+pub fn fields_of(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
     // Not every module accepts the inventory host name as part of a node, so it is returned separately.
-    let plain: Vec<WantedNode> = nodes.iter().map(|node| WantedNode { host: None, ..node.clone() }).collect();
+    let plain: Vec<DesiredNode> = nodes.iter().map(|node| DesiredNode { host: None, ..node.clone() }).collect();
     let pairs = || hosts.iter().zip(nodes);
     let node_of: Map<String, Value> = pairs().map(|(host, node)| (host.host.clone(), json!(node))).collect();
     let name_of: Map<String, Value> =
@@ -72,8 +72,8 @@ pub fn fields_of(hosts: &[Host], nodes: &[WantedNode]) -> Value {
 }
 
 /// Returns the reason why a node cannot currently act as a member, if there is one.
-fn membership_problem(name: &str, nodes: &[WantedNode], cluster_name: &str) -> Option<String> {
-    let why = match nodes.iter().find(|node| node.name == name).and_then(WantedNode::facts) {
+fn membership_problem(name: &str, nodes: &[DesiredNode], cluster_name: &str) -> Option<String> {
+    let why = match nodes.iter().find(|node| node.name == name).and_then(DesiredNode::facts) {
         Some(facts) if facts.state == ClusterState::Member => return None,
         Some(_) => format!("is not a quorate member of {cluster_name}"),
         None => "is unreachable".to_owned(),
@@ -91,7 +91,7 @@ fn configured_nodes(hosts: &[Host], cluster_name: &str) -> Vec<ConfNode> {
     let clusters = hosts.iter().filter_map(|host| host.info.as_ref()?.cluster.as_ref());
     let cluster = clusters.into_iter().find(|cluster| cluster.name == cluster_name);
     let nodes = cluster.map(|cluster| cluster.nodes.as_slice()).unwrap_or_default();
-    nodes.iter().map(formats::facts::ClusterNode::listed).collect()
+    nodes.iter().map(formats::facts::ClusterNode::to_conf_node).collect()
 }
 
 #[cfg(test)]

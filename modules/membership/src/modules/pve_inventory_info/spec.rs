@@ -4,7 +4,7 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::facts::NodeFacts;
-use formats::inventory::WantedLink;
+use formats::inventory::DesiredLink;
 use formats::inventory::hosts::Host;
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
@@ -44,7 +44,7 @@ pub struct HostEntry {
     /// The node's corosync links. If link 0 is not specified, it uses the node's address, even if other links are
     /// specified.
     #[option(options = LINK)]
-    pub links: Option<Vec<WantedLink>>,
+    pub links: Option<Vec<DesiredLink>>,
     /// The corosync node ID. Defaults to the lowest free ID.
     pub nodeid: Option<String>,
     /// The node's number of quorum votes. Defaults to 1.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::LOCAL_CONF;
-use formats::dates::utc;
+use formats::dates::format_utc;
 use host::{ExposeSecret, Node, SecretString};
 use module_support::audit::{self, AuditPolicy, Entry};
 use module_support::steps::Steps;
@@ -199,7 +199,7 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
     let issued = steps.attempt(node, "issue a key", || issue::token(node, &options))?;
     let audit_operation = if options.for_pvecm { "issue_ssh_key" } else { "issue_token" };
     let outcome = record(node, args, steps, audit_operation, &issued.id).and_then(|()| {
-        let expires = utc(issued.expires);
+        let expires = format_utc(issued.expires);
         let msg = format!("issued {kind_name} {} for {recipient}, valid until {expires}", issued.id);
         let outcome = Outcome::new(true, msg).with("id", &issued.id).with("expires", expires);
         Ok(match &args.public_key {
@@ -259,7 +259,7 @@ fn issue_ticket(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> 
     record(node, args, steps, "issue_ticket", &minted.id)?;
     let expires = unix_time(node) + ticket::LIFETIME_SECS;
     let credential = encrypt_credential(node, args, key, &minted.id, &minted.text, expires)?;
-    let expires = utc(expires);
+    let expires = format_utc(expires);
     let msg = format!("issued ticket {} for node {name:?}, valid until {expires}", minted.id);
     Ok(Outcome::new(true, msg).with("id", minted.id).with("expires", expires).with("credential", credential))
 }
@@ -292,7 +292,7 @@ fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
     if credential.is_err() {
         password::restore(node)?;
     }
-    let expires = utc(issued.expires);
+    let expires = format_utc(issued.expires);
     let msg = format!("set temporary root password {} for the join of node {name:?}, valid until {expires}", issued.id);
     Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))
 }

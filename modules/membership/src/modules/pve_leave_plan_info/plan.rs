@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::comma_list;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let ignored = comma_list::split(&args.ignore);
     let is_ignored = |id: &str| ignored.iter().any(|ignored| ignored == id);
     let stays = args.nodes.iter().filter(|node| !leavers.contains(&node.name));
-    let members: Vec<(&WantedNode, &ClusterConfig)> =
+    let members: Vec<(&DesiredNode, &ClusterConfig)> =
         stays.clone().filter_map(|node| Some((node, cluster_of(node, &args.cluster_name)?))).collect();
     let (_, cluster) = members.first().with_context(|| {
         format!(
@@ -88,10 +88,10 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         [(CEPH, is_ignored(CEPH)), (STORAGES, is_ignored(STORAGES) || args.returns), (HA, args.disarm)];
     // The others keep quorum: only a node that leaves could reset itself.
     let leaving = args.nodes.iter().filter(|node| leavers.contains(&node.name));
-    let is_armed = leaving.filter_map(WantedNode::facts).any(|facts| facts.ha.active);
+    let is_armed = leaving.filter_map(DesiredNode::facts).any(|facts| facts.ha.active);
     let device = device(args, cluster, &leavers)?;
     let is_armed = is_armed
-        || device.is_some() && args.nodes.iter().filter_map(WantedNode::facts).any(|of| of.ha.active);
+        || device.is_some() && args.nodes.iter().filter_map(DesiredNode::facts).any(|of| of.ha.active);
     ensure!(
         device.is_none() || !is_armed || args.disarm,
         "high availability is active, and the quorum device is taken out while nodes leave: run again with -e pve_ha_disarm=true"
@@ -101,7 +101,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let listed = cluster.nodes.iter().map(|node| node.name.clone());
     let staying = Vec::from_iter(listed.filter(|name| !leavers.contains(name)));
     let takes_part = |name: &&String| members.iter().any(|(node, _)| node.name == **name);
-    let remaining = stays.filter(|node| staying.contains(&node.name)).filter_map(WantedNode::facts);
+    let remaining = stays.filter(|node| staying.contains(&node.name)).filter_map(DesiredNode::facts);
     Ok(Plan {
         member_keys: remaining.flat_map(|facts| facts.root_keys.clone()).collect(),
         unreached: staying.iter().filter(|name| !takes_part(name)).cloned().collect(),
@@ -144,7 +144,7 @@ fn device(args: &Args, cluster: &ClusterConfig, leavers: &[String]) -> anyhow::R
         silent.join(", ")
     );
     let after = if args.returns { cluster.nodes.iter().collect() } else { staying };
-    let helps = qdevice::helps(&Vec::from_iter(after.into_iter().map(ClusterNode::listed)));
+    let helps = qdevice::helps(&Vec::from_iter(after.into_iter().map(ClusterNode::to_conf_node)));
     Ok(Some(if helps { Device::Returns } else { Device::Goes }))
 }
 
@@ -154,7 +154,7 @@ pub(crate) fn lifetime(work: u64) -> u64 {
 }
 
 /// The cluster as a node lists it that is a quorate member of it.
-fn cluster_of<'n>(node: &'n WantedNode, name: &str) -> Option<&'n ClusterConfig> {
+fn cluster_of<'n>(node: &'n DesiredNode, name: &str) -> Option<&'n ClusterConfig> {
     let facts = node.facts().filter(|facts| facts.state == ClusterState::Member)?;
     facts.cluster.as_ref().filter(|cluster| cluster.name == name)
 }
@@ -162,14 +162,14 @@ fn cluster_of<'n>(node: &'n WantedNode, name: &str) -> Option<&'n ClusterConfig>
 fn turn(name: &str, args: &Args) -> Turn {
     let known = args.nodes.iter().find(|node| node.name == name);
     let mut node = known
-        .map_or_else(|| json!({ "name": name }), |node| json!(WantedNode { host: None, ..node.clone() }));
-    if let Some(facts) = known.and_then(WantedNode::facts).filter(|facts| !facts.root_keys.is_empty()) {
+        .map_or_else(|| json!({ "name": name }), |node| json!(DesiredNode { host: None, ..node.clone() }));
+    if let Some(facts) = known.and_then(DesiredNode::facts).filter(|facts| !facts.root_keys.is_empty()) {
         node["root_keys"] = json!(facts.root_keys);
         node["rejoins"] = json!(args.returns);
     }
     Turn { name: name.to_owned(), host: known.filter(|node| node.facts().is_some()).map(host_of), node }
 }
 
-fn host_of(node: &WantedNode) -> String {
+fn host_of(node: &DesiredNode) -> String {
     node.host.clone().unwrap_or_else(|| node.name.clone())
 }

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, NODE, TIMEOUT_RANGE};
 use serde::Deserialize;
@@ -15,7 +15,7 @@ pub struct Args {
     pub cluster_name: String,
     /// All nodes of the inventory, with the facts of those that answered.
     #[option(options = &NODE, most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// Names of the nodes that leave.
     pub leave: Vec<String>,
     /// Those of them that neither the inventory nor the cluster lists.

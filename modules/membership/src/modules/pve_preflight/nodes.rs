@@ -2,14 +2,14 @@
 //! details of this node are taken from its facts. Pure.
 
 use formats::facts::NodeFacts;
-use formats::inventory::{WantedLink, WantedNode, node_name};
-use formats::network::is_same;
+use formats::inventory::{DesiredLink, DesiredNode, node_name};
+use formats::network::addresses_equal;
 
 /// The requested nodes, grouped by how much is known about them.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     /// The nodes that have an address, and this node.
-    pub described: Vec<WantedNode>,
+    pub described: Vec<DesiredNode>,
     /// The names or addresses of the remaining nodes, including this node if it was specified that way.
     pub named: Vec<String>,
     /// Whether no node was specified with an address field or links.
@@ -17,9 +17,9 @@ pub(super) struct Nodes {
 }
 
 /// Groups the requested nodes and fills in the details of this node. `own` is this node's name in the list.
-pub(super) fn complete(requested: Vec<WantedNode>, own: &str, facts: &NodeFacts) -> Nodes {
+pub(super) fn complete(requested: Vec<DesiredNode>, own: &str, facts: &NodeFacts) -> Nodes {
     let mut nodes = Nodes::default();
-    let is_local = |address: &str| facts.addresses.iter().any(|local| is_same(&local.address, address));
+    let is_local = |address: &str| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
     let mut own_address = None;
     for mut node in requested {
         if node.address.is_empty() {
@@ -39,11 +39,11 @@ pub(super) fn complete(requested: Vec<WantedNode>, own: &str, facts: &NodeFacts)
     nodes.has_only_names = nodes.described.is_empty();
     if nodes.has_only_names || nodes.named.iter().any(|name| name == own) {
         let address = facts.name_addresses.iter().find(|address| is_local(address)).cloned().or(own_address);
-        let this = |address| WantedNode {
+        let this = |address| DesiredNode {
             name: own.to_owned(),
             address,
             links: configured_links(facts),
-            ..WantedNode::default()
+            ..DesiredNode::default()
         };
         nodes.described.extend(address.map(this));
     }
@@ -52,11 +52,11 @@ pub(super) fn complete(requested: Vec<WantedNode>, own: &str, facts: &NodeFacts)
 
 /// Returns a member's links from corosync.conf, or `None` if a link address is a name, which is left to corosync to
 /// resolve.
-fn configured_links(facts: &NodeFacts) -> Option<Vec<WantedLink>> {
+fn configured_links(facts: &NodeFacts) -> Option<Vec<DesiredLink>> {
     let listed = facts.cluster.as_ref()?.nodes.iter().find(|node| node.name == facts.node)?;
     let link = |(number, address): (&u8, &String)| {
         address.parse::<std::net::IpAddr>().ok()?;
-        Some(WantedLink { number: *number, address: address.clone(), priority: None })
+        Some(DesiredLink { number: *number, address: address.clone(), priority: None })
     };
     listed.links.iter().map(link).collect()
 }

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{
     AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
@@ -23,7 +23,7 @@ pub struct Args {
     ///
     /// If addresses are given, the nodes must also be able to reach each other, and their links are compared.
     #[option(options = NAMED_NODE, shorthand = "name", most = limits::NODES)]
-    pub nodes: Option<Vec<WantedNode>>,
+    pub nodes: Option<Vec<DesiredNode>>,
     /// This node's name in O(nodes). Defaults to the host name up to the first dot.
     pub node: Option<String>,
     /// The node's intended role. V(join) requires that the node has no guests. V(create), for the first node of a

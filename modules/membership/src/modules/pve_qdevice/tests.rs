@@ -116,7 +116,7 @@ fn two_node_goes_with_the_change_that_adds_the_device_and_comes_back_where_it_fa
     let done = set_up(&fake, &host).pop().unwrap();
     assert!(done["done"].to_string().contains(r#"\"two_node: 1\" taken out of it"#), "{done:?}");
     let after = conf(&fake);
-    assert!(!after.quorum_options().two_node && after.findings().is_empty());
+    assert!(!after.quorum_options().two_node && after.problems().is_empty());
     assert_eq!(after.config_version(), before.config_version().map(|version| version + 1));
 
     let silent = with_quorum("  two_node: 1\n  wait_for_all: 0\n");

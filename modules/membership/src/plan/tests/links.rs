@@ -7,9 +7,9 @@ fn cluster_without_link_0_accepts_nodes_and_gets_a_note_on_adding_it() {
     let conf = conf_without(&["pve2", "pve3"])
         .replace("ring0_addr", "ring1_addr")
         .replace("linknumber: 0", "linknumber: 1");
-    let on_link_1 = |mut node: WantedNode| {
+    let on_link_1 = |mut node: DesiredNode| {
         let address = node.address.clone();
-        node.links = Some(vec![inventory::WantedLink { number: 1, address, priority: None }]);
+        node.links = Some(vec![inventory::DesiredLink { number: 1, address, priority: None }]);
         node
     };
     let plan = plan(&request(vec![on_link_1(member("pve1", &conf, None)), on_link_1(fresh("pve2"))]));
@@ -23,12 +23,12 @@ fn cluster_without_link_0_accepts_nodes_and_gets_a_note_on_adding_it() {
 
 #[test]
 fn links_that_differ_from_the_cluster_are_refused() {
-    let link = |number: u8, address: &str| inventory::WantedLink {
+    let link = |number: u8, address: &str| inventory::DesiredLink {
         number,
         address: address.to_owned(),
         priority: None,
     };
-    let with_links = |node: WantedNode, octet: u8| {
+    let with_links = |node: DesiredNode, octet: u8| {
         let mut node = with_address(node, &format!("10.89.0.{octet}"));
         node.links = Some(vec![link(0, &node.address.clone()), link(1, &format!("10.89.0.{octet}"))]);
         node

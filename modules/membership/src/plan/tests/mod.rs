@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fake::{Fake, golden};
-use formats::facts::{Guest, Ha, UnendedOperation};
+use formats::facts::{Guest, Ha, UnfinishedOperation};
 use observe::gather::gather;
 
 use super::*;
@@ -23,15 +23,15 @@ fn address(name: &str) -> String {
     format!("10.88.0.1{}", name.trim_start_matches("pve"))
 }
 
-fn node(name: &str, info: Option<Box<NodeFacts>>) -> WantedNode {
-    WantedNode { name: name.to_owned(), address: address(name), info, ..WantedNode::default() }
+fn node(name: &str, info: Option<Box<NodeFacts>>) -> DesiredNode {
+    DesiredNode { name: name.to_owned(), address: address(name), info, ..DesiredNode::default() }
 }
 
-fn fresh(name: &str) -> WantedNode {
+fn fresh(name: &str) -> DesiredNode {
     node(name, gathered(&Fake::standalone(name, &address(name))))
 }
 
-fn member(name: &str, conf: &str, online: Option<&[&str]>) -> WantedNode {
+fn member(name: &str, conf: &str, online: Option<&[&str]>) -> DesiredNode {
     let fake = Fake::member(name, &address(name), conf);
     fake.machine().online = online.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
     // All members of a cluster share one CA.
@@ -45,14 +45,14 @@ fn member(name: &str, conf: &str, online: Option<&[&str]>) -> WantedNode {
 }
 
 /// Returns the node with an additional address on its first interface.
-fn with_address(mut node: WantedNode, address: &str) -> WantedNode {
+fn with_address(mut node: DesiredNode, address: &str) -> DesiredNode {
     let facts = node.info.as_mut().unwrap();
     let own = formats::facts::Address { address: address.to_owned(), ..facts.addresses[0].clone() };
     facts.addresses.push(own);
     node
 }
 
-fn unreachable_node(name: &str) -> WantedNode {
+fn unreachable_node(name: &str) -> DesiredNode {
     node(name, None)
 }
 
@@ -64,7 +64,7 @@ fn conf_without(names: &[&str]) -> String {
     conf.render()
 }
 
-fn request(nodes: Vec<WantedNode>) -> Request {
+fn request(nodes: Vec<DesiredNode>) -> Request {
     Request { cluster_name: "oracle".to_owned(), nodes, ..Request::default() }
 }
 
@@ -119,7 +119,7 @@ fn complete_cluster_needs_no_changes() {
 #[test]
 fn fourth_node_joins_through_a_quorate_member() {
     let conf = golden::file_in(THREE_NODE_CONF);
-    let mut nodes: Vec<WantedNode> = ["pve1", "pve2", "pve3"].map(|name| member(name, &conf, None)).into();
+    let mut nodes: Vec<DesiredNode> = ["pve1", "pve2", "pve3"].map(|name| member(name, &conf, None)).into();
     nodes.insert(0, fresh("pve4"));
     let plan = plan(&request(nodes));
     assert_eq!(actions(&plan), [Join, Nothing, Nothing, Nothing]);
@@ -178,7 +178,7 @@ fn two_clusters_with_the_same_name_are_detected() {
 fn conflicts_are_refused_with_a_remedy() {
     let conf = golden::file_in(THREE_NODE_CONF);
     let one = member("pve1", &conf, None);
-    let refused = |joiner: WantedNode| {
+    let refused = |joiner: DesiredNode| {
         let plan = plan(&request(vec![one.clone(), joiner]));
         assert_eq!(actions(&plan), [Nothing, Refuse], "{:?}", plan.decisions);
         plan.decisions[1].1.reason.clone()
@@ -203,7 +203,7 @@ fn conflicts_are_refused_with_a_remedy() {
          configure it"
     );
     // The node ID is already taken.
-    let text = refused(WantedNode { nodeid: Some(2), ..fresh("pve4") });
+    let text = refused(DesiredNode { nodeid: Some(2), ..fresh("pve4") });
     assert!(text.contains("node id 2 of \"pve4\" is taken by \"pve2\""), "{text}");
 }
 
@@ -284,8 +284,8 @@ fn member_without_a_certificate_completes_its_join() {
     assert_eq!((plan.joins.as_slice(), plan.config_version), (&["pve1".to_owned()][..], 3));
 }
 
-fn start_operation(node: &mut WantedNode, kind: &str) {
-    let operation = UnendedOperation { kind: kind.to_owned(), ..UnendedOperation::default() };
+fn start_operation(node: &mut DesiredNode, kind: &str) {
+    let operation = UnfinishedOperation { kind: kind.to_owned(), ..UnfinishedOperation::default() };
     node.info.as_mut().unwrap().operation = Some(operation);
 }
 
@@ -311,7 +311,7 @@ fn joining_node_with_leftovers_or_guests_is_refused_with_a_remedy() {
     fake.write("/etc/corosync/authkey", "key");
     let remnants = plan(&request(vec![one(), node("pve2", gathered(&fake))]));
     assert_eq!(actions(&remnants), [Nothing, Refuse]);
-    assert!(reason(&remnants, "pve2").ends_with(formats::facts::SEPARATE));
+    assert!(reason(&remnants, "pve2").ends_with(formats::facts::SEPARATE_NODE_REMEDY));
 }
 
 #[test]
@@ -356,12 +356,12 @@ fn temporary_loss_of_quorum_is_refused_while_ha_could_fence() {
 
 #[test]
 fn ha_is_disarmed_if_allowed_and_quorum_is_at_risk() {
-    let with_ha = |mut node: WantedNode, active| {
+    let with_ha = |mut node: DesiredNode, active| {
         let ha = Ha { active, resources: vec!["ct:101".to_owned()] };
         node.info.as_mut().unwrap().ha = ha;
         node
     };
-    let planned = |nodes: Vec<WantedNode>| plan(&Request { may_disarm: true, ..request(nodes) });
+    let planned = |nodes: Vec<DesiredNode>| plan(&Request { may_disarm: true, ..request(nodes) });
     let alone = || member("pve1", &conf_without(&["pve2", "pve3"]), None);
     for active in [true, false] {
         for (first, action) in [(alone(), Nothing), (fresh("pve1"), Create)] {
@@ -384,7 +384,7 @@ fn interrupted_join_that_may_be_rolled_back_also_puts_quorum_at_risk() {
     first.info.as_mut().unwrap().ha.active = true;
     let mut joining = fresh("pve2");
     joining.info.as_mut().unwrap().operation =
-        Some(UnendedOperation { kind: "join".to_owned(), ..UnendedOperation::default() });
+        Some(UnfinishedOperation { kind: "join".to_owned(), ..UnfinishedOperation::default() });
     let nodes = vec![first, joining];
     let refused = plan(&request(nodes.clone()));
     assert_eq!(actions(&refused), [Nothing, Refuse]);
@@ -395,7 +395,7 @@ fn interrupted_join_that_may_be_rolled_back_also_puts_quorum_at_risk() {
 
 #[test]
 fn requested_node_id_is_not_assigned_to_another_node() {
-    let wanted = WantedNode { nodeid: Some(2), ..fresh("pve3") };
+    let wanted = DesiredNode { nodeid: Some(2), ..fresh("pve3") };
     let plan = plan(&request(vec![fresh("pve1"), fresh("pve2"), wanted]));
     assert_eq!(
         (actions(&plan), plan.joins.clone()),

@@ -16,7 +16,7 @@ fn conf(count: u8, quorum: &str) -> String {
 }
 
 /// Returns a member of a cluster in which every node has completed its join.
-fn established_member(name: &str, conf: &str, online: &[&str]) -> WantedNode {
+fn established_member(name: &str, conf: &str, online: &[&str]) -> DesiredNode {
     let fake = Fake::member(name, &address(name), conf);
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
     fake.write(
@@ -24,7 +24,7 @@ fn established_member(name: &str, conf: &str, online: &[&str]) -> WantedNode {
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../base/fake/samples/certificates/chain.pem")),
     );
     for listed in CorosyncConf::parse(conf).unwrap().nodes() {
-        let path = formats::pmxcfs::certificate(&listed.name);
+        let path = formats::pmxcfs::certificate_path(&listed.name);
         if !fake.path(&path).exists() {
             fake.write(&path, "certificate");
         }
@@ -75,7 +75,7 @@ fn two_node_option_causes_a_warning() {
 fn node_joins_while_a_member_is_offline_and_that_member_is_reported() {
     let four = conf(4, "");
     let online = ["pve1", "pve2", "pve3"];
-    let mut nodes: Vec<WantedNode> = online.iter().map(|name| established_member(name, &four, &online)).collect();
+    let mut nodes: Vec<DesiredNode> = online.iter().map(|name| established_member(name, &four, &online)).collect();
     nodes.extend([unreachable_node("pve4"), fresh("pve5")]);
     let plan = plan(&request(nodes.clone()));
     assert_eq!(actions(&plan), [Nothing, Nothing, Nothing, Nothing, Join]);
@@ -94,7 +94,7 @@ fn node_joins_while_a_member_is_offline_and_that_member_is_reported() {
 fn returning_member_with_an_outdated_configuration_gets_the_current_one() {
     let (older, newer) = (conf(4, ""), conf(5, ""));
     let online = ["pve1", "pve2", "pve3", "pve5"];
-    let mut nodes: Vec<WantedNode> = online.iter().map(|name| established_member(name, &newer, &online)).collect();
+    let mut nodes: Vec<DesiredNode> = online.iter().map(|name| established_member(name, &newer, &online)).collect();
     nodes.push(established_member("pve4", &older, &[]));
     let returned = plan(&request(nodes.clone()));
     assert_eq!(

@@ -7,11 +7,11 @@ fn names(from: u8, to: u8) -> Vec<String> {
     (from..=to).map(|number| format!("pve{number}")).collect()
 }
 
-fn fresh_nodes(count: u8) -> Vec<WantedNode> {
+fn fresh_nodes(count: u8) -> Vec<DesiredNode> {
     let one = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.{}", 10 + number));
         let info = gathered(&Fake::standalone(&name, &address));
-        WantedNode { name, address, info, ..WantedNode::default() }
+        DesiredNode { name, address, info, ..DesiredNode::default() }
     };
     (1..=count).map(one).collect()
 }
@@ -118,7 +118,7 @@ fn link_addresses_are_chosen_by_network() {
         mtu: None,
     });
     assert!(reason(&plan(&wanted), "pve3").contains("10.89.0.13, 10.89.0.77: specify which one"));
-    let link = inventory::WantedLink { number: 1, address: "10.89.0.77".into(), priority: None };
+    let link = inventory::DesiredLink { number: 1, address: "10.89.0.77".into(), priority: None };
     wanted.nodes[2].links = Some(vec![link]);
     assert_eq!(plan(&wanted).nodes[2].addresses()[&1], "10.89.0.77");
 }

@@ -154,7 +154,7 @@ const CASES: &[Case] = &[
         |fake, wanted| {
             address(fake, "eno2", "10.89.0.11");
             let mut own = wanted.nodes[0].links();
-            own.push(formats::inventory::WantedLink {
+            own.push(formats::inventory::DesiredLink {
                 number: 1,
                 address: "10.89.0.11".into(),
                 priority: None,
@@ -240,7 +240,7 @@ fn forced_by_pve2(wanted: &mut Wanted, key: &str) {
 }
 
 fn link(wanted: &mut Wanted, node: usize, address: &str) {
-    let link = formats::inventory::WantedLink { number: 0, address: address.into(), priority: None };
+    let link = formats::inventory::DesiredLink { number: 0, address: address.into(), priority: None };
     wanted.nodes[node].links = Some(vec![link]);
 }
 

@@ -15,10 +15,10 @@ mod each;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 fn wanted(names: &[&str]) -> Wanted {
-    let node = |(index, name): (usize, &&str)| WantedNode {
+    let node = |(index, name): (usize, &&str)| DesiredNode {
         name: (*name).to_owned(),
         address: format!("10.88.0.{}", 11 + index),
-        ..WantedNode::default()
+        ..DesiredNode::default()
     };
     Wanted {
         cluster_name: "prod".to_owned(),

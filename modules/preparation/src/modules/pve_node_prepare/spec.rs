@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub struct Args {
     pub cluster_name: String,
     /// All nodes of the cluster, including the facts of those that were reachable.
     #[option(options = &NODE, most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// The repository to install Proxmox VE packages from. V(keep) leaves the apt sources unchanged.
     ///
     /// V(no-subscription) adds the public Proxmox repository and disables the enterprise repository, which makes apt

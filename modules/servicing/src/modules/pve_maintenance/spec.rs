@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Choices, Kind, Options, OrDefault, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
@@ -27,7 +27,7 @@ pub struct Args {
     /// All nodes with their facts, which say what each has for guests: memory, bridges, snippets, processor. Storages are
     /// judged only if M(sddc.pve.pve_cluster_info) was asked for them.
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// IDs of guests that may be shut down where they can't move.
     #[option(default = [], most = limits::GUESTS)]
     pub shutdown: Vec<u32>,

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
 
 use ansible_module::{Kind, Options, OrDefault, Ret, SeeAlso, Spec};
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{
     LONG_TIMEOUT_RANGE, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS,
@@ -24,7 +24,7 @@ pub struct Args {
     pub accept: Vec<String>,
     /// All nodes with their facts, as for M(sddc.pve.pve_maintenance).
     #[option(options = &NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
     /// IDs of guests that may be shut down where they can't move.
     #[option(default = [], most = limits::GUESTS)]
     pub shutdown: Vec<u32>,

@@ -189,7 +189,7 @@ fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
 /// How to accept what is no guard, where any of that is in the way.
 fn acceptable(nodes: &Nodes<'_>) -> Option<String> {
     let all = checks::all();
-    let is_guard = |id: &str| all.iter().any(|check| check.id == id && check.is_guard);
+    let is_guard = |id: &str| all.iter().any(|check| check.id == id && check.is_mandatory);
     let found = nodes.values().flat_map(|seen| &seen.checks);
     let open = found.filter(|found| found.is_fatal() || found.status == Status::Ignored);
     let open: Vec<&Finding> = open.filter(|found| !is_guard(&found.id)).collect();

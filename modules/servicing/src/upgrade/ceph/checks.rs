@@ -6,7 +6,7 @@ use ::ceph::release;
 use anyhow::Context;
 use formats::check::Check;
 use formats::finding::Finding;
-use formats::inventory::WantedNode;
+use formats::inventory::DesiredNode;
 use host::Node;
 use tools::{ceph, names, packages};
 
@@ -26,7 +26,7 @@ pub struct Subject<'a> {
     /// Whether Proxmox VE keeps its release. Then a node without daemons takes part too.
     pub is_alone: bool,
     /// All nodes.
-    pub nodes: &'a [WantedNode],
+    pub nodes: &'a [DesiredNode],
     /// For each reading of package lists.
     pub limit: Duration,
 }
@@ -35,14 +35,14 @@ type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
 /// All of them.
 pub const CHECKS: &[Check<Look>] = &[
-    Check::guard(
+    Check::mandatory(
         "ceph-next",
         "The target Ceph release is available for the node's Proxmox VE version, and the installed Ceph can \
          be upgraded to it.",
         "Follow the message: update the node, upgrade Proxmox VE, or replace the OSDs that use FileStore.",
         is_reached,
     ),
-    Check::guard(
+    Check::mandatory(
         "ceph-packages",
         "The package sources provide every Ceph release on the upgrade path.",
         "Correct the Ceph package source, or add the release to your mirror.",

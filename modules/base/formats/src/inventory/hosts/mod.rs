@@ -1,78 +1,78 @@
-//! Hosts as somebody has written them down, made into the nodes of a cluster. What is not written down comes from the node
-//! itself; of a node that does not answer, from a member that lists it. Pure.
+//! Resolves inventory hosts into cluster nodes. Values that the inventory omits are taken from the node's own facts or,
+//! if the node does not respond, from a member's node list.
 
 use std::net::IpAddr;
 
 use serde::Deserialize;
 
-use super::{WantedLink, WantedNode};
+use super::{DesiredLink, DesiredNode};
 use crate::corosync_conf::ConfNode;
 use crate::facts::{Address, ClusterConfig, ClusterNode, NodeFacts};
 use crate::inventory::node_name;
-use crate::network::{Network, is_same};
+use crate::network::{Network, addresses_equal};
 
-/// A host.
+/// A host as specified in the inventory.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Host {
-    /// What it is called in the list: a node name, a full one, an address, or whatever else.
+    /// The inventory name, which may be a node name, a fully qualified name, an address or anything else.
     pub host: String,
-    /// Name or address by which it is reached from where the list is.
+    /// The name or address by which the controller reaches the host.
     pub reached_at: Option<String>,
-    /// Its node name, where somebody said it.
+    /// The node name, if specified.
     pub name: Option<String>,
-    /// The address at which the other nodes reach it, where somebody said it.
+    /// The address at which the other nodes reach the host, if specified.
     pub address: Option<String>,
-    /// Its links, where somebody said them.
-    pub links: Option<Vec<WantedLink>>,
-    /// Wanted node id.
+    /// The links, if specified.
+    pub links: Option<Vec<DesiredLink>>,
+    /// The desired node ID.
     pub nodeid: Option<u32>,
-    /// Wanted votes.
+    /// The desired number of votes.
     pub votes: Option<u32>,
-    /// What was gathered from it.
+    /// The facts gathered from the host.
     pub info: Option<Box<NodeFacts>>,
 }
 
-/// All hosts as nodes, in their order.
-pub fn nodes(hosts: &[Host], cluster_name: &str) -> Vec<WantedNode> {
-    let answers = hosts.iter().filter_map(facts);
-    let cluster = answers.filter_map(|facts| facts.cluster.as_ref()).find(|found| found.name == cluster_name);
-    hosts.iter().map(|host| node(host, cluster)).collect()
+/// Resolves all hosts into nodes, preserving their order.
+pub fn nodes(hosts: &[Host], cluster_name: &str) -> Vec<DesiredNode> {
+    let gathered = hosts.iter().filter_map(facts);
+    let cluster = gathered.filter_map(|facts| facts.cluster.as_ref()).find(|found| found.name == cluster_name);
+    hosts.iter().map(|host| resolve_node(host, cluster)).collect()
 }
 
 fn facts(host: &Host) -> Option<&NodeFacts> {
     host.info.as_deref().filter(|facts| !facts.node.is_empty())
 }
 
-fn node(host: &Host, cluster: Option<&ClusterConfig>) -> WantedNode {
-    let name = name(host, cluster);
-    let listed = cluster.and_then(|cluster| cluster.nodes.iter().find(|listed| listed.name == name));
+fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
+    let name = resolve_name(host, cluster);
+    let conf_entry = cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_entry| conf_entry.name == name));
     let given = host.links.clone().unwrap_or_default();
     let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
-    let usual = address(host, &given, listed);
-    let kept = listed.and_then(|listed| listed.links.get(&0));
-    let kept = kept.filter(|link| is_address(link) && may_have(host, link)).cloned();
+    let default_address = resolve_address(host, &given, conf_entry);
+    let existing_link = conf_entry.and_then(|conf_entry| conf_entry.links.get(&0));
+    let existing_link = existing_link.filter(|link| is_address(link) && may_have(host, link)).cloned();
     let is_member = facts(host).is_some_and(|facts| facts.cluster.is_some());
-    let (address, first_link) = match listed {
-        _ if host.address.is_some() => (usual.clone(), kept.filter(|_| is_member).unwrap_or(usual)),
-        Some(listed) => {
-            let address = of_member(host, listed).unwrap_or(usual);
-            (address.clone(), kept.unwrap_or(address))
+    let (address, first_link) = match conf_entry {
+        _ if host.address.is_some() => (default_address.clone(), existing_link.filter(|_| is_member).unwrap_or(default_address)),
+        Some(conf_entry) => {
+            let address = member_address(host, conf_entry).unwrap_or(default_address);
+            (address.clone(), existing_link.unwrap_or(address))
         }
         None => {
-            let address = beside(host, usual, members.iter().filter_map(|member| member.address.as_ref()));
-            (address.clone(), beside(host, address, members.iter().filter_map(|member| member.links.get(&0))))
+            let address = address_near_members(host, default_address, members.iter().filter_map(|member| member.address.as_ref()));
+            (address.clone(), address_near_members(host, address, members.iter().filter_map(|member| member.links.get(&0))))
         }
     };
     let mut links = given;
-    // A cluster that was made without link 0 stays without it, and its new nodes have the links that it has.
+    // A cluster that was created without link 0 stays that way, and new nodes get only the links that it has.
     let has_other_links = cluster
         .and_then(|cluster| cluster.nodes.first())
-        .is_some_and(|listed| !listed.links.is_empty() && !listed.links.contains_key(&0));
+        .is_some_and(|conf_entry| !conf_entry.links.is_empty() && !conf_entry.links.contains_key(&0));
     if links.is_empty() || !has_other_links && !links.iter().any(|link| link.number == 0) {
-        links.insert(0, WantedLink { number: 0, address: first_link, priority: None });
+        links.insert(0, DesiredLink { number: 0, address: first_link, priority: None });
     }
-    WantedNode {
+    DesiredNode {
         name,
         address,
         links: Some(links),
@@ -84,74 +84,77 @@ fn node(host: &Host, cluster: Option<&ClusterConfig>) -> WantedNode {
     }
 }
 
-/// A name that says nothing of the node gives way to the node's own; one that differs in case only does so too.
-fn name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
-    let written = host.name.as_deref().unwrap_or(&host.host);
-    let is_silent = host.name.is_none() && (is_address(written) || written == "localhost");
-    let short = if is_address(written) { written } else { node_name(written) };
+/// Determines the node name. The node's actual name takes precedence if the inventory name does not identify a node, or
+/// differs from it only in case.
+fn resolve_name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
+    let specified = host.name.as_deref().unwrap_or(&host.host);
+    let is_anonymous = host.name.is_none() && (is_address(specified) || specified == "localhost");
+    let short = if is_address(specified) { specified } else { node_name(specified) };
     if let Some(facts) = facts(host) {
-        return if is_silent || facts.node.eq_ignore_ascii_case(short) {
+        return if is_anonymous || facts.node.eq_ignore_ascii_case(short) {
             facts.node.clone()
         } else {
             short.to_owned()
         };
     }
-    let at = host.reached_at.as_deref().unwrap_or(&host.host);
-    let is_it = |listed: &&ClusterNode| match is_silent {
-        true => listed.links.values().any(|address| is_same(address, at)),
-        false => listed.name.eq_ignore_ascii_case(short),
+    let reached_at = host.reached_at.as_deref().unwrap_or(&host.host);
+    let is_match = |conf_entry: &&ClusterNode| match is_anonymous {
+        true => conf_entry.links.values().any(|address| addresses_equal(address, reached_at)),
+        false => conf_entry.name.eq_ignore_ascii_case(short),
     };
-    let listed = cluster.and_then(|cluster| cluster.nodes.iter().find(is_it));
-    listed.map_or_else(|| short.to_owned(), |listed| listed.name.clone())
+    let conf_entry = cluster.and_then(|cluster| cluster.nodes.iter().find(is_match));
+    conf_entry.map_or_else(|| short.to_owned(), |conf_entry| conf_entry.name.clone())
 }
 
-/// Where the other nodes reach it. An address by which only the list's owner reaches it, as through a port that is
-/// forwarded, is not one that the node has.
-fn address(host: &Host, links: &[WantedLink], listed: Option<&ClusterNode>) -> String {
+/// Determines the address at which the other nodes reach the host. An address that only works from the controller, for
+/// example through port forwarding, is not used, because the node does not have it.
+fn resolve_address(host: &Host, links: &[DesiredLink], conf_entry: Option<&ClusterNode>) -> String {
     if let Some(address) = &host.address {
         return address.clone();
     }
-    let at = host.reached_at.as_deref().unwrap_or(&host.host);
-    if is_address(at) && may_have(host, at) {
-        return at.to_owned();
+    let reached_at = host.reached_at.as_deref().unwrap_or(&host.host);
+    if is_address(reached_at) && may_have(host, reached_at) {
+        return reached_at.to_owned();
     }
     let first = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
-    let own = || facts(host).and_then(|facts| facts.address.clone());
-    let of_members = || listed.and_then(|listed| listed.links.values().next().cloned());
+    let from_facts = || facts(host).and_then(|facts| facts.address.clone());
+    let from_node_list = || conf_entry.and_then(|conf_entry| conf_entry.links.values().next().cloned());
     first
-        .or_else(own)
-        .or_else(of_members)
+        .or_else(from_facts)
+        .or_else(from_node_list)
         .or_else(|| links.first().map(|link| link.address.clone()))
-        .unwrap_or_else(|| at.to_owned())
+        .unwrap_or_else(|| reached_at.to_owned())
 }
 
-/// Whether nothing shows that an address is not the host's.
+/// Returns whether the host may have `address`, which is true unless its facts show otherwise.
 fn may_have(host: &Host, address: &str) -> bool {
     facts(host).is_none_or(|facts| {
-        facts.addresses.is_empty() || facts.addresses.iter().any(|own| is_same(&own.address, address))
+        facts.addresses.is_empty() || facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
     })
 }
 
-/// The address that a member's name has. Migrations and the other members' APIs go there, however the list's owner reaches it.
-fn of_member(host: &Host, listed: &ClusterNode) -> Option<String> {
-    let Some(facts) = facts(host) else { return listed.address.clone() };
-    // A new installation under a member's name is no member.
+/// Returns the address of a member's name. Migrations and API requests from other members use it, regardless of how the
+/// controller reaches the host.
+fn member_address(host: &Host, conf_entry: &ClusterNode) -> Option<String> {
+    let Some(facts) = facts(host) else { return conf_entry.address.clone() };
+    // A reinstalled host that has a member's name is not a member.
     facts.cluster.as_ref()?;
-    let (announced, named) = (facts.pmxcfs.address.iter(), &facts.name_addresses);
-    let mut known = announced.clone().filter(|address| named.contains(address)).chain(named).chain(announced);
-    known.find(|address| facts.addresses.iter().any(|own| is_same(&own.address, address))).cloned()
+    let (announced, resolved) = (facts.pmxcfs.address.iter(), &facts.name_addresses);
+    let mut known = announced.clone().filter(|address| resolved.contains(address)).chain(resolved).chain(announced);
+    known.find(|address| facts.addresses.iter().any(|own| addresses_equal(&own.address, address))).cloned()
 }
 
-/// A new node's address in the network where members have theirs; the usual one where that is there, or no other is.
-fn beside<'m>(host: &Host, usual: String, members: impl Iterator<Item = &'m String> + Clone) -> String {
+/// Returns the new node's address in the network that the members use. Returns `default_address` if that is in the
+/// network itself, or if none of the node's addresses is.
+fn address_near_members<'m>(host: &Host, default_address: String, members: impl Iterator<Item = &'m String> + Clone) -> String {
     let is_near = |own: &&Address| {
-        Network::of(&own.address, own.prefix)
+        Network::containing(&own.address, own.prefix)
             .is_some_and(|network| members.clone().any(|other| network.contains(other)))
     };
     let near: Vec<&Address> = facts(host).iter().flat_map(|facts| &facts.addresses).filter(is_near).collect();
     match near.first() {
-        Some(first) if !near.iter().any(|own| is_same(&own.address, &usual)) => first.address.clone(),
-        _ => usual,
+        Some(first) if !near.iter().any(|own| addresses_equal(&own.address, &default_address)) => first.address.clone(),
+        _ => default_address,
     }
 }
 
@@ -159,31 +162,31 @@ fn is_address(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok()
 }
 
-/// Nodes by any of the names that people have for them: the node's own, a full one, what the list calls it, an address; none
-/// has a case. The error names those that there are.
-pub fn find(asked: &str, nodes: &[WantedNode], listed: &[ConfNode]) -> Result<String, String> {
-    let short = if is_address(asked) { asked } else { node_name(asked) };
-    let is = |name: &str| name.eq_ignore_ascii_case(asked) || name.eq_ignore_ascii_case(short);
-    let has = |address: &str| is_same(address, asked);
+/// Looks up a node by any of its names, ignoring case: the node name, a fully qualified name, the inventory name or an
+/// address. Returns the node name, or an error that lists the known nodes.
+pub fn find(query: &str, nodes: &[DesiredNode], listed: &[ConfNode]) -> Result<String, String> {
+    let short = if is_address(query) { query } else { node_name(query) };
+    let matches_name = |name: &str| name.eq_ignore_ascii_case(query) || name.eq_ignore_ascii_case(short);
+    let matches_address = |address: &str| addresses_equal(address, query);
     let known = nodes.iter().find(|node| {
-        is(&node.name)
-            || node.host.as_deref().is_some_and(|host| host.eq_ignore_ascii_case(asked))
-            || has(&node.address)
-            || node.addresses().values().any(|address| has(address))
+        matches_name(&node.name)
+            || node.host.as_deref().is_some_and(|host| host.eq_ignore_ascii_case(query))
+            || matches_address(&node.address)
+            || node.addresses().values().any(|address| matches_address(address))
     });
     let member =
-        || listed.iter().find(|node| is(&node.name) || node.links.values().any(|address| has(address)));
+        || listed.iter().find(|node| matches_name(&node.name) || node.links.values().any(|address| matches_address(address)));
     if let Some(name) = known.map(|node| &node.name).or_else(|| member().map(|node| &node.name)) {
         return Ok(name.clone());
     }
-    let mut names: Vec<String> = nodes.iter().map(WantedNode::describe).collect();
+    let mut names: Vec<String> = nodes.iter().map(DesiredNode::describe).collect();
     names.extend(
         listed
             .iter()
             .filter(|node| !nodes.iter().any(|known| known.name == node.name))
             .map(|node| node.name.clone()),
     );
-    Err(format!("there is no node {asked:?}: the nodes are {}", names.join(", ")))
+    Err(format!("there is no node {query:?}: the nodes are {}", names.join(", ")))
 }
 
 #[cfg(test)]

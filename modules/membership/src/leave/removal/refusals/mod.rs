@@ -19,13 +19,13 @@ const NOTICE: Duration = Duration::from_secs(45);
 
 /// Describes every refusal to remove a node, for the documentation.
 pub const REFUSALS: &[Check] = &[
-    Check::guard(
+    Check::mandatory(
         "own-node",
         "The member that performs the removal is not the node being removed.",
         "Run the module on another member.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "guests",
         "The node has no guests, apart from those that you have agreed to give up.",
         "Migrate the guests, or [move their \
@@ -34,19 +34,19 @@ pub const REFUSALS: &[Check] = &[
          their configurations is kept.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "no-quorum",
         "The cluster has quorum.",
         "Bring the other members online. See [No quorum](trouble.md#no-quorum).",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "quorum-forecast",
         "The remaining members keep quorum when the node leaves.",
         "Bring the other members online. To dissolve a two-node cluster, run `reset`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "node-online",
         "The node is offline, and its corosync does not respond on any link.",
         "Make the node reachable from the controller so that the playbook can separate it, or power it off.",
@@ -59,14 +59,14 @@ pub const REFUSALS: &[Check] = &[
         "Power the node off, or make it reachable from the controller.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ha-resources",
         "No HA resource is assigned to the node.",
         "Wait until the resources are recovered on other nodes, migrate them, or remove them from HA. See \
          also [frozen HA resources](trouble.md#frozen-ha-resources).",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "ha-active",
         "HA can no longer be running guests on the node, and is not fencing it.",
         "Wait two minutes, or make the node reachable from the controller so that the playbook can separate \
@@ -94,21 +94,21 @@ pub const REFUSALS: &[Check] = &[
         "Log in with another key.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "qdevice",
         "The cluster has no quorum device.",
         "`remove` takes the device out temporarily if the other nodes have a majority without it. Otherwise, \
          first run `qdevice` with `pve_qdevice_state=absent`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "pending-admission",
         "No other node has been admitted without ever coming online. Such a node could be starting right \
          now.",
         "Finish that join with `site`, or remove that node with `remove`.",
         (),
     ),
-    Check::guard(
+    Check::mandatory(
         "was-member",
         "A node that is withdrawn after an unfinished join has never been a member.",
         "Run `remove` to remove the node, or `rejoin` to let it leave and join again.",

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use formats::facts::Address;
-use formats::join_turn::JoinTurn;
+use formats::join_lock::JoinLock;
 use host::https::{HttpsError, Request};
 
 use super::credentials::{connect, issue, member};
@@ -16,7 +16,7 @@ const OUTDATED: &str = "Starting corosync.service - Corosync Cluster Engine...\n
     service engines.\n  [MAIN  ] Corosync Cluster Engine exiting normally\n";
 
 fn turn(number: u32, node: &str, until: u64) -> (String, String) {
-    let turn = JoinTurn { number, node: node.to_owned(), until };
+    let turn = JoinLock { number, node: node.to_owned(), expires_at: until };
     (turn.group(), turn.comment())
 }
 

@@ -242,7 +242,7 @@ fn with_second_link(fake: &Fake, wanted: &mut Wanted, interface: &str, network: 
     fake.machine().addresses.push(own);
     for (index, node) in wanted.nodes.iter_mut().enumerate() {
         let second = address(11 + u8::try_from(index).unwrap());
-        let link = |number, address: &str| formats::inventory::WantedLink {
+        let link = |number, address: &str| formats::inventory::DesiredLink {
             number,
             address: address.into(),
             priority: None,
@@ -272,7 +272,7 @@ fn link_interface_and_network_problems_are_reported() {
     assert_reports(extra_address("eno9", "10.88.0.11"), "link-addresses", Severity::Warning, finding);
     assert_passes(extra_address("vmbr0", "10.77.0.11"), "link-addresses", Purpose::Join);
     let routed = |_: &Fake, wanted: &mut Wanted| {
-        let link = formats::inventory::WantedLink { number: 0, address: "10.77.0.13".into(), priority: None };
+        let link = formats::inventory::DesiredLink { number: 0, address: "10.77.0.13".into(), priority: None };
         wanted.nodes[2].links = Some(vec![link]);
     };
     assert_reports(routed, "link-networks", Severity::Warning, "link 0 of pve3 has the address 10.77.0.13, which is outside 10.88.0.0/24");

@@ -1,4 +1,4 @@
-//! What a node has for guests that come from others. Pure.
+//! The resources that a node can offer to guests from other nodes.
 
 use std::collections::BTreeMap;
 
@@ -6,49 +6,50 @@ use serde::{Deserialize, Serialize};
 
 use crate::facts::NodeFacts;
 
-/// Those of a node's facts that decide whether a guest can run there. What is `None` was not reported.
+/// The node facts that determine whether a guest can run on a node. `None` means that the fact was not reported.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct Room {
+pub struct NodeCapacity {
     /// The major release of Proxmox VE.
     pub release: Option<u32>,
-    /// MiB of memory that are left.
+    /// The available memory in MiB.
     pub memory: Option<u64>,
-    /// MiB of huge pages that are free, beside that.
+    /// The free huge pages in MiB, which are not included in `memory`.
     pub huge_pages: u64,
-    /// Network interfaces.
+    /// The network interfaces.
     pub interfaces: Option<Vec<String>>,
-    /// Hook scripts and files for cloud-init on its own storages.
+    /// The hook scripts and cloud-init files on the node's local storages.
     pub snippets: Option<Vec<String>>,
-    /// Maker and instructions of its processor.
+    /// The CPU vendor followed by the CPU flags.
     pub processor: Option<Vec<String>>,
-    /// How many CPUs it has.
+    /// The number of CPUs.
     pub cpus: Option<u32>,
-    /// Ids that containers may have.
+    /// The user and group ID ranges available to containers.
     pub id_ranges: Option<Vec<String>>,
-    /// Its storages that are active.
-    pub storages: Option<BTreeMap<String, Space>>,
-    /// Replication jobs of its guests whose replicas can't be relied on, each with the reason.
+    /// The active storages.
+    pub storages: Option<BTreeMap<String, StorageSpace>>,
+    /// The replication jobs of the node's guests whose replicas are unreliable, each with the reason.
     pub stale_replicas: BTreeMap<String, String>,
 }
 
-/// The size of a storage, in MiB.
+/// The total and free space of a storage, in MiB.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-pub struct Space {
-    /// All of it.
+pub struct StorageSpace {
+    /// The total size.
     pub total: u64,
-    /// What is not in use.
+    /// The unused space.
     pub free: u64,
 }
 
-impl Space {
-    /// What may be filled: a twentieth stays free for the guests that write there already.
-    pub fn spare(self) -> u64 {
+impl StorageSpace {
+    /// Returns the space that may be filled. 5% of the total is reserved for the guests that already write to the
+    /// storage.
+    pub fn usable(self) -> u64 {
         self.free.saturating_sub(self.total / 20)
     }
 }
 
-impl From<&NodeFacts> for Room {
+impl From<&NodeFacts> for NodeCapacity {
     fn from(facts: &NodeFacts) -> Self {
         Self {
             release: facts.version.as_ref().map(|version| version.major),
