@@ -110,7 +110,7 @@ pub struct Opt {
     pub choices: &'static [&'static str],
     /// The minimum and maximum of an integer, or of each integer in a list.
     pub range: Option<(i64, i64)>,
-    /// The length limit of a list, if it differs from [`ListLimit::DEFAULT`].
+    /// The length limit of a list, if it differs from [`ListLimit::DEFAULT_LINK_FILE`].
     pub most: Option<ListLimit>,
     /// Whether the value is a secret, or `None` if the spec does not state this.
     pub no_log: Option<bool>,

@@ -143,7 +143,7 @@ impl<'a> Plan<'a> {
         let differs = self.put(format!("nodes/{home}/{}/{vmid}.conf", guest.directory), &config)?;
         if let Some((name, kind)) = present.as_ref().filter(|_| differs) {
             if let Some(lock) = guests::config(node, name, *kind, vmid)?.lock {
-                bail!("{} {vmid} is locked ({lock}): wait for its task to end, or unlock it", kind.word());
+                bail!("{} {vmid} is locked ({lock}): wait for its task to end, or unlock it", kind.label());
             }
             let runs = match *name == own {
                 true => guests::running(node, *kind, Duration::from_secs(30))?.contains(&vmid),
@@ -152,7 +152,7 @@ impl<'a> Plan<'a> {
             ensure!(
                 !runs,
                 "{} {vmid} runs on {name} with another configuration: shut it down first",
-                kind.word()
+                kind.label()
             );
         }
         Ok(())
@@ -161,7 +161,7 @@ impl<'a> Plan<'a> {
     /// The node and kind of the guest that has this id now. It is an error if that is not the guest of the archive.
     fn same_guest(&self, vmid: u32) -> anyhow::Result<Option<(String, Kind)>> {
         let find = |(name, all): (String, Vec<formats::facts::Guest>)| {
-            Some((name, Kind::of(&all.iter().find(|one| one.vmid == vmid)?.kind)))
+            Some((name, Kind::from_vmlist(&all.iter().find(|one| one.vmid == vmid)?.kind)))
         };
         let present = observe::all_guests(self.node)?.into_iter().find_map(find);
         let Some(((name, kind), archived)) = present.clone().zip(self.archive.guests().remove(&vmid)) else {
@@ -170,7 +170,7 @@ impl<'a> Plan<'a> {
         ensure!(
             kind.directory() == archived.directory,
             "{vmid} is a {} by now, and so another guest",
-            kind.word()
+            kind.label()
         );
         let path = format!("/{CLUSTER}/nodes/{name}/{}/{vmid}.conf", kind.directory());
         if let Some(why) =

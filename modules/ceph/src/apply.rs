@@ -80,7 +80,7 @@ fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resul
         Step::Former(daemon) => super::former::bring_back(run, daemon, own).map(|()| String::new()),
         Step::Service(service) => {
             let kind = service.word();
-            let output = match ceph::id_of(&ceph::here(run.node)?, kind, own) {
+            let output = match ceph::daemon_id(&ceph::local_daemons(run.node)?, kind, own) {
                 // Made by a run that was cut off, or stopped since.
                 Some(id) => {
                     let unit = format!("ceph-{kind}@{id}.service");
@@ -184,9 +184,9 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     args.extend(request.version.iter().flat_map(|_| ["--allow-experimental", "1"]));
     // dpkg is not stopped for a deadline that has just passed.
     let limit = run.deadline.remaining(run.node) + Duration::from_secs(120);
-    apt_get::configure(run.node, limit)?;
+    apt_get::configure_pending(run.node, limit)?;
     // apt-get is called without --yes.
-    let output = apt_get::alone(run.node, limit, |left| {
+    let output = apt_get::retry_while_locked(run.node, limit, |left| {
         Ok(run.node.run(&Cmd::new("env", args.iter().copied(), left).stdin(SecretString::from("y\n")))?)
     })?;
     let (version, missing) = installed(run.node)?;
@@ -211,7 +211,7 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
 fn make_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) -> anyhow::Result<String> {
     let own = &request.own;
     // Time has passed since the look, and what comes now overwrites the disk.
-    if let Some(fault) = disks::fault_now(run.node, own, disk)? {
+    if let Some(fault) = disks::current_problem(run.node, own, disk)? {
         anyhow::bail!("{} is not empty any more: {fault}", osd.device);
     }
     for id in &request.replaces {

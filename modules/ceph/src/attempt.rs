@@ -35,7 +35,7 @@ pub(super) fn undo(node: &Node, own: &str, path: &str) -> anyhow::Result<()> {
     let all = disks::list(node, own, LISTS)?;
     let Ok(disk) = disks::find(&all, path) else { return Ok(()) };
     let is_known = status(node)?.osds.values().flatten().any(|id| disk.osds.contains(id));
-    let is_ours = !disk.osds.is_empty() || disks::is_idle(disk);
+    let is_ours = !disk.osds.is_empty() || disks::has_unused_data(disk);
     if is_known || !is_ours || disk.databases + disk.logs > 0 {
         return Ok(());
     }

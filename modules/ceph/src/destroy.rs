@@ -57,7 +57,7 @@ pub struct Request {
 
 /// Whether there is anything of Ceph on this node.
 pub fn is_there(node: &Node) -> anyhow::Result<bool> {
-    Ok(conf(node)?.is_some() || !ceph::here(node)?.is_empty())
+    Ok(conf(node)?.is_some() || !ceph::local_daemons(node)?.is_empty())
 }
 
 /// What prevents it.
@@ -119,7 +119,7 @@ fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Disks of this node with OSDs.
 pub fn disks_of(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     let all = disks::list(node, own, LISTS)?;
-    disks::ensure_distinct(&all)?;
+    disks::ensure_unique_osd_ids(&all)?;
     // Those of databases are empty, too, when their OSDs are gone.
     let is_used = |disk: &Disk| !disk.osds.is_empty() || disk.databases > 0;
     Ok(all.into_iter().filter(is_used).map(|disk| disk.path).collect())
@@ -131,7 +131,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     for id in storages(run.node)? {
         did.step(run, format!("remove storage {id}"), |run| remove_storage(run, &id))?;
     }
-    let mounted = mounts::of_ceph(run.node, &request.fsid, &ceph::monitors(run.node)?)?;
+    let mounted = mounts::ceph_mounts(run.node, &request.fsid, &ceph::monitors(run.node)?)?;
     if !mounted.is_empty() {
         did.step(run, format!("unmount {}", mounted.join(", ")), |run| {
             let held = mounts::unmount(run.node, mounted.iter().map(String::as_str)).join(", ");
@@ -154,7 +154,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
             }
         }
     }
-    let here = ceph::here(run.node)?;
+    let here = ceph::local_daemons(run.node)?;
     for id in here.iter().filter_map(|daemon| daemon.strip_prefix("osd.")?.parse::<u32>().ok()) {
         did.step(run, format!("destroy osd.{id}"), |run| destroy_osd(run, &request.own, id))?;
     }
@@ -170,12 +170,12 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
         did.step(run, format!("empty {path}"), |run| leave::clear(run.node, &as_leaving, path))?;
     }
     for kind in [Service::Mds, Service::Mgr] {
-        if let Some(id) = ceph::id_of(&here, kind.word(), &request.own) {
+        if let Some(id) = ceph::daemon_id(&here, kind.word(), &request.own) {
             did.step(run, format!("remove the {}", kind.title()), |run| destroy_daemon(run, kind, id))?;
         }
     }
     // Without a configuration, as where `pveceph purge` was cut off, there is only a folder.
-    let monitor = ceph::id_of(&here, Service::Mon.word(), &request.own).filter(|_| has_monitors);
+    let monitor = ceph::daemon_id(&here, Service::Mon.word(), &request.own).filter(|_| has_monitors);
     // `mon_host` may have several addresses of one.
     let is_last = match monitor {
         Some(_) => named(&ceph_json(run.node, &["mon", "dump"])?["mons"], "name").len() == 1,
@@ -189,7 +189,7 @@ pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Val
     } else if let Some(id) = monitor {
         did.step(run, "remove the monitor".to_owned(), |run| destroy_daemon(run, Service::Mon, id))?;
     }
-    let is_left = monitor.is_none() || ceph::here(run.node)?.is_empty();
+    let is_left = monitor.is_none() || ceph::local_daemons(run.node)?.is_empty();
     if is_left && ceph::is_used(run.node)? {
         // `pveceph purge` refuses as long as there is any pool, and the manager's own is there until the last monitor goes.
         did.step(run, "forget the keys of this node".to_owned(), |run| {
@@ -235,21 +235,21 @@ fn destroy_osd(run: &Run<'_>, own: &str, id: u32) -> anyhow::Result<String> {
     run_ceph(run.node, &["osd", "out", &number])?;
     leave::stop(run, id)?;
     let output = pveceph(run, &["osd", "destroy", &number, "--cleanup", "1"])?;
-    let left = ceph::here(run.node)?.contains(&format!("osd.{id}"));
+    let left = ceph::local_daemons(run.node)?.contains(&format!("osd.{id}"));
     ensure!(!left, "it is still there: {}", last_lines(&output));
     Ok(String::new())
 }
 
 fn destroy_daemon(run: &Run<'_>, service: Service, id: &str) -> anyhow::Result<String> {
     let output = pveceph(run, &[service.word(), "destroy", id])?;
-    let left = ceph::here(run.node)?.contains(&format!("{}.{id}", service.word()));
+    let left = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.word()));
     ensure!(!left, "it is still there: {}", last_lines(&output));
     Ok(String::new())
 }
 
 fn purge(run: &mut Run<'_>, had_last_monitor: bool) -> anyhow::Result<String> {
     let output = pveceph(run, &["purge"])?;
-    let left = ceph::here(run.node)?;
+    let left = ceph::local_daemons(run.node)?;
     ensure!(
         left.is_empty() && output.is_success(),
         "{} are still there: {}",

@@ -7,7 +7,7 @@ use formats::network::Network;
 use host::{Node, Progress};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
-use tools::pve_firewall::{self, HOST_IN, LOADED_WITHIN};
+use tools::pve_firewall::{self, HOST_IN, LOAD_TIMEOUT};
 
 /// The comment of our rules.
 const MARK: &str = "# sddc.pve.ceph";
@@ -16,7 +16,7 @@ const MACRO: &str = "IN Ceph(ACCEPT)";
 
 /// Networks from which Ceph is let in; `None` where the firewall filters nothing on this node.
 pub(super) fn look(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
-    if !pve_firewall::is_on(node)? {
+    if !pve_firewall::is_enabled(node)? {
         return Ok(None);
     }
     Ok(Some(let_in(&node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default())))
@@ -69,12 +69,12 @@ pub(super) fn is_due(node: &Node, networks: &[Network]) -> anyhow::Result<bool> 
 
 /// Adds the rules that are missing, and returns when the firewall of this node has them.
 pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
-    let deadline = run.deadline.within(run.node, LOADED_WITHIN);
+    let deadline = run.deadline.within(run.node, LOAD_TIMEOUT);
     {
         let _lock = ClusterLock::acquire(run.node, pve_firewall::LOCK, deadline)?;
         pve_firewall::edit(run.node, |text| {
             let new = lacking(networks, &let_in(text));
-            pve_firewall::with_further(text, MARK, new.iter().map(rule).collect())
+            pve_firewall::with_rules_added(text, MARK, new.iter().map(rule).collect())
         })?;
     }
     let what = "pve-firewall to let Ceph in (\"pve-firewall compile\" says what keeps it from loading /etc/pve/firewall/cluster.fw)";
@@ -103,7 +103,7 @@ fn waits_for(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network
 
 /// Whether the node filters by the rule. Where that can't be seen, there is nothing to wait for.
 fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
-    let Some(listed) = pve_firewall::loaded(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
+    let Some(listed) = pve_firewall::loaded_rules(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
     let lets_in = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let value = |key: &str| words.iter().position(|word| *word == key).and_then(|at| words.get(at + 1));
@@ -117,12 +117,12 @@ fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
 /// Takes the rules away, as there is no Ceph any more.
 pub(super) fn close(run: &Run<'_>) -> anyhow::Result<()> {
     let text = run.node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
-    if pve_firewall::marked(&text, MARK).is_empty() {
+    if pve_firewall::marked_rules(&text, MARK).is_empty() {
         return Ok(());
     }
     let _lock =
-        ClusterLock::acquire(run.node, pve_firewall::LOCK, run.deadline.within(run.node, LOADED_WITHIN))?;
-    pve_firewall::edit(run.node, |text| pve_firewall::with(text, MARK, &[]))
+        ClusterLock::acquire(run.node, pve_firewall::LOCK, run.deadline.within(run.node, LOAD_TIMEOUT))?;
+    pve_firewall::edit(run.node, |text| pve_firewall::with_rules_replaced(text, MARK, &[]))
 }
 
 #[cfg(test)]

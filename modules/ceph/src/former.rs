@@ -38,12 +38,12 @@ enum Volume {
 
 /// Looks for them on this node.
 pub fn look(node: &Node, own: &str) -> anyhow::Result<Former> {
-    let mut daemons = ceph::ever_on(node, own)?;
+    let mut daemons = ceph::all_daemons_on(node, own)?;
     daemons.sort_by_key(|daemon| ORDER.iter().position(|kind| daemon.starts_with(kind)));
     if daemons.is_empty() || !installed(node)?.1.is_empty() {
         return Ok(Former { daemons, ..Former::default() });
     }
-    let (here, status, mut former) = (ceph::here(node)?, status(node)?, Former::default());
+    let (here, status, mut former) = (ceph::local_daemons(node)?, status(node)?, Former::default());
     for daemon in daemons.into_iter().filter(|daemon| !here.contains(daemon) || !runs(&status, daemon, own)) {
         match osd(&daemon) {
             Some(id) if !here.contains(&daemon) && volume(node, id)?.is_none() => {
@@ -67,7 +67,7 @@ pub(super) fn bring_back(run: &Run<'_>, daemon: &str, own: &str) -> anyhow::Resu
     }
     match osd(daemon) {
         Some(number) => activate(node, number)?,
-        None if ceph::here(node)?.iter().any(|there| there == daemon) => {}
+        None if ceph::local_daemons(node)?.iter().any(|there| there == daemon) => {}
         None => make_directory(node, kind, id)?,
     }
     services::systemctl(node, &["enable", "--now", &format!("ceph-{kind}@{id}.service")], TOOL)?;

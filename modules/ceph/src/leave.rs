@@ -59,8 +59,8 @@ impl Request {
 
 /// Daemons of the request that are there still.
 pub fn present_services(node: &Node, request: &Request) -> anyhow::Result<Vec<Service>> {
-    let here = ceph::here(node)?;
-    let is_here = |service: &Service| ceph::id_of(&here, service.word(), &request.own).is_some();
+    let here = ceph::local_daemons(node)?;
+    let is_here = |service: &Service| ceph::daemon_id(&here, service.word(), &request.own).is_some();
     Ok(request.services.iter().copied().filter(is_here).collect())
 }
 
@@ -70,7 +70,7 @@ pub fn freed(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
         return Ok(Vec::new());
     }
     let all = disks::list(node, &request.own, LISTS)?;
-    disks::ensure_distinct(&all)?;
+    disks::ensure_unique_osd_ids(&all)?;
     let databases = match all.iter().any(|disk| disk.databases > 0) {
         true => osds::databases(node, &request.osds)?,
         false => Vec::new(),
@@ -340,7 +340,7 @@ pub(super) fn clear(node: &Node, request: &Request, path: &str) -> anyhow::Resul
     ensure!(disk.osds.is_empty(), "{path} has osd.{}", disk.osds[0]);
     match &disk.fault {
         None => return Ok("it is empty".to_owned()),
-        Some(_) if disk.databases == 0 && disks::has_remains(disk) => disks::clear(node, disk)?,
+        Some(_) if disk.databases == 0 && disks::has_leftover_data(disk) => disks::clear(node, disk)?,
         // As a partition for a database, beside others.
         Some(fault) => return Ok(format!("left as it is: {fault}")),
     }
@@ -348,13 +348,13 @@ pub(super) fn clear(node: &Node, request: &Request, path: &str) -> anyhow::Resul
 }
 
 fn remove(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<String> {
-    let (own, here) = (&request.own, ceph::here(run.node)?);
-    let Some(id) = ceph::id_of(&here, service.word(), own) else { return Ok(String::new()) };
+    let (own, here) = (&request.own, ceph::local_daemons(run.node)?);
+    let Some(id) = ceph::daemon_id(&here, service.word(), own) else { return Ok(String::new()) };
     if service == Service::Mon {
         run_ceph(run.node, &["mon", "ok-to-rm", id])?;
     }
     let output = pveceph(run, &[service.word(), "destroy", id])?;
-    let is_left = ceph::here(run.node)?.contains(&format!("{}.{id}", service.word()));
+    let is_left = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.word()));
     ensure!(!is_left, "it is still there: {}", last_lines(&output));
     let what = format!("Ceph to forget the {} of {own}", service.title());
     apply::wait(run, &what, |status| !super::missing::has(status, service, own))?;

@@ -41,7 +41,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
             .collect(),
         version,
         missing,
-        daemons: ceph::here(node)?,
+        daemons: ceph::local_daemons(node)?,
         addresses: network::possible_addresses(node, limit)?,
         clock_offset: time_sync::query(node, limit)?
             .filter(|sync| sync.is_synchronised)

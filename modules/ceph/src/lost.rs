@@ -53,7 +53,7 @@ impl Remains {
             monitors["mons"].as_array().into_iter().flatten().filter_map(|monitor| monitor["name"].as_str());
         let tree = ceph_json(node, &["osd", "tree"])?;
         let places = tree["nodes"].as_array().into_iter().flatten();
-        let daemons = ceph::on(node, lost)?;
+        let daemons = ceph::daemons_on(node, lost)?;
         let is_its = |name: &&str| *name == lost || daemons.contains(&format!("mon.{name}"));
         Ok(Self {
             osds: osds::list(node)?.into_iter().filter(|osd| osd.host == lost).collect(),

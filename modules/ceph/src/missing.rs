@@ -118,12 +118,12 @@ fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.services.is_empty() {
         return Ok(Vec::new());
     }
-    let here = ceph::here(node)?;
+    let here = ceph::local_daemons(node)?;
     // Where Ceph does not answer, the directories count.
     let status =
         if conf(node)?.is_some_and(|conf| !conf.monitors.is_empty()) { status(node).ok() } else { None };
     let is_up = |service: Service| {
-        let is_here = ceph::id_of(&here, service.word(), &request.own).is_some();
+        let is_here = ceph::daemon_id(&here, service.word(), &request.own).is_some();
         is_here && status.as_ref().is_none_or(|status| has(status, service, &request.own))
     };
     Ok(request

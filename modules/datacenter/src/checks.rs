@@ -138,7 +138,7 @@ fn mail_server(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Res
 fn backup_schedule(&Subject { node, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
     let hint = "write it as 02:00, or as sat 21:30";
-    match calendar::after(node, &job.schedule, 1, &[node.now().duration_since(UNIX_EPOCH)?.as_secs()]) {
+    match calendar::nth_event_after(node, &job.schedule, 1, &[node.now().duration_since(UNIX_EPOCH)?.as_secs()]) {
         Ok(times) if times == [None] => {
             Finding::failed(format!("the schedule {:?} has no next time", job.schedule), hint)
         }

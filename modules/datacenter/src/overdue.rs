@@ -129,7 +129,7 @@ fn overdue(
     let is_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
     let made: Vec<u64> = late.values().flatten().copied().collect();
     let due: BTreeMap<_, _> =
-        made.iter().zip(calendar::after(node, schedule, 1 + u8::from(is_running), &made)?).collect();
+        made.iter().zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &made)?).collect();
     late.retain(|_, last| last.is_none_or(|last| due[&last].is_some_and(|due| due + START <= now)));
     Ok(late)
 }

@@ -14,7 +14,7 @@ use formats::capacity::NodeCapacity;
 use formats::{ceph, timeouts, votequorum};
 use host::Node;
 use tools::guests::{self, Kind};
-use tools::mail::{self, Mail};
+use tools::mail::{self, MailState};
 use tools::services;
 
 use super::places::{Resident, Supplies};
@@ -223,7 +223,7 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn cluster_of(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
     let mut guests = BTreeMap::new();
     for (node, here) in observe::all_guests(subject.node)? {
-        guests.extend(here.iter().map(|guest| (Kind::of(&guest.kind).sid(guest.vmid), node.clone())));
+        guests.extend(here.iter().map(|guest| (Kind::from_vmlist(&guest.kind).sid(guest.vmid), node.clone())));
     }
     Ok(Cluster { nodes: subject.cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
 }
@@ -330,13 +330,13 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn mail(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match mail::ask(subject.node, MAIL)? {
-        Mail::Answers => Finding::passed(""),
-        Mail::Hangs => Finding::failed(
+    match mail::probe(subject.node, MAIL)? {
+        MailState::Responds => Finding::passed(""),
+        MailState::Hangs => Finding::failed(
             format!("the mail program does not answer within {} s", MAIL.as_secs()),
             "see \"journalctl -t postfix/postdrop\" and whether /var/spool/postfix is full, or install another mail program",
         ),
-        Mail::Missing => Finding::warned(
+        MailState::Missing => Finding::warned(
             "there is no mail program: nobody gets a mail about a node that is fenced",
             "apt install postfix, or set up another notification target",
         ),

@@ -11,7 +11,7 @@ use host::{Cmd, Deadline, FileMode, Node, Progress};
 use operation::Deferred;
 use operation::audit::{self, Entry, format_utc};
 use operation::journal::unix_seconds;
-use tools::lrm::{self, DISARM, Manager, UNFREEZE};
+use tools::lrm::{self, DISARM_HINT, ManagerStatus, UNFREEZE_HINT};
 use tools::{names, packages, services};
 
 use super::{Config, TOOL};
@@ -51,7 +51,7 @@ pub enum Disarmed {
 
 /// Whether high availability is to be disarmed before quorum may be lost: it is at work, or can be within seconds. An error where it can't be.
 pub fn is_needed(node: &Node) -> anyhow::Result<bool> {
-    let manager = Manager::read(node)?;
+    let manager = ManagerStatus::read(node)?;
     let is_needed = !manager.is_disarmed() && is_in_use(node, &manager)?;
     if is_needed {
         ensure_able(node)?;
@@ -59,12 +59,12 @@ pub fn is_needed(node: &Node) -> anyhow::Result<bool> {
     Ok(is_needed)
 }
 
-fn is_in_use(node: &Node, manager: &Manager) -> anyhow::Result<bool> {
+fn is_in_use(node: &Node, manager: &ManagerStatus) -> anyhow::Result<bool> {
     Ok(!Config::read(node)?.resources.is_empty() || !holding(node, manager)?.is_empty())
 }
 
 /// Nodes that hold their watchdog.
-fn holding(node: &Node, manager: &Manager) -> anyhow::Result<Vec<String>> {
+fn holding(node: &Node, manager: &ManagerStatus) -> anyhow::Result<Vec<String>> {
     let mut holding = Vec::new();
     for name in node.pmxcfs().list("/etc/pve/nodes")? {
         if lrm::is_armed(node, &name, manager)? {
@@ -76,7 +76,7 @@ fn holding(node: &Node, manager: &Manager) -> anyhow::Result<Vec<String>> {
 
 /// Disarms it for so many seconds at most. Where that fails, it is armed as before.
 pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<Disarmed> {
-    let manager = Manager::read(node)?;
+    let manager = ManagerStatus::read(node)?;
     let is_ours = node.pmxcfs().exists(HA_DISARMED)?;
     if manager.is_disarmed() && !is_ours {
         return await_settled(node, deadline).map(|()| Disarmed::ByOthers);
@@ -111,7 +111,7 @@ fn ensure_able(node: &Node) -> anyhow::Result<()> {
     let version = packages::versions(node, &["pve-ha-manager"])?.remove("pve-ha-manager").unwrap_or_default();
     ensure!(
         is_able(&version),
-        "pve-ha-manager {version:?} can't be disarmed, which needs 5.1.3: update it, or do it by hand: {DISARM}"
+        "pve-ha-manager {version:?} can't be disarmed, which needs 5.1.3: update it, or do it by hand: {DISARM_HINT}"
     );
     Ok(())
 }
@@ -127,7 +127,7 @@ fn rest(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
     members.extend(online(node)?);
     let mark = format!("{}\n{}\n", format_utc(expires), Vec::from_iter(members).join(" "));
     node.write(HA_DISARMED, mark.as_bytes(), FileMode::Private)?;
-    if !Manager::read(node)?.is_disarmed() {
+    if !ManagerStatus::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "freeze"])?;
     }
     await_settled(node, deadline)
@@ -147,7 +147,7 @@ fn online(node: &Node) -> anyhow::Result<Vec<String>> {
 /// armed manager would take their locks for proof of that reset, and start the guests a second time (PVE/HA/NodeStatus.pm, `fence_node`).
 /// pve-ha-manager 5.2.0 leaves frozen resources alone, but its manual promises their recovery, so that is not relied on.
 fn unfenced(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<String>> {
-    if !Manager::read(node)?.is_disarmed() {
+    if !ManagerStatus::read(node)?.is_disarmed() {
         return Ok(Vec::new());
     }
     let (conf, online) = (observe::shared_conf(node)?.unwrap_or_default(), online(node)?);
@@ -164,9 +164,9 @@ fn unfenced(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<Str
 /// A node may hold its watchdog for a moment after the manager counts it as disarmed (PVE/HA/LRM.pm, `work`).
 fn await_settled(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "all watchdogs of high availability to be released", LOOK, || {
-        let manager = Manager::read(node)?;
+        let manager = ManagerStatus::read(node)?;
         let holding = holding(node, &manager)?;
-        Ok(match (manager.is_settled(), holding.is_empty()) {
+        Ok(match (manager.is_fully_disarmed(), holding.is_empty()) {
             (true, true) => Progress::Done(()),
             (false, true) => Progress::Pending("the manager has not said so yet".to_owned()),
             (_, false) => Progress::Pending(format!("held on {}", holding.join(", "))),
@@ -225,14 +225,14 @@ pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> a
     if !unfenced.is_empty() {
         bail!(
             "{unfenced} went offline without a watchdog, and may still run its guests: {}",
-            offline_remedy(&Manager::read(node)?)
+            offline_remedy(&ManagerStatus::read(node)?)
         );
     }
     // Also where it seems armed: the manager may be about to take up the command that disarms it.
     command(node, &["arm-ha"])?;
     deadline.wait(node, "high availability to be armed", LOOK, || {
         let is_asked = node.pmxcfs().read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
-        Ok(match (is_asked, Manager::read(node)?.is_disarmed()) {
+        Ok(match (is_asked, ManagerStatus::read(node)?.is_disarmed()) {
             (false, false) => Progress::Done(()),
             (true, _) => Progress::Pending("no manager has picked up the command".to_owned()),
             (false, true) => Progress::Pending("it is disarmed".to_owned()),
@@ -241,18 +241,18 @@ pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> a
 }
 
 /// What to do about an offline node whose resources the manager does not recover, because it is disarmed or they are frozen.
-pub fn offline_remedy(manager: &Manager) -> String {
+pub fn offline_remedy(manager: &ManagerStatus) -> String {
     let arm = "run \"ha-manager crm-command arm-ha\"";
     let steps = match (manager.is_disarmed(), manager.is_frozen()) {
-        (true, true) => format!("{arm}; then {UNFREEZE}"),
+        (true, true) => format!("{arm}; then {UNFREEZE_HINT}"),
         (true, false) => arm.to_owned(),
-        (false, _) => UNFREEZE.to_owned(),
+        (false, _) => UNFREEZE_HINT.to_owned(),
     };
     format!("bring the node back. Only if it is powered off, {steps}")
 }
 
 /// Describes the frozen resources of these offline nodes; `None` if they have none.
-pub fn frozen(manager: &Manager, offline: &[String]) -> Option<String> {
+pub fn frozen(manager: &ManagerStatus, offline: &[String]) -> Option<String> {
     let by_node = offline.iter().map(|name| (manager.frozen_on(name).join(", "), name));
     let found = by_node.filter(|(resources, _)| !resources.is_empty());
     let found = Vec::from_iter(found.map(|(resources, name)| format!("{resources} on {name}")));
@@ -265,7 +265,7 @@ pub fn left_frozen(node: &Node) -> anyhow::Result<Option<String>> {
     if !observe::is_pmxcfs_quorate(node)? {
         return Ok(None);
     }
-    let (manager, online) = (Manager::read(node)?, online(node)?);
+    let (manager, online) = (ManagerStatus::read(node)?, online(node)?);
     let mut offline = node.pmxcfs().list("/etc/pve/nodes")?;
     offline.extend(
         observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name),
@@ -277,7 +277,7 @@ pub fn left_frozen(node: &Node) -> anyhow::Result<Option<String>> {
 
 /// Disarms it so that its guests are started and shut down as any other. Nothing arms it again but [`rearm`].
 pub fn let_go(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    if !Manager::read(node)?.is_disarmed() {
+    if !ManagerStatus::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "ignore"])?;
     }
     await_settled(node, deadline)

@@ -125,7 +125,7 @@ impl Operation for Request {
         })?;
         run.step("keep root's keys on this node", |run| Ok(((), sshd::keep_own_keys(run.node)?)))?;
         // Without quorum a node with active high availability resets itself after a minute: it is undone before.
-        let is_armed = lrm::is_armed(run.node, &self.node, &lrm::Manager::read(run.node)?)?;
+        let is_armed = lrm::is_armed(run.node, &self.node, &lrm::ManagerStatus::read(run.node)?)?;
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
             let cmd = Cmd::new("pvecm", self.command(), run.deadline.remaining(run.node));

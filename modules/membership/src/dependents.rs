@@ -47,7 +47,7 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
         }
     }
     if cluster.nodes.iter().any(|listed| listed.name != facts.node) {
-        found.ceph = ceph::here(node)?;
+        found.ceph = ceph::local_daemons(node)?;
         let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
         // Guests that stay on it may have their disks there.
         if others_stay && found.ceph.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {

@@ -3,7 +3,7 @@
 
 use ansible_module::{Failure, Invocation, Options, Outcome};
 use host::Node;
-use tools::packages::{self, SUPPORTED};
+use tools::packages::{self, SUPPORTED_MAJORS};
 
 /// The entry point of a module that runs on a node. It takes the node, the arguments, and whether check mode is
 /// enabled.
@@ -20,13 +20,13 @@ pub fn with_proxmox(
     node: &Node,
     work: impl FnOnce() -> Result<Outcome, Failure>,
 ) -> Result<Outcome, Failure> {
-    let requirement = format!("this module needs Proxmox VE {} to {}", SUPPORTED.start(), SUPPORTED.end());
-    match packages::unpacked(node, "pve-manager")? {
+    let requirement = format!("this module needs Proxmox VE {} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
+    match packages::unpacked_version(node, "pve-manager")? {
         None => Err(Failure::new(format!(
             "Proxmox VE is not installed on this host: {requirement}. Run the module on a Proxmox VE node, or install \
              Proxmox VE with sddc.pve.provision"
         ))),
-        Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED.contains(&major)) => work(),
+        Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major)) => work(),
         // Only warn, because users may ignore the pve-version-supported check.
         Some(version) => {
             let warning = format!("{requirement}, but this host has version {version}");

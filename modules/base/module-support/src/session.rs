@@ -53,7 +53,7 @@ impl<'a> Session<'a> {
         let mut session = Self::for_following(node, timeout);
         let timeout = session.timeout;
         session.attempt = (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
-        let previous = names::is_root(node)
+        let previous = names::ensure_root(node)
             .and_then(|()| names::own_name(node))
             .and_then(|name| operation::recover_previous(node, kind, &target(&name), timeout, is_check));
         match previous.map_err(|error| session.failure(error))? {

@@ -15,7 +15,7 @@ use crate::steps::Steps;
 /// Fails unless the caller is root and this node is a quorate member of the cluster. Without quorum, its settings may
 /// be outdated.
 pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let conf = observe::shared_conf(node)?;
     match conf.as_ref().and_then(|conf| conf.cluster_name()) {
         Some(own) => ensure!(own == cluster_name, "this node is in cluster {own:?}, not in {cluster_name:?}"),
@@ -50,7 +50,7 @@ impl SettingsUpdate<'_> {
         steps: &mut Steps,
         plan: impl Fn() -> anyhow::Result<Vec<Change>>,
     ) -> anyhow::Result<Vec<String>> {
-        let lines: Vec<String> = plan()?.into_iter().map(|change| change.line).collect();
+        let lines: Vec<String> = plan()?.into_iter().map(|change| change.description).collect();
         if !lines.is_empty() && !self.is_check {
             self.audit.ensure_writable(node)?;
             let deadline = Deadline::after(node, Duration::from_secs(self.timeout));

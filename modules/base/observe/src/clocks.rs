@@ -7,7 +7,7 @@ use formats::finding::Finding;
 use host::Node;
 use host::https::{Purpose, Exchange};
 use tools::api::PORT;
-use tools::time_sync::seconds_of_http_date;
+use tools::time_sync::parse_http_date;
 
 /// How far in the future a ticket's timestamp may be for Proxmox VE to accept it, in seconds (pve-access-control,
 /// `verify_ticket`).
@@ -50,7 +50,7 @@ fn offset(node: &Node, address: IpAddr) -> Option<f64> {
     let before = clock();
     let date_header = node.https(&exchange).ok()?.date?;
     let after = clock();
-    let date = seconds_of_http_date(&date_header)? as f64;
+    let date = parse_http_date(&date_header)? as f64;
     // The peer's clock was in [date, date + 1) at some moment between the two local readings.
     let (ahead, behind) = (before - (date + 1.0), date - after);
     Some(if ahead > 0.0 {

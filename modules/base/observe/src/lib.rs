@@ -204,7 +204,7 @@ pub fn wait_for_api(node: &Node, address: IpAddr, deadline: Deadline) -> anyhow:
     let api = LocalApi {
         fingerprint: expected,
         // If pveproxy denies access, the wait could never succeed.
-        is_access_denied: !pveproxy::access(node)?.serves_itself(address),
+        is_access_denied: !pveproxy::access(node)?.allows_local_connection(address),
     };
     if api.is_access_denied {
         return Ok(api);

@@ -82,7 +82,7 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
     for (schedule, replicas) in by_schedule {
         let last_syncs: Vec<u64> = replicas.iter().map(|replica| replica.state.last_sync).collect();
         // One missed run is tolerated.
-        for (replica, due) in replicas.iter().zip(calendar::after(node, schedule, 2, &last_syncs)?) {
+        for (replica, due) in replicas.iter().zip(calendar::nth_event_after(node, schedule, 2, &last_syncs)?) {
             if due.is_some_and(|due| due + START_DELAY_SECS <= now(node)) {
                 let text = format!("has not run since {}", format_utc(replica.state.last_sync));
                 found.insert(replica.job.id.clone(), text);

@@ -1,5 +1,5 @@
-//! What a joining node asks of a member's API: is the password right, what is the cluster, who is in it, whose turn is
-//! it to join. Knows the paths and the shape of the answers, not how they are transported.
+//! The client that a joining node uses for a member's API: it logs in, reads the cluster's state and node list, and
+//! manages the join locks. This file defines the API paths and response formats; the transport is in `host`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, UNIX_EPOCH};
@@ -15,69 +15,71 @@ use serde_json::Value;
 
 use crate::lrm;
 
-/// Port of pveproxy.
+/// The TCP port on which pveproxy listens.
 pub const PORT: u16 = 8006;
-/// A refused login answers after 3 s, a busy pveproxy later still.
-const TIMEOUT: Duration = Duration::from_secs(15);
-/// For an answer of a member that has answered before.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// A member may fail a request while another node joins it; what it fails so often is its answer.
-const TRIES: u32 = 3;
-const PAUSE: Duration = Duration::from_secs(1);
+/// Timeout for one request. pveproxy delays a rejected login by 3 s, and takes even longer when it is busy.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a read is retried on a member that has responded before.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Number of attempts per request. A member may fail a request while another node joins it, so only a repeated failure
+/// is final.
+const MAX_ATTEMPTS: u32 = 3;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A member's API under its pinned certificate.
+/// An authenticated session with a member's API. The member's certificate is pinned.
 pub struct Peer<'a> {
     node: &'a Node,
     address: SocketAddr,
     pin: Fingerprint,
     ticket: SecretString,
     csrf: SecretString,
-    /// The member's clock at the login, and this node's monotonic one.
-    logged_in: (Duration, Duration),
+    /// The time of the login, on the member's clock and on this node's monotonic clock.
+    login_time: (Duration, Duration),
 }
 
-/// The cluster as the API shows it.
+/// The state of the cluster, as a member's API reports it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeerCluster {
-    /// Cluster name.
+    /// The name of the cluster.
     pub name: String,
     /// Whether the member has quorum.
     pub is_quorate: bool,
-    /// Config version.
+    /// The `config_version` of corosync.conf.
     pub config_version: u64,
-    /// Its nodes.
+    /// The nodes in corosync.conf.
     pub nodes: Vec<ConfNode>,
-    /// Names of those that are online.
+    /// The names of the nodes that are online.
     pub online: Vec<String>,
-    /// Whether one of them has never been a member: its join has not ended.
-    pub has_pending: bool,
-    /// One that has no certificate, where the member names it.
-    pub uncertified: Option<String>,
-    /// Whether the member asks a quorum device.
+    /// Whether a configured node has never been a member, because its join has not finished.
+    pub has_pending_node: bool,
+    /// The name of a node that has no certificate yet, if the member reports one.
+    pub node_without_certificate: Option<String>,
+    /// Whether the member uses a quorum device.
     pub has_qdevice: bool,
-    /// Whether losing quorum for a minute would fence one of them.
+    /// Whether HA would fence a node if quorum were lost for a minute.
     pub is_ha_active: bool,
-    /// Turns of nodes that join, or did.
-    pub turns: Vec<JoinLock>,
-    /// The member's clock, in seconds since 1970.
+    /// The join locks of nodes that are joining or have joined.
+    pub join_locks: Vec<JoinLock>,
+    /// The member's current time, in seconds since the Unix epoch.
     pub now: u64,
 }
 
 impl PeerCluster {
-    /// Whether a node of this name is in its corosync.conf.
-    pub fn lists(&self, name: &str) -> bool {
+    /// Whether corosync.conf contains a node with this name.
+    pub fn has_node(&self, name: &str) -> bool {
         self.nodes.iter().any(|node| node.name == name)
     }
 }
 
 impl<'a> Peer<'a> {
-    /// Proves root's password, or a ticket in its place (`what`), to the member and keeps the ticket it gives.
+    /// Logs in to the member as root@pam and keeps the ticket that it issues. `password` is either root's password or a
+    /// ticket; `credential_kind` says which, for error messages.
     pub fn login(
         node: &'a Node,
         address: IpAddr,
         pin: Fingerprint,
         password: &SecretString,
-        what: &str,
+        credential_kind: &str,
     ) -> anyhow::Result<Self> {
         let address = SocketAddr::new(address, PORT);
         let encoded = zeroize::Zeroizing::new(percent_encode(password.expose_secret()));
@@ -88,74 +90,77 @@ impl<'a> Peer<'a> {
             form: Some(form),
             ..Request::default()
         };
-        let exchange = Exchange { address, purpose: Purpose::Request { pin, request }, timeout: TIMEOUT };
-        let reply = insist(
+        let exchange = Exchange { address, purpose: Purpose::Request { pin, request }, timeout: REQUEST_TIMEOUT };
+        let reply = retry(
             node,
             || node.https(&exchange),
             |reply| match reply {
-                Ok(reply) => has_failed(reply),
+                Ok(reply) => is_server_error(reply),
                 Err(error) => matches!(error, HttpsError::Tls { .. } | HttpsError::Protocol { .. }),
             },
         );
-        let reply = reply.map_err(|error| explain(error, address))?;
+        let reply = reply.map_err(|error| with_remedy(error, address))?;
         let (code, reason) = reply.status.clone().unwrap_or_default();
         if code == 401 {
             bail!(
-                "{address} refuses root@pam's {what} ({reason}): nothing was changed; correct the {what}, or use method \
-                 brokered, which needs none and also works if root@pam is disabled"
+                "{address} rejected the {credential_kind} of root@pam ({reason}), so nothing was changed: correct the {credential_kind}, \
+                 or use method brokered, which requires none and works even if root@pam is disabled"
             );
         }
-        let data = data_of(&reply, "/access/ticket", address)?;
+        let data = response_data(&reply, "/access/ticket", address)?;
         if data.get("NeedTFA").is_some_and(|need| need != 0 && need != false) {
             bail!(
-                "root@pam at {address} has a second factor, so a {what} alone can't join: use method ticket or \
-                 brokered, which need no password"
+                "root@pam at {address} requires a second factor, so a {credential_kind} is not enough to join: use method \
+                 ticket or brokered, which require no password"
             );
         }
         let ticket = data.get("ticket").and_then(Value::as_str).unwrap_or_default();
         if ticket.is_empty() || ticket.contains("!tfa!") {
             bail!(
-                "root@pam at {address} got no full ticket (a second factor is asked for): use method ticket or brokered"
+                "{address} did not issue a full ticket for root@pam, because a second factor is required: use method \
+                 ticket or brokered"
             );
         }
-        // It becomes part of a header.
+        // The token is sent in an HTTP header, so it must contain only printable characters.
         let csrf = text(&data, "CSRFPreventionToken")
             .filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic()));
-        // `PVE:root@pam:TIME::SIGNATURE`, with the time in hexadecimal (PVE/Ticket.pm, `assemble_rsa_ticket`).
+        // A ticket has the form `PVE:root@pam:TIME::SIGNATURE`, with the time in hexadecimal (PVE/Ticket.pm,
+        // `assemble_rsa_ticket`).
         let issued = ticket.split(':').nth(2).and_then(|time| u64::from_str_radix(time, 16).ok());
         let own_time = || node.now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let logged_in = (issued.map_or_else(own_time, Duration::from_secs), node.monotonic());
         let (ticket, csrf) = (percent_encode(ticket).into(), csrf.unwrap_or_default().into());
-        Ok(Self { node, address, pin, ticket, csrf, logged_in })
+        Ok(Self { node, address, pin, ticket, csrf, login_time: logged_in })
     }
 
-    /// Its address.
+    /// The member's IP address.
     pub fn address(&self) -> IpAddr {
         self.address.ip()
     }
 
-    /// Its clock, in seconds since 1970.
+    /// The member's current time, in seconds since the Unix epoch, extrapolated from the login.
     pub fn now(&self) -> u64 {
-        let (its, own) = self.logged_in;
-        its.saturating_add(self.node.monotonic().saturating_sub(own)).as_secs()
+        let (peer_time, monotonic_time) = self.login_time;
+        peer_time.saturating_add(self.node.monotonic().saturating_sub(monotonic_time)).as_secs()
     }
 
-    /// The cluster the member is in; `None` when it is in none.
+    /// Reads the state of the member's cluster. Returns `None` if the peer is a standalone node.
     pub fn cluster(&self) -> anyhow::Result<Option<PeerCluster>> {
-        // It takes several requests: a join that ends between them would look like a cluster that has lost its quorum.
-        let look = || {
+        // This takes several requests. If a join finishes between them, the cluster appears to have lost quorum, so an
+        // unhealthy result is read again if the status has changed.
+        let read_cluster = || {
             let status = self.get("/cluster/status")?;
-            let cluster = self.cluster_with(&status)?;
-            let is_whole =
+            let cluster = self.cluster_from_status(&status)?;
+            let is_healthy =
                 |cluster: &PeerCluster| cluster.is_quorate && cluster.online.len() == cluster.nodes.len();
             let has_changed =
-                !cluster.as_ref().is_none_or(is_whole) && self.get("/cluster/status")? != status;
+                !cluster.as_ref().is_none_or(is_healthy) && self.get("/cluster/status")? != status;
             anyhow::Ok((cluster, has_changed))
         };
-        Ok(insist(self.node, look, |seen| matches!(seen, Ok((_, true))))?.0)
+        Ok(retry(self.node, read_cluster, |result| matches!(result, Ok((_, true))))?.0)
     }
 
-    fn cluster_with(&self, status: &Value) -> anyhow::Result<Option<PeerCluster>> {
+    fn cluster_from_status(&self, status: &Value) -> anyhow::Result<Option<PeerCluster>> {
         let entries = status.as_array().cloned().unwrap_or_default();
         let is_kind = |entry: &&Value, kind: &str| entry.get("type").and_then(Value::as_str) == Some(kind);
         let Some(cluster) = entries.iter().find(|entry| is_kind(entry, "cluster")) else { return Ok(None) };
@@ -165,15 +170,16 @@ impl<'a> Peer<'a> {
             .filter_map(|entry| text(entry, "name"))
             .collect();
         let nodes: Vec<Value> = serde_json::from_str(&self.get("/cluster/config/nodes")?.to_string())
-            .context("the node list is not a list")?;
-        // It reports certificates, and nothing while one is missing (PVE/API2/ClusterConfig.pm, join_info).
+            .context("the peer returned a node list that is not a JSON array")?;
+        // This endpoint reports the nodes' certificates, and fails while one is missing (PVE/API2/ClusterConfig.pm,
+        // `join_info`).
         let path = "/cluster/config/join";
         let refusal = match online.len() < nodes.len() {
-            true => data_of(&self.read(path)?, path, self.address).err(),
+            true => response_data(&self.read(path)?, path, self.address).err(),
             false => None,
         };
         let device = self.get("/cluster/config/qdevice")?;
-        // Only a cluster of one loses quorum by an admission.
+        // Only a single-node cluster loses quorum when it admits a node.
         let is_ha_active = nodes.len() == 1 && self.is_ha_active()?;
         Ok(Some(PeerCluster {
             name: text(cluster, "name").unwrap_or_default(),
@@ -181,35 +187,35 @@ impl<'a> Peer<'a> {
             config_version: number(cluster, "version").unwrap_or(0),
             nodes: nodes.iter().map(conf_node).collect(),
             online,
-            has_pending: refusal.is_some(),
-            uncertified: refusal.and_then(|refusal| uncertified(&refusal.to_string())),
+            has_pending_node: refusal.is_some(),
+            node_without_certificate: refusal.and_then(|refusal| parse_node_without_certificate(&refusal.to_string())),
             has_qdevice: device.as_object().is_some_and(|device| !device.is_empty()),
             is_ha_active,
-            // Read last: a join that has changed any of the above has its turn still.
-            turns: self.turns()?,
+            // The locks are read last, so that a join that changed any of the values above still holds its lock.
+            join_locks: self.join_locks()?,
             now: self.now(),
         }))
     }
 
-    /// The turns of nodes that join, or did.
-    pub fn turns(&self) -> anyhow::Result<Vec<JoinLock>> {
+    /// Lists the join locks of nodes that are joining or have joined.
+    pub fn join_locks(&self) -> anyhow::Result<Vec<JoinLock>> {
         let groups = self.get("/access/groups")?;
-        let turn = |group: &Value| JoinLock::parse(group["groupid"].as_str()?, group["comment"].as_str()?);
-        Ok(groups.as_array().into_iter().flatten().filter_map(turn).collect())
+        let lock = |group: &Value| JoinLock::parse(group["groupid"].as_str()?, group["comment"].as_str()?);
+        Ok(groups.as_array().into_iter().flatten().filter_map(lock).collect())
     }
 
-    /// Creates the group of a turn; fails where it exists.
-    pub fn add_turn(&self, turn: &JoinLock) -> anyhow::Result<()> {
-        let form = format!("groupid={}&comment={}", turn.group(), percent_encode(&turn.comment()));
+    /// Creates the user group that represents a join lock. Fails if the group already exists.
+    pub fn add_join_lock(&self, lock: &JoinLock) -> anyhow::Result<()> {
+        let form = format!("groupid={}&comment={}", lock.group(), percent_encode(&lock.comment()));
         self.change("POST", "/access/groups", Some(form))
     }
 
-    /// Deletes the group of a turn.
-    pub fn remove_turn(&self, turn: &JoinLock) -> anyhow::Result<()> {
-        self.change("DELETE", &format!("/access/groups/{}", turn.group()), None)
+    /// Deletes the user group that represents a join lock.
+    pub fn remove_join_lock(&self, lock: &JoinLock) -> anyhow::Result<()> {
+        self.change("DELETE", &format!("/access/groups/{}", lock.group()), None)
     }
 
-    /// Takes a node off the cluster's list, as `pvecm delnode` does.
+    /// Removes a node from corosync.conf, like `pvecm delnode`.
     pub fn remove_node(&self, name: &str) -> anyhow::Result<()> {
         self.change("DELETE", &format!("/cluster/config/nodes/{}", percent_encode(name)), None)
     }
@@ -219,26 +225,28 @@ impl<'a> Peer<'a> {
     }
 
     fn get(&self, path: &str) -> anyhow::Result<Value> {
-        let reply = insist(self.node, || self.read(path), |reply| reply.as_ref().is_ok_and(has_failed))?;
-        data_of(&reply, path, self.address)
+        let reply = retry(self.node, || self.read(path), |reply| reply.as_ref().is_ok_and(is_server_error))?;
+        response_data(&reply, path, self.address)
     }
 
-    /// A member whose cluster is changing may drop a connection: what only reads is asked again.
+    /// Sends a GET request and retries it on connection errors. A member may drop connections while its cluster is
+    /// changing.
     fn read(&self, path: &str) -> anyhow::Result<Reply> {
-        let soon = Deadline::after(self.node, PATIENCE);
+        let deadline = Deadline::after(self.node, RETRY_TIMEOUT);
         let reply =
-            soon.wait(self.node, "the peer to answer", PAUSE, || match self.send("GET", path, None) {
+            deadline.wait(self.node, "the peer to respond", RETRY_INTERVAL, || match self.send("GET", path, None) {
                 Ok(reply) => Ok(Progress::Done(reply)),
-                Err(error @ HttpsError::CertificateMismatch { .. }) => Err(explain(error, self.address)),
-                Err(error) => Ok(Progress::Pending(explain(error, self.address).to_string())),
+                Err(error @ HttpsError::CertificateMismatch { .. }) => Err(with_remedy(error, self.address)),
+                Err(error) => Ok(Progress::Pending(with_remedy(error, self.address).to_string())),
             });
-        // No time-out of the join, whose error would quote corosync's log.
+        // The error is flattened so that it is not mistaken for a timeout of the join, whose message would quote
+        // corosync's log.
         reply.map_err(|error| anyhow::anyhow!("{error:#}"))
     }
 
     fn change(&self, method: &'static str, path: &str, form: Option<String>) -> anyhow::Result<()> {
-        let reply = self.send(method, path, form).map_err(|error| explain(error, self.address))?;
-        data_of(&reply, path, self.address).map(drop)
+        let reply = self.send(method, path, form).map_err(|error| with_remedy(error, self.address))?;
+        response_data(&reply, path, self.address).map(drop)
     }
 
     fn send(&self, method: &'static str, path: &str, form: Option<String>) -> Result<Reply, HttpsError> {
@@ -250,32 +258,32 @@ impl<'a> Peer<'a> {
             form: form.map(SecretString::from),
         };
         let ask = Purpose::Request { pin: self.pin, request };
-        self.node.https(&Exchange { address: self.address, purpose: ask, timeout: TIMEOUT })
+        self.node.https(&Exchange { address: self.address, purpose: ask, timeout: REQUEST_TIMEOUT })
     }
 }
 
-/// Asks again, a few times, while the answer may be one of the moment.
-fn insist<T>(node: &Node, mut ask: impl FnMut() -> T, may_pass: impl Fn(&T) -> bool) -> T {
-    for _ in 1..TRIES {
-        match ask() {
-            answer if may_pass(&answer) => node.sleep(PAUSE),
-            answer => return answer,
+/// Calls `attempt` up to [`MAX_ATTEMPTS`] times, for as long as its result may be transient.
+fn retry<T>(node: &Node, mut attempt: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
+    for _ in 1..MAX_ATTEMPTS {
+        match attempt() {
+            result if is_transient(&result) => node.sleep(RETRY_INTERVAL),
+            result => return result,
         }
     }
-    ask()
+    attempt()
 }
 
-fn has_failed(reply: &Reply) -> bool {
+fn is_server_error(reply: &Reply) -> bool {
     reply.status.as_ref().is_some_and(|(code, _)| *code >= 500)
 }
 
-/// The node in `'/etc/pve/nodes/NODE/pve-ssl.pem' does not exist!`.
-fn uncertified(refusal: &str) -> Option<String> {
+/// Extracts the node name from the error `'/etc/pve/nodes/NODE/pve-ssl.pem' does not exist!`.
+fn parse_node_without_certificate(refusal: &str) -> Option<String> {
     let (_, rest) = refusal.split_once("/etc/pve/nodes/")?;
     Some(rest.split_once("/pve-ssl.pem")?.0.to_owned())
 }
 
-/// The certificate that an API serves at this moment.
+/// Returns the fingerprint of the certificate that the API at `address` currently serves.
 pub fn served_certificate(
     node: &Node,
     address: IpAddr,
@@ -285,11 +293,12 @@ pub fn served_certificate(
     node.https(&Exchange { address, purpose: Purpose::Certificate, timeout }).map(|reply| reply.certificate)
 }
 
-/// Whether a local resource manager holds its watchdog: `NODE (STATE, WATCHDOG, TIME)` in the API, before pve-ha-manager 5.1.3
-/// `NODE (STATE, TIME)` (PVE/API2/HA/Status.pm).
+/// Whether any local resource manager (LRM) holds its watchdog. The API reports an LRM as `NODE (STATE, WATCHDOG,
+/// TIME)`, or as `NODE (STATE, TIME)` before pve-ha-manager 5.1.3 (PVE/API2/HA/Status.pm).
 fn is_armed(entries: &[Value]) -> bool {
     let of_kind = |kind: &'static str| entries.iter().filter(move |entry| entry["type"] == kind);
-    // In maintenance it lets go when the last resource has left, which the text does not show.
+    // In maintenance mode, an LRM releases its watchdog once the last resource has left. The status text does not show
+    // this.
     let is_busy = |node: &Value| {
         of_kind("service").any(|service| {
             service["node"] == *node && text(service, "crm_state").is_some_and(|state| lrm::is_active(&state))
@@ -297,15 +306,15 @@ fn is_armed(entries: &[Value]) -> bool {
     };
     of_kind("lrm").any(|entry| {
         let status = text(entry, "status").unwrap_or_default();
-        let says = |words: &str| status.contains(words);
-        match says("(maintenance mode,") && !says("watchdog standby") {
+        let status_contains = |fragment: &str| status.contains(fragment);
+        match status_contains("(maintenance mode,") && !status_contains("watchdog standby") {
             true => is_busy(&entry["node"]),
-            false => says("watchdog active") || says("(active,") || says("(lost_agent_lock,"),
+            false => status_contains("watchdog active") || status_contains("(active,") || status_contains("(lost_agent_lock,"),
         }
     })
 }
 
-fn data_of(reply: &Reply, path: &str, address: SocketAddr) -> anyhow::Result<Value> {
+fn response_data(reply: &Reply, path: &str, address: SocketAddr) -> anyhow::Result<Value> {
     #[derive(Deserialize)]
     struct Envelope {
         #[serde(default)]
@@ -313,28 +322,28 @@ fn data_of(reply: &Reply, path: &str, address: SocketAddr) -> anyhow::Result<Val
     }
     let (code, reason) = reply.status.clone().unwrap_or_default();
     if code != 200 {
-        bail!("{address} answers {code} {reason:?} to {path}: see its pveproxy and pvedaemon journals");
+        bail!("{address} returned {code} {reason:?} for {path}: see the pveproxy and pvedaemon journals on that node");
     }
     let envelope: Envelope = serde_json::from_str(&reply.body)
-        .map_err(|_| anyhow::anyhow!("{address} answers {path} with something that is not JSON"))?;
+        .map_err(|_| anyhow::anyhow!("{address} returned invalid JSON for {path}"))?;
     Ok(envelope.data)
 }
 
-fn explain(error: HttpsError, address: SocketAddr) -> anyhow::Error {
+fn with_remedy(error: HttpsError, address: SocketAddr) -> anyhow::Error {
     let remedy = match &error {
         HttpsError::CertificateMismatch { .. } => {
-            "compare with \"pvenode cert info\" on the peer and correct the fingerprint, or find out who \
-             answers in its place"
+            "run \"pvenode cert info\" on the peer and correct the fingerprint, or find out which host is responding \
+             at its address"
         }
         HttpsError::Unreachable { .. } => {
-            "check that the peer is up and that no firewall keeps TCP 8006 closed"
+            "check that the peer is up and that no firewall blocks TCP port 8006"
         }
-        _ => "check that pveproxy runs on the peer and has an RSA, P-256, P-384 or Ed25519 key",
+        _ => "check that pveproxy is running on the peer and has an RSA, P-256, P-384 or Ed25519 key",
     };
-    anyhow::anyhow!("the API of peer {address} can't be used: {error}; {remedy}")
+    anyhow::anyhow!("cannot use the API of peer {address}: {error}; {remedy}")
 }
 
-/// The API gives numbers as text in some places and as numbers in others.
+/// Reads a numeric field. The API encodes numbers as strings in some responses and as JSON numbers in others.
 fn number(entry: &Value, key: &str) -> Option<u64> {
     match entry.get(key)? {
         Value::String(text) => text.parse().ok(),
@@ -350,11 +359,11 @@ fn conf_node(entry: &Value) -> ConfNode {
     let links = (0..=formats::corosync_conf::MAX_LINK)
         .filter_map(|link| Some((link, text(entry, &format!("ring{link}_addr"))?)))
         .collect();
-    let small = |key: &str| number(entry, key).and_then(|value| u32::try_from(value).ok());
+    let number_u32 = |key: &str| number(entry, key).and_then(|value| u32::try_from(value).ok());
     ConfNode {
         name: text(entry, "name").or_else(|| text(entry, "node")).unwrap_or_default(),
-        nodeid: small("nodeid").unwrap_or(0),
-        votes: small("quorum_votes").unwrap_or(1),
+        nodeid: number_u32("nodeid").unwrap_or(0),
+        votes: number_u32("quorum_votes").unwrap_or(1),
         links,
     }
 }
@@ -366,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watchdog_is_seen_in_what_the_api_reports_an_lrm() {
+    fn held_watchdog_is_detected_from_the_lrm_status() {
         let service = json!({"type": "service", "sid": "ct:100", "node": "pve1", "crm_state": "started",
                              "status": "ct:100 (pve1, started)"});
         let cases = [
@@ -387,12 +396,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_in_maintenance_that_its_resources_have_left_holds_none() {
+    fn node_in_maintenance_without_resources_holds_no_watchdog() {
         let lrm = json!({"type": "lrm", "node": "pve1",
                          "status": "pve1 (maintenance mode, watchdog active, Thu Dec 17 18:55:05 2026)"});
         let elsewhere = json!({"type": "service", "node": "pve2", "crm_state": "started"});
         assert!(!is_armed(&[lrm, elsewhere]));
-        // The HA manager's own watchdog does not fence.
+        // The HA manager's own watchdog does not fence the node.
         assert!(!is_armed(&[
             json!({"type": "fencing", "node": "pve1", "status": "armed (CRM watchdog active)"})
         ]));

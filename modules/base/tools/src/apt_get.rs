@@ -1,89 +1,94 @@
-//! apt-get and dpkg, run without questions. Another one at work is waited for, and what was cut off is taken up.
+//! Runs apt-get and dpkg non-interactively. Waits while another process holds their locks, and resumes interrupted
+//! installations.
 
 use std::time::Duration;
 
 use host::{Cmd, Deadline, Node, Output, Progress};
 
-/// Without questions: a configuration file that somebody changed stays as it is, and nothing is restarted behind our back.
-const SILENT: [&str; 2] = ["DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l"];
-/// Unattended upgrades and Proxmox VE's own reading of the lists take minutes.
-const PATIENCE: Duration = Duration::from_secs(600);
-const LOOK: Duration = Duration::from_secs(2);
+/// Environment that suppresses all prompts. Locally modified configuration files are kept, and no service is restarted
+/// automatically.
+const NONINTERACTIVE_ENV: [&str; 2] = ["DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l"];
+/// How long to wait for apt's locks. Unattended upgrades and Proxmox VE's own refresh of the package lists hold them
+/// for minutes.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs apt-get.
-pub fn run(node: &Node, args: &[&str], limit: Duration) -> anyhow::Result<Output> {
-    let begun = Deadline::after(node, limit);
-    let once = || {
-        alone(node, begun.remaining(node), |left| {
-            let args = SILENT.iter().chain(&["apt-get", "--quiet"]).chain(args).copied();
+/// Runs apt-get. If dpkg was interrupted earlier, finishes that installation and tries again.
+pub fn run(node: &Node, args: &[&str], timeout: Duration) -> anyhow::Result<Output> {
+    let deadline = Deadline::after(node, timeout);
+    let attempt = || {
+        retry_while_locked(node, deadline.remaining(node), |left| {
+            let args = NONINTERACTIVE_ENV.iter().chain(&["apt-get", "--quiet"]).chain(args).copied();
             Ok(node.run(&Cmd::new("env", args, left))?)
         })
     };
-    let output = once()?;
+    let output = attempt()?;
     if output.is_success() || !output.stderr.contains("dpkg was interrupted") {
         return Ok(output);
     }
-    configure(node, begun.remaining(node))?;
-    once()
+    configure_pending(node, deadline.remaining(node))?;
+    attempt()
 }
 
-/// Ends what was cut off of an earlier installation.
-pub fn configure(node: &Node, limit: Duration) -> anyhow::Result<()> {
+/// Finishes an interrupted installation with `dpkg --configure -a`.
+pub fn configure_pending(node: &Node, timeout: Duration) -> anyhow::Result<()> {
     let args = ["dpkg", "--force-confdef", "--force-confold", "--configure", "-a"];
-    let output = alone(node, limit, |left| {
-        Ok(node.run(&Cmd::new("env", SILENT.iter().chain(&args).copied(), left))?)
+    let output = retry_while_locked(node, timeout, |left| {
+        Ok(node.run(&Cmd::new("env", NONINTERACTIVE_ENV.iter().chain(&args).copied(), left))?)
     })?;
     anyhow::ensure!(
         output.is_success(),
-        "\"dpkg --configure -a\", which finishes an interrupted installation, fails: {}",
+        "cannot finish an interrupted installation with \"dpkg --configure -a\": {}",
         output.tail().replace('\n', " | ")
     );
     Ok(())
 }
 
-/// Removes these packages and no others: where apt would remove what needs them too, dpkg refuses.
-pub fn remove(node: &Node, names: &[String], limit: Duration) -> anyhow::Result<()> {
+/// Removes exactly these packages. It uses dpkg, which refuses to remove a package that others depend on, whereas apt
+/// would remove those too.
+pub fn remove(node: &Node, names: &[String], timeout: Duration) -> anyhow::Result<()> {
     if names.is_empty() {
         return Ok(());
     }
-    let args = SILENT.into_iter().chain(["dpkg", "--remove", "--"]).chain(names.iter().map(String::as_str));
-    let output = alone(node, limit, |left| Ok(node.run(&Cmd::new("env", args.clone(), left))?))?;
-    anyhow::ensure!(output.is_success(), "dpkg fails: {}", output.tail().replace('\n', " | "));
+    let args = NONINTERACTIVE_ENV.into_iter().chain(["dpkg", "--remove", "--"]).chain(names.iter().map(String::as_str));
+    let output = retry_while_locked(node, timeout, |left| Ok(node.run(&Cmd::new("env", args.clone(), left))?))?;
+    anyhow::ensure!(output.is_success(), "cannot remove the packages: {}", output.tail().replace('\n', " | "));
     Ok(())
 }
 
-/// Runs a program that calls apt or dpkg, and again as long as another one has their locks: neither waits for the lock of the package
-/// lists, nor dpkg for its own.
-pub fn alone(
+/// Runs a program that calls apt or dpkg, and retries while another process holds their locks. Neither of them waits
+/// for the lock on the package lists, and dpkg does not wait for its own lock.
+pub fn retry_while_locked(
     node: &Node,
-    limit: Duration,
+    timeout: Duration,
     mut run: impl FnMut(Duration) -> anyhow::Result<Output>,
 ) -> anyhow::Result<Output> {
-    let deadline = Deadline::after(node, limit.max(Duration::from_secs(1)));
+    let deadline = Deadline::after(node, timeout.max(Duration::from_secs(1)));
     let what = "another program to release apt's locks";
-    deadline.within(node, PATIENCE).wait(node, what, LOOK, || {
+    deadline.within(node, LOCK_TIMEOUT).wait(node, what, POLL_INTERVAL, || {
         let output = run(deadline.remaining(node).max(Duration::from_secs(1)))?;
-        Ok(match holder(node, &output)? {
+        Ok(match lock_holder(node, &output)? {
             Some(holder) => Progress::Pending(holder),
             None => Progress::Done(output),
         })
     })
 }
 
-/// Who has the lock that a program wanted: `E: Could not get lock /var/lib/apt/lists/lock. It is held by process 71 (apt-get)`, `dpkg: error:
-/// dpkg frontend lock was locked by another process with pid 71`.
-fn holder(node: &Node, output: &Output) -> anyhow::Result<Option<String>> {
-    let is_about_a_lock = |line: &&str| {
+/// Describes the process that holds the lock, if the program failed because of one. The errors are `E: Could not get
+/// lock /var/lib/apt/lists/lock. It is held by process 71 (apt-get)` and `dpkg: error: dpkg frontend lock was locked by
+/// another process with pid 71`.
+fn lock_holder(node: &Node, output: &Output) -> anyhow::Result<Option<String>> {
+    let is_lock_error = |line: &&str| {
         line.contains("Could not get lock") || line.contains("lock was locked by another process")
     };
-    let Some(line) = output.stderr.lines().find(is_about_a_lock).filter(|_| !output.is_success()) else {
+    let Some(line) = output.stderr.lines().find(is_lock_error).filter(|_| !output.is_success()) else {
         return Ok(None);
     };
     let after = [" process ", " pid "].iter().filter_map(|word| line.rsplit_once(word)).map(|(_, rest)| rest);
     let number = |rest: &str| rest.split(|letter: char| !letter.is_ascii_digit()).next()?.parse::<u32>().ok();
     let Some(pid) = after.filter_map(number).next() else { return Ok(Some(line.trim().to_owned())) };
     let name = node.read(&format!("/proc/{pid}/comm"))?.unwrap_or_default();
-    Ok(Some(format!("{} (process {pid}) has them", if name.is_empty() { "a program" } else { name.trim() })))
+    Ok(Some(format!("{} (process {pid}) holds the locks", if name.is_empty() { "a program" } else { name.trim() })))
 }
 
 #[cfg(test)]
@@ -94,53 +99,53 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(900);
-    // apt 3.0.4 and dpkg 1.22.21
-    const LISTS: &str = "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 71 (python3)\nE: Unable to lock directory \
+    const TIMEOUT: Duration = Duration::from_secs(900);
+    // The messages of apt 3.0.4 and dpkg 1.22.21.
+    const LISTS_LOCKED: &str = "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 71 (python3)\nE: Unable to lock directory \
                          /var/lib/apt/lists/\n";
-    const DPKG: &str = "dpkg: error: dpkg frontend lock was locked by another process with pid 71\n";
+    const DPKG_LOCKED: &str = "dpkg: error: dpkg frontend lock was locked by another process with pid 71\n";
 
-    fn refused(code: i32, stderr: &str) -> Output {
+    fn exited_with(code: i32, stderr: &str) -> Output {
         Output { code: Some(code), stdout: String::new(), stderr: stderr.to_owned() }
     }
 
-    /// A node whose first programs are refused with this text.
-    fn busy(code: i32, stderr: &'static str, times: usize) -> Fake {
+    /// Creates a node on which the first `times` commands fail with this error output.
+    fn busy_node(code: i32, stderr: &'static str, times: usize) -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/proc/71/comm", "unattended-upgr\n");
         let count = AtomicUsize::new(0);
         fake.on(move |_, cmd| {
             let is_refused = cmd.program == "env" && count.fetch_add(1, Ordering::Relaxed) < times;
             (cmd.program == "env")
-                .then(|| Ok(if is_refused { refused(code, stderr) } else { refused(0, "") }))
+                .then(|| Ok(if is_refused { exited_with(code, stderr) } else { exited_with(0, "") }))
         });
         fake
     }
 
     #[test]
-    fn another_one_at_work_is_waited_for() {
-        assert!(run(&busy(100, LISTS, 3).node(), &["update"], LIMIT).unwrap().is_success());
-        configure(&busy(2, DPKG, 3).node(), LIMIT).unwrap();
+    fn waits_for_another_process_to_release_the_locks() {
+        assert!(run(&busy_node(100, LISTS_LOCKED, 3).node(), &["update"], TIMEOUT).unwrap().is_success());
+        configure_pending(&busy_node(2, DPKG_LOCKED, 3).node(), TIMEOUT).unwrap();
     }
 
     #[test]
-    fn one_that_does_not_end_is_named() {
-        for (code, text) in [(100, LISTS), (2, DPKG)] {
+    fn timeout_reports_the_process_that_holds_the_locks() {
+        for (code, text) in [(100, LISTS_LOCKED), (2, DPKG_LOCKED)] {
             let error =
-                run(&busy(code, text, usize::MAX).node(), &["update"], LIMIT).unwrap_err().to_string();
+                run(&busy_node(code, text, usize::MAX).node(), &["update"], TIMEOUT).unwrap_err().to_string();
             assert!(
-                error.ends_with("after 600 s; last state seen: unattended-upgr (process 71) has them"),
+                error.ends_with("after 600 s; last state seen: unattended-upgr (process 71) holds the locks"),
                 "{error}"
             );
         }
     }
 
     #[test]
-    fn what_was_cut_off_is_taken_up() {
+    fn interrupted_installation_is_finished_before_retrying() {
         let text =
             "E: dpkg was interrupted, you must manually run 'dpkg --configure -a' to correct the problem.\n";
-        let fake = busy(100, text, 1);
-        assert!(run(&fake.node(), &["install", "--yes", "--", "ceph"], LIMIT).unwrap().is_success());
+        let fake = busy_node(100, text, 1);
+        assert!(run(&fake.node(), &["install", "--yes", "--", "ceph"], TIMEOUT).unwrap().is_success());
         let calls: Vec<bool> = fake.calls().iter().map(|line| line.contains("--configure -a")).collect();
         assert_eq!(calls, [false, true, false]);
     }

@@ -1,20 +1,22 @@
-//! Schedules, by the library of Proxmox VE's own scheduler (PVE/CalendarEvent.pm). The API's `schedule-analyze` takes one moment a call,
-//! and may hand it to that library as a text, which is refused.
+//! Evaluates schedules with the library that Proxmox VE's scheduler uses (PVE/CalendarEvent.pm). The API's
+//! `schedule-analyze` is unsuitable: it takes only one start time per call, and may pass it to the library as a string,
+//! which is rejected.
 
 use std::time::Duration;
 
 use anyhow::ensure;
 use host::{Cmd, Node};
 
-const CODE: &str = r#"my ($text, $nth, @times) = @ARGV; my $event = PVE::CalendarEvent::parse_calendar_event($text);
+const SCRIPT: &str = r#"my ($text, $nth, @times) = @ARGV; my $event = PVE::CalendarEvent::parse_calendar_event($text);
     for my $time (@times) { $time &&= PVE::CalendarEvent::compute_next_event($event, int($time)) for 1 .. $nth; print $time // "never", "\n" }"#;
 
-/// For each moment, the `nth` time of a schedule after it, if there is one.
-pub fn after(node: &Node, schedule: &str, nth: u8, moments: &[u64]) -> anyhow::Result<Vec<Option<u64>>> {
-    let words = ["-MPVE::CalendarEvent", "-e", CODE, "--", schedule, &nth.to_string()].map(str::to_owned);
-    let words = words.into_iter().chain(moments.iter().map(u64::to_string));
-    let output = node.run(&Cmd::new("perl", words, Duration::from_secs(20)))?;
+/// Returns, for each of `start_times`, the `nth` event of the schedule after that time, or `None` if there is no such
+/// event.
+pub fn nth_event_after(node: &Node, schedule: &str, nth: u8, start_times: &[u64]) -> anyhow::Result<Vec<Option<u64>>> {
+    let args = ["-MPVE::CalendarEvent", "-e", SCRIPT, "--", schedule, &nth.to_string()].map(str::to_owned);
+    let args = args.into_iter().chain(start_times.iter().map(u64::to_string));
+    let output = node.run(&Cmd::new("perl", args, Duration::from_secs(20)))?;
     let times: Vec<Option<u64>> = output.stdout.lines().map(|line| line.parse().ok()).collect();
-    ensure!(output.is_success() && times.len() == moments.len(), "{}", output.tail().replace('\n', " | "));
+    ensure!(output.is_success() && times.len() == start_times.len(), "{}", output.tail().replace('\n', " | "));
     Ok(times)
 }

@@ -1,23 +1,23 @@
-//! `corosync-cfgtool -s`: links as this node sees them.
+//! `corosync-cfgtool -s`: the state of the corosync links, as this node sees them.
 
 use std::time::Duration;
 
 use formats::facts::{Link, LinkPeer};
 use host::{Cmd, Node};
 
-/// What `corosync-cfgtool -s` says.
+/// The parsed output of `corosync-cfgtool -s`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LinkStatus {
-    /// The node id of the node that was asked.
+    /// The ID of the node on which the command ran.
     pub nodeid: u32,
-    /// Its links.
+    /// The node's links.
     pub links: Vec<Link>,
-    /// Verdicts for whole links, of tools that name no peers (corosync 2, or `status = OK` of early 3.0):
-    /// number and whether it is up.
-    pub verdicts: Vec<(u8, bool)>,
+    /// The number of each link and whether it is up, for versions that do not list peers (corosync 2, and early 3.0
+    /// with `status = OK`).
+    pub link_states: Vec<(u8, bool)>,
 }
 
-/// Asks corosync for its links; `None` when it is not running.
+/// Queries the state of the links. Returns `None` if corosync is not running.
 pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<LinkStatus>> {
     match node.run(&Cmd::new("corosync-cfgtool", ["-s"], timeout)) {
         Ok(output) => Ok(parse_status(&output.stdout)),
@@ -26,7 +26,7 @@ pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<LinkStatus
     }
 }
 
-/// Reads the text of `-s`; `None` without a `Local node ID` line.
+/// Parses the output of `-s`. Returns `None` if it has no `Local node ID` line.
 pub fn parse_status(text: &str) -> Option<LinkStatus> {
     let mut status: Option<LinkStatus> = None;
     for line in text.lines().map(str::trim) {
@@ -43,13 +43,13 @@ pub fn parse_status(text: &str) -> Option<LinkStatus> {
             let Some(link) = status.links.last_mut() else { continue };
             match key.trim() {
                 "addr" | "id" => link.address = without_zone(value).to_owned(),
-                "status" => status.verdicts.push((link.number, is_up(value.trim()))),
+                "status" => status.link_states.push((link.number, is_up(value.trim()))),
                 _ => {}
             }
         } else if let Some(rest) = line.strip_prefix("nodeid").or_else(|| line.strip_prefix("node ")) {
             let local = status.as_ref()?.nodeid;
             let link = status.as_mut()?.links.last_mut()?;
-            if let Some(peer) = peer(rest).filter(|peer| peer.nodeid != local && peer.status != "localhost") {
+            if let Some(peer) = parse_peer(rest).filter(|peer| peer.nodeid != local && peer.status != "localhost") {
                 link.peers.push(peer);
             }
         }
@@ -57,13 +57,14 @@ pub fn parse_status(text: &str) -> Option<LinkStatus> {
     status
 }
 
-/// corosync reports an IPv6 address with the number of its interface: `fd00::12%2`.
+/// Strips the zone index that corosync appends to an IPv6 address, as in `fd00::12%2`.
 fn without_zone(address: &str) -> &str {
     address.trim().split('%').next().unwrap_or_default()
 }
 
-/// Behind `nodeid`: id and `connected`; of corosync 3.0 id, `link enabled:1` and `link connected:1`.
-fn peer(rest: &str) -> Option<LinkPeer> {
+/// Parses the text after `nodeid`: the ID followed by `connected`, or in corosync 3.0 by `link enabled:1` and `link
+/// connected:1`.
+fn parse_peer(rest: &str) -> Option<LinkPeer> {
     let (id, state) = rest.trim_start_matches(':').split_once(':')?;
     let state = state.trim();
     let connected = state == "connected" || state.ends_with("link connected:1");
@@ -75,7 +76,8 @@ fn peer(rest: &str) -> Option<LinkPeer> {
     })
 }
 
-/// `OK` (3.0), `ring 0 active with no faults` (2); anything else is a fault. `-b` prints digits: 3 is up.
+/// A link is up if its status is `OK` (corosync 3.0) or `ring 0 active with no faults` (corosync 2). With `-b`, the
+/// tool prints digits instead, where 3 means up.
 fn is_up(verdict: &str) -> bool {
     verdict == "OK" || verdict.ends_with("active with no faults")
 }
@@ -95,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_each_link_and_its_peers_without_the_node_itself() {
+    fn parses_each_link_and_its_peers_without_the_local_node() {
         let one = status("05-single-node/cfgtool-s");
         assert_eq!((one.nodeid, one.links[0].address.as_str(), peers(&one, 0)), (1, "10.88.0.11", vec![]));
         let dual = status("30-dual-link/11-link1-of-pve3-down-pve3/cfgtool-s");
@@ -109,30 +111,30 @@ mod tests {
     }
 
     #[test]
-    fn reads_what_older_corosync_prints() {
-        // corosync 2.4 (udpu), from its corosync-cfgtool.c
+    fn parses_the_output_of_older_corosync_versions() {
+        // The format of corosync 2.4 (udpu), taken from its corosync-cfgtool.c.
         let two = "Printing ring status.\nLocal node ID 1\nRING ID 0\n\tid\t= 10.88.0.11\n\tstatus\t= ring 0 active \
                    with no faults\nRING ID 1\n\tid\t= 10.89.0.11\n\tstatus\t= Marking ringid 1 interface 10.89.0.11 \
                    FAULTY\n";
         let two = parse_status(two).unwrap();
         assert_eq!((two.nodeid, two.links[0].address.as_str()), (1, "10.88.0.11"));
-        assert_eq!(two.verdicts, [(0, true), (1, false)]);
+        assert_eq!(two.link_states, [(0, true), (1, false)]);
         let early =
             "Printing link status.\nLocal node ID 1\nLINK ID 0\n\taddr\t= 10.88.0.11\n\tstatus\t= OK\n";
-        assert_eq!(parse_status(early).unwrap().verdicts, [(0, true)]);
+        assert_eq!(parse_status(early).unwrap().link_states, [(0, true)]);
         let verbose = "Printing link status.\nLocal node ID 1\nLINK ID 0\n\taddr\t= 10.88.0.11\n\tstatus:\n\t\tnodeid  \
                        1:\tlink enabled:1\tlink connected:1\n\t\tnodeid  2:\tlink enabled:1\tlink connected:0\n";
         assert_eq!(peers(&parse_status(verbose).unwrap(), 0), [(2, false)]);
     }
 
     #[test]
-    fn no_answer_is_none() {
+    fn status_is_none_when_corosync_is_not_running() {
         assert_eq!(parse_status(&golden::stdout("01-standalone/cfgtool-s")), None);
     }
 
-    /// Captured from corosync 3.1.10 with IPv6 addresses as links.
+    /// The output was captured from corosync 3.1.10 with IPv6 links.
     #[test]
-    fn addresses_are_reported_without_their_interface() {
+    fn ipv6_addresses_are_reported_without_their_zone() {
         let text = "Local node ID 2, transport knet\nLINK ID 0 udp\n\taddr\t= fd00:9:1::12%2\n\tstatus:\n\t\tnodeid:          \
                     1:\tconnected\n\t\tnodeid:          2:\tlocalhost\n";
         let status = parse_status(text).unwrap();

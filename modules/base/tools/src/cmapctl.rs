@@ -1,5 +1,5 @@
-//! `corosync-cmapctl`: what knet, corosync's transport, measures of each link all the time by its own pings, and the config
-//! version that each member runs with.
+//! `corosync-cmapctl`: the link latencies that knet, corosync's transport, measures continuously with its own pings,
+//! and the config version that each member is running.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -8,18 +8,18 @@ use std::time::Duration;
 use host::{Cmd, Node};
 use regex::Regex;
 
-/// Round trip on one link to one node.
+/// The round-trip time to one node on one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Latency {
-    /// The other node.
+    /// The ID of the remote node.
     pub nodeid: u32,
-    /// Link number.
+    /// The link number.
     pub link: u8,
-    /// Average of late (cmap_keys(8), `latency_ave`).
+    /// The recent average (cmap_keys(8), `latency_ave`).
     pub microseconds: u32,
 }
 
-/// Asks corosync; nothing where it does not run, or has another transport.
+/// Queries the latencies. The list is empty if corosync is not running or does not use knet.
 pub fn latencies(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Latency>> {
     match node.run(&Cmd::new("corosync-cmapctl", ["-m", "stats", "stats.knet."], timeout)) {
         Ok(output) => Ok(parse_latencies(&output.stdout)),
@@ -28,12 +28,12 @@ pub fn latencies(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Latency>>
     }
 }
 
-/// Reads lines as `stats.knet.node2.link0.latency_ave (u32) = 926`. Before the first answer it is 0, and so it is of the
-/// node itself: neither is reported.
+/// Parses lines such as `stats.knet.node2.link0.latency_ave (u32) = 926`. A latency of 0 is omitted: it is reported for
+/// the local node, and for any other node until its first reply.
 pub fn parse_latencies(text: &str) -> Vec<Latency> {
     static LATENCY: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?m)^stats\.knet\.node(\d+)\.link(\d+)\.latency_ave \(u32\) = (\d+)\s*$")
-            .expect("the pattern is one")
+            .expect("the pattern is valid")
     });
     let latencies = LATENCY.captures_iter(text).filter_map(|found| {
         let (_, [nodeid, link, microseconds]) = found.extract();
@@ -43,7 +43,8 @@ pub fn parse_latencies(text: &str) -> Vec<Latency> {
     latencies.filter(|latency| latency.microseconds > 0).collect()
 }
 
-/// The config version that the corosync of each joined member runs with, by node id; none where corosync does not answer.
+/// Returns the config version that corosync is running on each joined member, by node ID. The map is empty if corosync
+/// does not respond.
 pub fn config_versions(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<u32, u64>> {
     match node.run(&Cmd::new("corosync-cmapctl", ["runtime.members"], timeout)) {
         Ok(output) => Ok(parse_config_versions(&output.stdout)),
@@ -52,17 +53,17 @@ pub fn config_versions(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMa
     }
 }
 
-/// Reads lines as `runtime.members.2.config_version (u64) = 3` (cmap_keys(8)). Of a member that left, the last version stays
-/// there, and is not reported.
+/// Parses lines such as `runtime.members.2.config_version (u64) = 3` (cmap_keys(8)). corosync keeps the last version of
+/// a member that has left; such entries are omitted.
 pub fn parse_config_versions(text: &str) -> BTreeMap<u32, u64> {
     static MEMBER: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?m)^runtime\.members\.(\d+)\.(status|config_version) \(\w+\) = (.*?)\s*$")
-            .expect("the pattern is one")
+            .expect("the pattern is valid")
     });
-    let values = |wanted: &'static str| {
+    let values = |wanted_key: &'static str| {
         MEMBER.captures_iter(text).filter_map(move |found| {
             let (_, [id, key, value]) = found.extract();
-            (key == wanted).then_some((id.parse::<u32>().ok()?, value))
+            (key == wanted_key).then_some((id.parse::<u32>().ok()?, value))
         })
     };
     let statuses: BTreeMap<u32, &str> = values("status").collect();
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_those_of_joined_members() {
+    fn config_versions_are_reported_for_joined_members_only() {
         let read = |case: &str| parse_config_versions(&golden::stdout(case));
         assert_eq!(read("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
         assert_eq!(read("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_are_reported_by_node_and_link_without_the_node_itself() {
+    fn latencies_are_reported_by_node_and_link_without_the_local_node() {
         let read = |case: &str| {
             let paths = parse_latencies(&golden::stdout(case)).into_iter();
             paths.map(|path| (path.nodeid, path.link, path.microseconds)).collect::<Vec<_>>()
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn another_transport_reports_nothing() {
+    fn no_latencies_are_reported_without_knet() {
         assert_eq!(parse_latencies("Can't get value of stats.knet.. Error CS_ERR_NOT_EXIST\n"), []);
     }
 }

@@ -1,8 +1,9 @@
-//! The disks of a node, as Proxmox VE lists them, and whether one is empty. Only [`clear`] writes.
+//! Lists a node's disks through Proxmox VE and determines whether they are empty. Only [`clear`] writes to a disk.
 //!
-//! Proxmox VE takes a disk without a known signature for an empty one (PVE/Diskmanage.pm), and `pveceph osd create` overwrites it.
-//! A disk that a guest writes to as it is, or a volume of a database, looks like that. So here a disk is empty where nobody uses it,
-//! no configuration of a guest names it, and it holds nothing but zeros where anything of use begins or ends.
+//! Proxmox VE considers any disk without a known signature to be empty (PVE/Diskmanage.pm), and `pveceph osd create`
+//! overwrites it. However, a disk that a guest writes to directly, or a raw database volume, may have no signature
+//! either. Here, a disk is only empty if it is not in use, no guest configuration refers to it, and it contains only
+//! zeros at both ends, where real data would start or end.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -18,61 +19,63 @@ use serde_json::Value;
 
 use crate::guests::Kind;
 
-/// What `pveceph osd create` overwrites, in front.
-const HEAD: u64 = 200 << 20;
-/// A backup of a partition table, and the signature of a RAID, are here.
-const TAIL: u64 = 1 << 20;
-const BLOCK: usize = 1 << 20;
-const REMAINS: &str = "there is data on it, without a known signature";
-const FOLDERS: [&str; 2] = ["/dev/disk/by-id", "/dev/disk/by-path"];
-/// The kernel asks a device of RAM or a slow disk as long.
-const SIGNATURES: Duration = Duration::from_secs(20);
+/// The number of bytes at the start of a disk that `pveceph osd create` overwrites.
+const HEAD_SIZE: u64 = 200 << 20;
+/// The number of bytes at the end of a disk that hold the backup partition table and RAID signatures.
+const TAIL_SIZE: u64 = 1 << 20;
+const BLOCK_SIZE: usize = 1 << 20;
+const UNKNOWN_DATA: &str = "there is data on it, without a known signature";
+const NAME_DIRS: [&str; 2] = ["/dev/disk/by-id", "/dev/disk/by-path"];
+/// Timeout for reading the signatures of a device. The kernel allows the same time for a RAM device and for a slow
+/// disk.
+const WIPEFS_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// All disks that Proxmox VE would put an OSD on, or has.
-pub fn list(node: &Node, own: &str, limit: Duration) -> anyhow::Result<Vec<Disk>> {
-    let listed = entries(node, own, limit)?;
-    let named = named_by_guests(node, own)?;
+/// Lists all disks on which Proxmox VE has created an OSD or could create one.
+pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Vec<Disk>> {
+    let listed = entries(node, own_name, timeout)?;
+    let referenced = guest_devices(node, own_name)?;
     let mut disks = Vec::new();
     for entry in &listed {
         let mut disk = parse(entry);
         if disk.device.is_empty() {
             continue;
         }
-        disk.names = names(node, &disk.device)?;
+        disk.names = persistent_names(node, &disk.device)?;
         disk.path = disk.names.first().cloned().unwrap_or_else(|| disk.device.clone());
-        disk.fault = match fault_by_pve(entry) {
-            Some(use_of_it) => Some(in_use(node, &disk)?.unwrap_or(use_of_it)),
-            None => fault(node, &disk, &named)?,
+        disk.fault = match reported_use(entry) {
+            Some(usage) => Some(active_use(node, &disk)?.unwrap_or(usage)),
+            None => find_problem(node, &disk, &referenced)?,
         };
         disks.push(disk);
     }
     Ok(disks)
 }
 
-/// The lasting name of each disk with an OSD on any member; `None` for one of which Proxmox VE knows none.
-pub fn with_osds(node: &Node, member: &str, limit: Duration) -> anyhow::Result<Vec<Option<String>>> {
-    let listed = entries(node, member, limit)?;
+/// Returns the persistent name of each disk that holds an OSD on `member`, or `None` for a disk for which Proxmox VE
+/// reports no such name.
+pub fn osd_disk_names(node: &Node, member: &str, timeout: Duration) -> anyhow::Result<Vec<Option<String>>> {
+    let listed = entries(node, member, timeout)?;
     let used = listed.iter().filter(|entry| !parse(entry).osds.is_empty());
     Ok(used.map(|entry| entry["by_id_link"].as_str().map(str::to_owned)).collect())
 }
 
-fn entries(node: &Node, member: &str, limit: Duration) -> anyhow::Result<Vec<Value>> {
+fn entries(node: &Node, member: &str, timeout: Duration) -> anyhow::Result<Vec<Value>> {
     let path = format!("/nodes/{member}/disks/list");
-    // Nothing of S.M.A.R.T. is needed, and a disk that fails may take long over it.
+    // S.M.A.R.T. data is not needed, and a failing disk may take a long time to provide it.
     let args = ["get", &path, "--skipsmart", "1", "--output-format", "json"];
-    let output = node.run_ok(&Cmd::new("pvesh", args, limit))?;
-    serde_json::from_str(output.stdout.trim()).context("pvesh prints no list of disks")
+    let output = node.run_ok(&Cmd::new("pvesh", args, timeout))?;
+    serde_json::from_str(output.stdout.trim()).context("cannot parse the disk list that Proxmox VE returned")
 }
 
-/// Refuses where an OSD seems to be on two disks. One of them is of another Ceph, and `pveceph osd destroy` would wipe both: it goes by
-/// the number alone (ceph-volume lvm zap, `--osd-id`).
-pub fn ensure_distinct(disks: &[Disk]) -> anyhow::Result<()> {
+/// Fails if an OSD ID appears on two disks. One of them belongs to another Ceph cluster, and `pveceph osd destroy`
+/// would wipe both, because it selects disks by ID alone (ceph-volume lvm zap, `--osd-id`).
+pub fn ensure_unique_osd_ids(disks: &[Disk]) -> anyhow::Result<()> {
     for (index, disk) in disks.iter().enumerate() {
         for id in &disk.osds {
             if let Some(other) = disks[index + 1..].iter().find(|other| other.osds.contains(id)) {
                 anyhow::bail!(
-                    "osd.{id} seems to be on {} and on {}: one of them has it from another Ceph. Take that disk out of the node, or wipe it, \
-                     if nothing on it is needed",
+                    "osd.{id} appears to be on both {} and {}, so one of these disks belongs to another Ceph \
+                     cluster: remove that disk from the node, or wipe it if its data is no longer needed",
                     disk.path,
                     other.path
                 );
@@ -82,48 +85,49 @@ pub fn ensure_distinct(disks: &[Disk]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a person may do about a disk that is not empty: the commands that wipe it, unless somebody uses it. A node gets `ceph-volume` with
-/// Ceph's packages; without it nothing of an encrypted OSD is open.
+/// Returns advice for a disk that is not empty: the commands that wipe it, unless it is in use. `ceph-volume` is
+/// installed with the Ceph packages; on a node without it, no encrypted OSD can be open.
 pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
-    let fault = disk.fault.as_deref().unwrap_or_default();
-    if !is_idle(disk) && disk.osds.is_empty() {
-        return "name another one".to_owned();
+    let problem = disk.fault.as_deref().unwrap_or_default();
+    if !has_unused_data(disk) && disk.osds.is_empty() {
+        return "specify another disk".to_owned();
     }
-    // Those of OSDs that run look no other than those of a Ceph that is gone.
-    let first = match disk.databases + disk.logs > 0 && has_ceph_volume {
-        false => "if nothing on it is needed".to_owned(),
+    // The databases of running OSDs look the same as those of a Ceph cluster that no longer exists.
+    let condition = match disk.databases + disk.logs > 0 && has_ceph_volume {
+        false => "if its data is no longer needed".to_owned(),
         true => format!(
-            "OSDs have their databases on it, and are lost without them: name another disk. Only if Ceph has none of the OSDs that \
-             \"ceph-volume lvm list {name}\" prints"
+            "it holds the databases of OSDs, which are lost without them: specify another disk. Only if Ceph has \
+             none of the OSDs that \"ceph-volume lvm list {name}\" prints"
         ),
     };
     let wipe = match has_ceph_volume {
         true => format!("ceph-volume lvm zap --destroy {name}"),
-        // A volume group that is on other disks, too, stays, and this disk with it.
-        false if fault.contains("LVM") => format!(
+        // A volume group that spans other disks is not removed, and so this disk stays in it.
+        false if problem.contains("LVM") => format!(
             "vgremove --yes $(pvs --noheadings --options vg_name --select pv_count=1 {name}); wipefs --all {name}"
         ),
         false => format!("wipefs --all {name}"),
     };
-    // That leaves data behind the first 10 MiB, and the end as it is.
-    let (head, tail) = (HEAD >> 20, TAIL >> 9);
+    // The wipe command leaves all data after the first 10 MiB in place, including the end of the disk.
+    let (head, tail) = (HEAD_SIZE >> 20, TAIL_SIZE >> 9);
     format!(
-        "{first}, \"{wipe} && dd if=/dev/zero of={name} bs=1M count={head} && dd if=/dev/zero of={name} count={tail} \
-         seek=$(($(blockdev --getsz {name})-{tail}))\" on the node wipes it"
+        "{condition}, wipe it by running \"{wipe} && dd if=/dev/zero of={name} bs=1M count={head} && dd if=/dev/zero \
+         of={name} count={tail} seek=$(($(blockdev --getsz {name})-{tail}))\" on the node"
     )
 }
 
-/// Whether something is on a disk that nobody uses at this moment.
-pub fn is_idle(disk: &Disk) -> bool {
-    let fault = disk.fault.as_deref().unwrap_or_default();
-    ["there is", "it has partitions", "it is used by"].iter().any(|start| fault.starts_with(start))
+/// Whether a disk contains data but is not currently in use.
+pub fn has_unused_data(disk: &Disk) -> bool {
+    let problem = disk.fault.as_deref().unwrap_or_default();
+    ["there is", "it has partitions", "it is used by"].iter().any(|start| problem.starts_with(start))
 }
 
-/// Whether two nodes see the same disk, as one of a SAN. A whole series of cheap disks may have the same `eui`, and virtual machines the same
-/// serial numbers: so all lasting names count, and one that is the only one in the world must be among them.
+/// Whether two nodes see the same disk, for example on a SAN. A whole series of cheap disks may share one `eui`, and
+/// virtual machines may have identical serial numbers. All persistent names must therefore match, and one of them must
+/// be globally unique.
 pub fn is_shared(disk: &Disk, other: &Disk) -> bool {
     let by_id = |disk: &Disk| -> BTreeSet<String> {
-        disk.names.iter().filter(|name| name.starts_with(FOLDERS[0])).cloned().collect()
+        disk.names.iter().filter(|name| name.starts_with(NAME_DIRS[0])).cloned().collect()
     };
     let names = by_id(disk);
     disk.size == other.size
@@ -131,39 +135,39 @@ pub fn is_shared(disk: &Disk, other: &Disk) -> bool {
         && names == by_id(other)
 }
 
-/// Whether there is nothing on a disk but data that nobody claims.
-pub fn has_remains(disk: &Disk) -> bool {
-    disk.osds.is_empty() && disk.fault.as_ref().is_some_and(|fault| fault.starts_with(REMAINS))
+/// Whether a disk contains only leftover data without a known signature.
+pub fn has_leftover_data(disk: &Disk) -> bool {
+    disk.osds.is_empty() && disk.fault.as_ref().is_some_and(|problem| problem.starts_with(UNKNOWN_DATA))
 }
 
-/// Fills both ends of a disk with zeros: for one whose OSD was just taken away, as long as nobody uses it.
+/// Overwrites both ends of a disk with zeros, after its OSD has been removed. Fails if the disk is in use.
 pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
     let write = || {
         let mut file =
             OpenOptions::new().write(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device))?;
         let size = if disk.size == 0 { file.seek(SeekFrom::End(0))? } else { disk.size };
-        let zeros = vec![0; BLOCK];
-        for (from, to) in ends(size) {
+        let zeros = vec![0; BLOCK_SIZE];
+        for (from, to) in edge_ranges(size) {
             let mut at = file.seek(SeekFrom::Start(from))?;
             while at < to {
-                let length = usize::try_from(to - at).unwrap_or(BLOCK).min(BLOCK);
+                let length = usize::try_from(to - at).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
                 file.write_all(&zeros[..length])?;
                 at += length as u64;
             }
         }
         file.sync_all()
     };
-    write().with_context(|| format!("{} can't be written", disk.path))
+    write().with_context(|| format!("cannot write to {}", disk.path))
 }
 
-/// Why a disk that was empty is not any more; `None` while it is.
-pub fn fault_now(node: &Node, own: &str, disk: &Disk) -> anyhow::Result<Option<String>> {
-    fault(node, disk, &named_by_guests(node, own)?)
+/// Checks an empty disk again. Returns the reason why it is no longer empty, or `None` if it still is.
+pub fn current_problem(node: &Node, own_name: &str, disk: &Disk) -> anyhow::Result<Option<String>> {
+    find_problem(node, disk, &guest_devices(node, own_name)?)
 }
 
 fn parse(entry: &Value) -> Disk {
     let text = |key: &str| entry[key].as_str().unwrap_or_default().trim().to_owned();
-    // Numbers come as text in some places and as numbers in others.
+    // The API encodes numbers as strings in some fields and as JSON numbers in others.
     let number = |value: &Value| value.as_u64().or_else(|| value.as_str()?.parse().ok());
     let osds = entry["osdid-list"].as_array().into_iter().flatten();
     let osds: Vec<u32> = osds.filter_map(|id| u32::try_from(number(id)?).ok()).collect();
@@ -181,8 +185,8 @@ fn parse(entry: &Value) -> Disk {
     }
 }
 
-/// What Proxmox VE says that the disk is used for.
-fn fault_by_pve(entry: &Value) -> Option<String> {
+/// Describes what the disk is used for, according to Proxmox VE.
+fn reported_use(entry: &Value) -> Option<String> {
     let used = entry["used"].as_str().filter(|used| !used.is_empty())?;
     Some(match used {
         "mounted" => "it is mounted".to_owned(),
@@ -191,75 +195,77 @@ fn fault_by_pve(entry: &Value) -> Option<String> {
     })
 }
 
-/// Who uses a disk at this moment that Proxmox VE calls used: what is left of an old system, pool or array is not held by the kernel. LVM
-/// is, also where nobody needs it; there it counts whether a storage of Proxmox VE is on it.
-fn in_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
+/// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not hold the leftovers
+/// of an old system, pool or array. It does hold LVM volumes even if they are unused, so those only count if they are
+/// mounted or belong to a Proxmox VE storage.
+fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     let name = disk.device.rsplit('/').next().unwrap_or_default();
-    let folder = format!("/sys/class/block/{name}");
-    let parts = node.list(&folder)?.into_iter().filter(|part| part.starts_with(name));
+    let directory = format!("/sys/class/block/{name}");
+    let parts = node.list(&directory)?.into_iter().filter(|part| part.starts_with(name));
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let mut groups = Vec::new();
     for part in parts.chain([name.to_owned()]) {
         for holder in node.list(&format!("/sys/class/block/{part}/holders"))? {
-            let of_it = |file: &str| {
+            let dm_attribute = |file: &str| {
                 let text = node.read(&format!("/sys/class/block/{holder}/dm/{file}"))?;
                 anyhow::Ok(text.unwrap_or_default().trim().to_owned())
             };
-            if !of_it("uuid")?.starts_with("LVM-") {
+            if !dm_attribute("uuid")?.starts_with("LVM-") {
                 continue;
             }
-            let volume = of_it("name")?;
+            let volume = dm_attribute("name")?;
             if mounts.lines().any(|line| line.split(' ').next() == Some(&format!("/dev/mapper/{volume}"))) {
-                return Ok(Some(format!("{volume} is on it, and is mounted")));
+                return Ok(Some(format!("it holds {volume}, which is mounted")));
             }
-            // GROUP-VOLUME, with dashes within a name doubled (lvm2, `dm_build_dm_name`).
+            // The name is GROUP-VOLUME, with any dash inside either part doubled (lvm2, `dm_build_dm_name`).
             let group = volume.replace("--", "/");
             groups.extend(group.split_once('-').map(|(group, _)| group.replace('/', "-")));
         }
     }
     let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-    let mut named = storages.lines().filter_map(|line| line.trim().strip_prefix("vgname "));
-    if let Some(group) = named.find(|group| groups.iter().any(|one| one == group.trim())) {
-        return Ok(Some(format!("a storage of Proxmox VE is on it, in the volume group {}", group.trim())));
+    let mut storage_groups = storages.lines().filter_map(|line| line.trim().strip_prefix("vgname "));
+    if let Some(group) = storage_groups.find(|group| groups.iter().any(|one| one == group.trim())) {
+        return Ok(Some(format!("it holds a Proxmox VE storage, in volume group {}", group.trim())));
     }
     let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device));
     let is_held = opened.is_err_and(|error| error.kind() == ErrorKind::ResourceBusy);
     Ok((is_held && groups.is_empty()).then(|| "it is in use".to_owned()))
 }
 
-/// Every name of a device below /dev/disk, the one first that says most: maker, model and serial number.
-fn names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
+/// Returns all names of a device in /dev/disk. The most descriptive one, with vendor, model and serial number, comes
+/// first.
+fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
-    for folder in FOLDERS {
-        let mut of_folder: Vec<String> = Vec::new();
-        for name in node.list(folder)? {
-            let path = format!("{folder}/{name}");
-            // That of LVM goes with what LVM has on the disk.
+    for directory in NAME_DIRS {
+        let mut paths: Vec<String> = Vec::new();
+        for name in node.list(directory)? {
+            let path = format!("{directory}/{name}");
+            // LVM's name disappears when the physical volume is removed from the disk.
             if !name.starts_with("lvm-pv-uuid-") && node.canonicalize(&path).as_deref() == Some(device) {
-                of_folder.push(path);
+                paths.push(path);
             }
         }
-        // `wwn-0x5000…` and `nvme-eui.…` say nothing to a person.
-        of_folder.sort_by_key(|path| {
+        // Names such as `wwn-0x5000…` and `nvme-eui.…` are hard to recognise, so they are sorted last.
+        paths.sort_by_key(|path| {
             (path.contains("/wwn-") || path.contains("-eui.") || path.contains("-nvme."), path.clone())
         });
-        found.extend(of_folder);
+        found.extend(paths);
     }
     Ok(found)
 }
 
-/// Devices that configurations of guests name, each with the guest. Those of guests on other nodes count where the name can only be
-/// this disk's.
-fn named_by_guests(node: &Node, own: &str) -> anyhow::Result<Vec<(String, String)>> {
+/// Returns the devices that guest configurations refer to, each with its guest. A guest on another node only counts if
+/// it uses a name that identifies the disk on every node.
+fn guest_devices(node: &Node, own_name: &str) -> anyhow::Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     for host in node.pmxcfs().list("/etc/pve/nodes")? {
         for kind in [Kind::Qemu, Kind::Lxc] {
-            let folder = format!("/etc/pve/nodes/{host}/{}", kind.directory());
-            for file in node.pmxcfs().list(&folder)? {
-                let text = node.pmxcfs().read(&format!("{folder}/{file}"))?.unwrap_or_default();
+            let directory = format!("/etc/pve/nodes/{host}/{}", kind.directory());
+            for file in node.pmxcfs().list(&directory)? {
+                let text = node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default();
                 let words = text.split(|letter: char| letter.is_whitespace() || [',', '='].contains(&letter));
                 let devices = words.filter(|word| word.starts_with("/dev/"));
-                for device in devices.filter(|device| host == own || device.starts_with(FOLDERS[0])) {
+                for device in devices.filter(|device| host == own_name || device.starts_with(NAME_DIRS[0])) {
                     if let Some(device) = node.canonicalize(device) {
                         found.push((device, format!("guest {}", file.trim_end_matches(".conf"))));
                     }
@@ -270,7 +276,8 @@ fn named_by_guests(node: &Node, own: &str) -> anyhow::Result<Vec<(String, String
     Ok(found)
 }
 
-/// A partition of a device has a number behind its name, behind a `p` where that ends in a number itself.
+/// Whether `device` is `disk` or one of its partitions. A partition's name is the disk's name followed by a number,
+/// with a `p` in between if the disk's name ends in a digit.
 fn is_part_of(device: &str, disk: &str) -> bool {
     device.strip_prefix(disk).is_some_and(|rest| {
         rest.trim_start_matches('p').bytes().all(|letter| letter.is_ascii_digit())
@@ -280,16 +287,16 @@ fn is_part_of(device: &str, disk: &str) -> bool {
     })
 }
 
-fn fault(node: &Node, disk: &Disk, named: &[(String, String)]) -> anyhow::Result<Option<String>> {
+fn find_problem(node: &Node, disk: &Disk, referenced: &[(String, String)]) -> anyhow::Result<Option<String>> {
     let device = disk.device.as_str();
-    if let Some((_, guest)) = named.iter().find(|(named, _)| is_part_of(named, device)) {
-        return Ok(Some(format!("the configuration of {guest} names it")));
+    if let Some((_, guest)) = referenced.iter().find(|(referenced, _)| is_part_of(referenced, device)) {
+        return Ok(Some(format!("the configuration of {guest} refers to it")));
     }
     let holders = format!("/sys/class/block/{}/holders", device.rsplit('/').next().unwrap_or_default());
     if let Some(holder) = node.list(&holders)?.pop() {
-        return Ok(Some(format!("{holder} is on it")));
+        return Ok(Some(format!("it is held by {holder}")));
     }
-    // The kernel gives it to nobody else while it is mounted or part of something (open(2), O_EXCL).
+    // An exclusive open fails while the device is mounted or is part of another device (open(2), `O_EXCL`).
     let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(device));
     let mut file = match opened {
         Ok(file) => file,
@@ -297,39 +304,39 @@ fn fault(node: &Node, disk: &Disk, named: &[(String, String)]) -> anyhow::Result
         Err(error) => return Ok(Some(format!("it can't be read: {error}"))),
     };
     let args = ["--no-act", "--noheadings", "--output", "TYPE", device];
-    let signatures = match node.run_ok(&Cmd::new("wipefs", args, SIGNATURES)) {
+    let signatures = match node.run_ok(&Cmd::new("wipefs", args, WIPEFS_TIMEOUT)) {
         Ok(output) => output.stdout,
-        // The other disks may be well.
+        // This is not an error, because the other disks may still be usable.
         Err(error) => return Ok(Some(format!("it can't be read: {error:#}"))),
     };
     let signatures: Vec<&str> = signatures.split_whitespace().collect();
     if !signatures.is_empty() {
-        return Ok(Some(format!("there is {} on it", signatures.join(", "))));
+        return Ok(Some(format!("there is a signature on it ({})", signatures.join(", "))));
     }
-    Ok(match content(&mut file, disk.size) {
+    Ok(match first_nonzero_byte(&mut file, disk.size) {
         Ok(None) => None,
-        Ok(Some(at)) => Some(format!("{REMAINS} (at byte {at})")),
+        Ok(Some(at)) => Some(format!("{UNKNOWN_DATA} (at byte {at})")),
         Err(error) => Some(format!("it can't be read: {error}")),
     })
 }
 
-/// The parts of a disk that are looked at.
-fn ends(size: u64) -> [(u64, u64); 2] {
-    let head = HEAD.min(size);
-    [(0, head), (size.saturating_sub(TAIL).max(head), size)]
+/// Returns the byte ranges at the start and the end of a disk that are checked or cleared.
+fn edge_ranges(size: u64) -> [(u64, u64); 2] {
+    let head = HEAD_SIZE.min(size);
+    [(0, head), (size.saturating_sub(TAIL_SIZE).max(head), size)]
 }
 
-/// Where the first byte is that is not zero, in front and at the end.
-fn content(file: &mut File, size: u64) -> std::io::Result<Option<u64>> {
+/// Returns the offset of the first non-zero byte at the start or the end of a disk.
+fn first_nonzero_byte(file: &mut File, size: u64) -> std::io::Result<Option<u64>> {
     let size = if size == 0 { file.seek(SeekFrom::End(0))? } else { size };
-    for (from, to) in ends(size) {
+    for (from, to) in edge_ranges(size) {
         file.seek(SeekFrom::Start(from))?;
-        let (mut at, mut block, zeros) = (from, vec![0; BLOCK], vec![0; BLOCK]);
+        let (mut at, mut block, zeros) = (from, vec![0; BLOCK_SIZE], vec![0; BLOCK_SIZE]);
         while at < to {
-            let wanted = usize::try_from(to - at).unwrap_or(BLOCK).min(BLOCK);
+            let wanted = usize::try_from(to - at).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
             let read = file.read(&mut block[..wanted])?;
             if read == 0 {
-                return Err(std::io::Error::other(format!("it ends at byte {at}")));
+                return Err(std::io::Error::other(format!("unexpected end of device at byte {at}")));
             }
             if block[..read] != zeros[..read] {
                 let offset = block.iter().position(|byte| *byte != 0).unwrap_or_default();
@@ -341,24 +348,25 @@ fn content(file: &mut File, size: u64) -> std::io::Result<Option<u64>> {
     Ok(None)
 }
 
-/// The disk that a name stands for. An error where it is no lasting name, or no disk's.
+/// Finds a disk by name. Fails if the name is not persistent or does not refer to a disk.
 pub fn find<'d>(disks: &'d [Disk], name: &str) -> anyhow::Result<&'d Disk> {
     if let Some(disk) = disks.iter().find(|disk| disk.names.iter().any(|known| known == name)) {
         return Ok(disk);
     }
-    // Where there is no lasting name at all, the kernel's is the only one.
-    let by_kernel = disks.iter().find(|disk| disk.device == name);
+    // The kernel's name is accepted only for a disk that has no persistent name.
+    let by_kernel_name = disks.iter().find(|disk| disk.device == name);
     ensure!(
-        by_kernel.is_none_or(|disk| disk.names.is_empty()),
-        "{name} may be another disk after a boot: name it {}",
-        by_kernel.map_or("", |disk| &disk.path)
+        by_kernel_name.is_none_or(|disk| disk.names.is_empty()),
+        "{name} may refer to a different disk after a reboot: specify it as {}",
+        by_kernel_name.map_or("", |disk| &disk.path)
     );
-    by_kernel.with_context(|| match name.rsplit_once("-part") {
+    by_kernel_name.with_context(|| match name.rsplit_once("-part") {
         Some((whole, number)) if number.parse::<u32>().is_ok() => {
-            format!("{name} is a partition: name the whole disk, {whole}")
+            format!("{name} is a partition: specify the whole disk, {whole}")
         }
-        // PVE/Diskmanage.pm, `get_disks`
-        _ => format!("there is no disk {name} in Proxmox VE's list, which has no multipath, iSCSI or software RAID devices"),
+        // See PVE/Diskmanage.pm, `get_disks`.
+        _ => format!("there is no disk {name} in Proxmox VE's disk list, which excludes multipath, iSCSI and software RAID \
+             devices"),
     })
 }
 

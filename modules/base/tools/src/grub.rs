@@ -1,4 +1,5 @@
-//! GRUB: which kernels its menu has, which one it boots, booting another one once, and whether its package can be updated.
+//! GRUB: finds kernels in the boot menu, selects the kernel to boot by default or once, and checks that the GRUB
+//! package can be updated.
 
 use std::time::Duration;
 
@@ -8,25 +9,25 @@ use host::{Cmd, FileMode, Node};
 use super::apt::Change;
 use super::packages;
 
-/// What to do about a [`disk_fault`].
-pub const CHOOSE_DISKS: &str = "choose them with dpkg-reconfigure grub-pc";
+/// The remedy for an [`install_device_problem`].
+pub const INSTALL_DEVICE_REMEDY: &str = "select the disks with dpkg-reconfigure grub-pc";
 
 const MENU: &str = "/boot/grub/grub.cfg";
-/// GRUB reads all its variables before the menu.
-const VARIABLES: &str = "/boot/grub/grubenv";
-/// Read after /etc/default/grub and all other files beside it.
-const CHOICE: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
-/// It looks at every disk.
+/// GRUB's environment block, which it loads before it shows the menu.
+const ENV_BLOCK: &str = "/boot/grub/grubenv";
+/// Our drop-in, which is read after /etc/default/grub and after all other drop-ins.
+const DROP_IN: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
+/// Timeout for GRUB's tools. It is long because update-grub scans every disk.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The entry of a kernel, as `GRUB_DEFAULT` and grub-reboot(8) take it.
+/// Returns the menu entry of a kernel, in the form that `GRUB_DEFAULT` and grub-reboot(8) accept.
 pub fn entry(node: &Node, version: &str) -> anyhow::Result<Option<String>> {
-    Ok(find(&node.read(MENU)?.unwrap_or_default(), version))
+    Ok(find_entry(&node.read(MENU)?.unwrap_or_default(), version))
 }
 
-/// Entries have ids such as `gnulinux-6.12.48+deb13-amd64-advanced-UUID`, within a submenu unless that is switched off
-/// (`/etc/grub.d/10_linux`).
-fn find(menu: &str, version: &str) -> Option<String> {
+/// Finds a kernel's entry in the menu. Entries have IDs such as `gnulinux-6.12.48+deb13-amd64-advanced-UUID`, and are
+/// in a submenu unless submenus are disabled (`/etc/grub.d/10_linux`).
+fn find_entry(menu: &str, version: &str) -> Option<String> {
     let start = format!("gnulinux-{version}-advanced-");
     let mut submenu = None;
     for line in menu.lines() {
@@ -43,92 +44,97 @@ fn find(menu: &str, version: &str) -> Option<String> {
     None
 }
 
-fn needed(node: &Node, version: &str) -> anyhow::Result<String> {
-    entry(node, version)?.with_context(|| format!("{MENU} has no entry for the kernel {version}"))
+fn required_entry(node: &Node, version: &str) -> anyhow::Result<String> {
+    entry(node, version)?.with_context(|| format!("{MENU} has no entry for kernel {version}"))
 }
 
-/// Boots this kernel, whichever others are installed, and has any kernel reboot after a panic. `None` leaves it to GRUB again.
-pub fn choose(node: &Node, version: Option<&str>) -> anyhow::Result<()> {
+/// Makes this kernel the default, whichever others are installed, and makes every kernel reboot after a panic. `None`
+/// restores GRUB's own choice.
+pub fn set_default_kernel(node: &Node, version: Option<&str>) -> anyhow::Result<()> {
     match version {
         Some(version) => {
-            let entry = needed(node, version)?;
-            // GRUB falls back to no entry in a submenu.
+            let entry = required_entry(node, version)?;
+            // The submenu is disabled because GRUB cannot fall back to an entry inside one.
             let text = format!(
                 "# Written by sddc.pve, until Proxmox VE is installed.\nGRUB_DEFAULT='{}'\nGRUB_DISABLE_SUBMENU=y\n\
                  GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX panic=30\"\n",
                 entry.rsplit('>').next().unwrap_or_default()
             );
             node.create_public_dir("/etc/default/grub.d")?;
-            node.write(CHOICE, text.as_bytes(), FileMode::Public)?;
+            node.write(DROP_IN, text.as_bytes(), FileMode::Public)?;
         }
-        None => drop(node.remove(CHOICE)?),
+        None => drop(node.remove(DROP_IN)?),
     }
     node.run_ok(&Cmd::new("update-grub", [""; 0], TIMEOUT)).map(drop)
 }
 
-/// Boots this kernel the next time only. If GRUB can't load it, the `proven` one boots: without that, GRUB waits for a key for ever.
-pub fn boot_once(node: &Node, version: &str, proven: &str) -> anyhow::Result<()> {
-    let mut words = vec![format!("next_entry={}", needed(node, version)?)];
-    words.extend(
-        number(&node.read(MENU)?.unwrap_or_default(), proven).map(|number| format!("fallback={number}")),
+/// Selects this kernel for the next boot only. If GRUB cannot load it, it boots the `known_good` kernel. Without a
+/// fallback, it would wait forever for a key press.
+pub fn boot_once(node: &Node, version: &str, known_good: &str) -> anyhow::Result<()> {
+    let mut variables = vec![format!("next_entry={}", required_entry(node, version)?)];
+    variables.extend(
+        entry_position(&node.read(MENU)?.unwrap_or_default(), known_good).map(|number| format!("fallback={number}")),
     );
-    edit(node, "set", words)
+    edit_env(node, "set", variables)
 }
 
-/// The place of a kernel's entry in the top menu: `fallback` takes no id (`grub-core/normal/menu.c`).
-fn number(menu: &str, version: &str) -> Option<usize> {
+/// Returns the position of a kernel's entry in the top-level menu. `fallback` does not accept an ID
+/// (`grub-core/normal/menu.c`).
+fn entry_position(menu: &str, version: &str) -> Option<usize> {
     let mut top = menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
     top.position(|line| line.contains(&format!("'gnulinux-{version}-advanced-")))
 }
 
-/// Undoes [`boot_once`]. GRUB forgets the kernel by itself, except where it can't write: on RAID, LVM, ZFS and Btrfs (its manual, "The
-/// GRUB environment block").
-pub fn forget_once(node: &Node) -> anyhow::Result<()> {
-    // The kernel on trial may lack the driver for /boot.
+/// Reverts [`boot_once`]. GRUB clears the selection automatically, except on storage that it cannot write to: RAID,
+/// LVM, ZFS and Btrfs (GRUB manual, "The GRUB environment block").
+pub fn clear_boot_once(node: &Node) -> anyhow::Result<()> {
+    // The kernel under test may lack the driver for /boot.
     if !node.exists(MENU) {
         return Ok(());
     }
-    edit(node, "unset", ["next_entry", "fallback"].map(str::to_owned).into())
+    edit_env(node, "unset", ["next_entry", "fallback"].map(str::to_owned).into())
 }
 
-/// Why these changes would fail inside dpkg, and the remedy: they bring grub-pc to a node where another package keeps GRUB for BIOS.
-pub fn intruder(node: &Node, changes: &[Change]) -> Option<(&'static str, &'static str)> {
+/// Returns a problem and its remedy if the changes would install grub-pc on a node where another package manages GRUB
+/// for BIOS. dpkg would fail in that case.
+pub fn grub_pc_conflict(node: &Node, changes: &[Change]) -> Option<(&'static str, &'static str)> {
     let is_new = changes.iter().any(|change| change.name == "grub-pc" && change.from.is_none());
-    (is_new && is_for_bios(node)).then_some((
-        "the new kernel would bring the package grub-pc, which fails where another package keeps GRUB",
-        "give grub-pc, grub-efi-amd64 and grub-efi-ia32 the Pin-Priority -1 in /etc/apt/preferences.d",
+    (is_new && has_bios_image(node)).then_some((
+        "the new kernel would pull in the grub-pc package, which fails to install when another package manages GRUB",
+        "set Pin-Priority -1 for grub-pc, grub-efi-amd64 and grub-efi-ia32 in /etc/apt/preferences.d",
     ))
 }
 
-fn is_for_bios(node: &Node) -> bool {
+fn has_bios_image(node: &Node) -> bool {
     ["/boot/grub/i386-pc/core.img", "/boot/grub/core.img"].iter().any(|path| node.exists(path))
 }
 
-/// Why an update of grub-pc would stop at a question; `None` too where debconf does not say. Its postinst writes to the disks that
-/// debconf names, if GRUB for BIOS was ever installed.
-pub fn disk_fault(node: &Node) -> anyhow::Result<Option<String>> {
-    if !is_for_bios(node) || packages::versions(node, &["grub-pc"])?.is_empty() {
+/// Returns the reason why an update of grub-pc would stop at a prompt, or `None` if it would not or debconf gives no
+/// information. If GRUB for BIOS was ever installed, the package's postinst writes to the disks that are recorded in
+/// debconf.
+pub fn install_device_problem(node: &Node) -> anyhow::Result<Option<String>> {
+    if !has_bios_image(node) || packages::versions(node, &["grub-pc"])?.is_empty() {
         return Ok(None);
     }
-    // `* grub-pc/install_devices: /dev/disk/by-id/ata-A, /dev/disk/by-id/ata-B`
-    let Ok(shown) = node.run(&Cmd::new("debconf-show", ["grub-pc"], TIMEOUT)) else { return Ok(None) };
-    let value = |key: &str| shown.stdout.lines().find_map(|line| Some(line.split_once(key)?.1.trim()));
+    // The line has the form `* grub-pc/install_devices: /dev/disk/by-id/ata-A, /dev/disk/by-id/ata-B`.
+    let Ok(output) = node.run(&Cmd::new("debconf-show", ["grub-pc"], TIMEOUT)) else { return Ok(None) };
+    let value = |key: &str| output.stdout.lines().find_map(|line| Some(line.split_once(key)?.1.trim()));
     let Some(disks) = value("grub-pc/install_devices:") else { return Ok(None) };
     let why = match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.canonicalize(disk).is_none()) {
         _ if value("grub-pc/cloud_style_installation:") == Some("true") => return Ok(None),
-        Some(disk) => format!("{disk} is gone"),
+        Some(disk) => format!("{disk} no longer exists"),
         None if disks.is_empty() && value("grub-pc/install_devices_empty:") != Some("true") => {
-            "none is chosen".to_owned()
+            "none is selected".to_owned()
         }
         None => return Ok(None),
     };
     Ok(Some(format!(
-        "the package grub-pc does not know the disks to boot from ({why}), so its update would fail"
+        "the grub-pc package does not know the disks to install GRUB on ({why}), so updating it would fail"
     )))
 }
 
-fn edit(node: &Node, verb: &str, words: Vec<String>) -> anyhow::Result<()> {
-    let args = [VARIABLES.to_owned(), verb.to_owned()].into_iter().chain(words);
+fn edit_env(node: &Node, verb: &str, variables: Vec<String>) -> anyhow::Result<()> {
+    let args = [ENV_BLOCK.to_owned(), verb.to_owned()].into_iter().chain(variables);
     node.run_ok(&Cmd::new("grub-editenv", args, TIMEOUT)).map(drop)
 }
 
@@ -137,8 +143,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_is_found_within_its_submenu_and_without_one() {
-        // GRUB 2.12
+    fn entry_is_found_inside_and_outside_a_submenu() {
+        // The menu format of GRUB 2.12.
         let entry = |version: &str, kind: &str| {
             format!(
                 "menuentry 'Debian, with Linux {version}' --class os $menuentry_id_option 'gnulinux-{version}-{kind}-U' {{\n"
@@ -152,11 +158,11 @@ mod tests {
             entry("6.1.0-40-amd64", "advanced"),
         );
         assert_eq!(
-            find(&menu, "6.17.2-1-pve").unwrap(),
+            find_entry(&menu, "6.17.2-1-pve").unwrap(),
             "gnulinux-advanced-U>gnulinux-6.17.2-1-pve-advanced-U"
         );
-        assert_eq!(find(&menu, "6.1.0-40-amd64").unwrap(), "gnulinux-6.1.0-40-amd64-advanced-U");
-        assert_eq!(find(&menu, "6.17.2"), None);
-        assert_eq!([number(&menu, "6.1.0-40-amd64"), number(&menu, "6.17.2-1-pve")], [Some(2), None]);
+        assert_eq!(find_entry(&menu, "6.1.0-40-amd64").unwrap(), "gnulinux-6.1.0-40-amd64-advanced-U");
+        assert_eq!(find_entry(&menu, "6.17.2"), None);
+        assert_eq!([entry_position(&menu, "6.1.0-40-amd64"), entry_position(&menu, "6.17.2-1-pve")], [Some(2), None]);
     }
 }

@@ -1,6 +1,8 @@
-//! `qm` and `pct`: which guests run on this node, and taking them to another node, down and up again. Guests of high availability go
-//! the same way: both programs pass it on to the HA manager, and end before anything has happened. So no exit status counts here;
-//! what does is where a guest is afterwards, and whether it runs.
+//! `qm` and `pct`: lists the guests that run on this node, and migrates, stops and starts them.
+//!
+//! HA-managed guests are handled with the same commands, but both programs only pass the request on to the HA manager
+//! and exit before anything has happened. The exit status therefore proves nothing. Callers must check where the guest
+//! is afterwards, and whether it is running.
 
 use std::time::Duration;
 
@@ -10,17 +12,18 @@ use formats::section_config::{decode, encode};
 use host::{Cmd, Deadline, FileMode, Node, Output, Progress};
 use serde::{Deserialize, Serialize};
 
-/// One container that starts or ends at this moment has `pct list` fail for all (`PVE/LXC/Command.pm`).
-const UNSETTLED: Duration = Duration::from_secs(20);
-/// QEMU's states in which a virtual machine does not hear its power button.
-const PAUSED: [&str; 3] = ["paused", "suspended", "prelaunch"];
-/// What takes the firewall's open connections along (PVE/API2/NodeCapabilities/Qemu/Migration.pm).
-const CONNTRACK: &str = "/usr/libexec/qemu-server/dbus-vmstate";
-/// For a word from another member.
-const ASK: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_secs(1);
+/// How long listing the guests is retried. `pct list` fails entirely while any one container is starting or stopping
+/// (`PVE/LXC/Command.pm`).
+const LIST_RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The QEMU states in which a virtual machine does not react to its power button.
+const PAUSED_STATES: [&str; 3] = ["paused", "suspended", "prelaunch"];
+/// The helper that migrates the firewall's connection tracking state (PVE/API2/NodeCapabilities/Qemu/Migration.pm).
+const CONNTRACK_HELPER: &str = "/usr/libexec/qemu-server/dbus-vmstate";
+/// Timeout for a short command, on this node or on another member.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The two kinds of guests.
+/// The type of a guest.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
@@ -32,129 +35,131 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Of the word in `.vmlist`.
-    pub fn of(word: &str) -> Self {
-        if word == "lxc" { Self::Lxc } else { Self::Qemu }
+    /// Parses the guest type used in `.vmlist`.
+    pub fn from_vmlist(guest_type: &str) -> Self {
+        if guest_type == "lxc" { Self::Lxc } else { Self::Qemu }
     }
 
-    /// The directory of its configurations.
+    /// The name of the directory that holds the configurations of this guest type.
     pub fn directory(self) -> &'static str {
         if self == Self::Lxc { "lxc" } else { "qemu-server" }
     }
 
-    /// As high availability calls a guest.
+    /// Returns the HA resource ID of a guest, such as `vm:100`.
     pub fn sid(self, vmid: u32) -> String {
         format!("{}:{vmid}", if self == Self::Lxc { "ct" } else { "vm" })
     }
 
-    /// As a person calls it.
-    pub fn word(self) -> &'static str {
+    /// The name of this guest type in messages.
+    pub fn label(self) -> &'static str {
         if self == Self::Lxc { "container" } else { "VM" }
     }
 
-    /// The program that looks after such guests.
+    /// The program that manages guests of this type.
     pub fn program(self) -> &'static str {
         if self == Self::Lxc { "pct" } else { "qm" }
     }
 }
 
-/// The configuration of a guest of a node.
-pub fn config(node: &Node, of: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
-    let bytes = node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{of}/{}/{vmid}.conf", kind.directory()))?;
+/// Reads the configuration of a guest on the node `owner`.
+pub fn config(node: &Node, owner: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
+    let bytes = node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{owner}/{}/{vmid}.conf", kind.directory()))?;
     Ok(guest_config::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())))
 }
 
-/// Sets `onboot: 0` for a guest of this node that would start at boot. The file is edited under Proxmox VE's lock for it, because
-/// `pct set` refuses a container whose configuration has a `lock` line.
+/// Sets `onboot: 0` for a guest on this node that would start at boot. The file is edited directly, under Proxmox VE's
+/// lock for it, because `pct set` refuses a container whose configuration has a `lock` line.
 pub fn disable_on_boot(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()> {
-    let own = super::names::own_name(node)?;
-    if !config(node, &own, kind, vmid)?.starts_on_boot {
+    let own_name = super::names::own_name(node)?;
+    if !config(node, &own_name, kind, vmid)?.starts_on_boot {
         return Ok(());
     }
-    // `config_file_lock` in PVE/QemuConfig.pm and PVE/LXC/Config.pm.
+    // See `config_file_lock` in PVE/QemuConfig.pm and PVE/LXC/Config.pm.
     let directory = format!("/run/lock/{}", kind.directory());
     let lock = match kind {
         Kind::Qemu => format!("{directory}/lock-{vmid}.conf"),
         Kind::Lxc => format!("{directory}/pve-config-{vmid}.lock"),
     };
     node.create_public_dir(&directory)?;
-    let _lock = node.lock(&lock, Deadline::after(node, ASK))?;
-    let path = format!("/etc/pve/nodes/{own}/{}/{vmid}.conf", kind.directory());
-    let text = decode(&node.pmxcfs().read_bytes(&path)?.with_context(|| format!("{path} has disappeared"))?);
+    let _lock = node.lock(&lock, Deadline::after(node, COMMAND_TIMEOUT))?;
+    let path = format!("/etc/pve/nodes/{own_name}/{}/{vmid}.conf", kind.directory());
+    let text = decode(&node.pmxcfs().read_bytes(&path)?.with_context(|| format!("{path} no longer exists"))?);
     let (current, snapshots) = text.split_at(text.find("\n[").map_or(text.len(), |end| end + 1));
     let lines = current.lines().map(|line| if line.starts_with("onboot:") { "onboot: 0" } else { line });
     let text = lines.flat_map(|line| [line, "\n"]).collect::<String>() + snapshots;
     node.write(&path, &encode(&text), FileMode::Private).map(drop)
 }
 
-/// Virtual machines of this node that have their memory, and whose processors stand still. Only with `--full` is QEMU asked.
+/// Lists the virtual machines on this node that are paused, with their memory allocated and their CPUs halted. `qm
+/// list` queries QEMU only with `--full`.
 pub fn paused(node: &Node, timeout: Duration) -> anyhow::Result<Vec<u32>> {
     let list = node.run_ok(&Cmd::new("qm", ["list", "--full"], timeout))?.stdout;
-    Ok(states(Kind::Qemu, &list).filter(|(_, state)| PAUSED.contains(state)).map(|(vmid, _)| vmid).collect())
+    Ok(states(Kind::Qemu, &list).filter(|(_, state)| PAUSED_STATES.contains(state)).map(|(vmid, _)| vmid).collect())
 }
 
-/// Numbers of the guests of a kind that run on this node, or are frozen there.
+/// Returns the IDs of the guests of one type that are running or paused on this node.
 pub fn running(node: &Node, kind: Kind, timeout: Duration) -> anyhow::Result<Vec<u32>> {
     let list = Cmd::new(kind.program(), ["list"], timeout);
-    Deadline::after(node, UNSETTLED).wait(node, &format!("\"{} list\"", kind.program()), LOOK, || {
+    Deadline::after(node, LIST_RETRY_TIMEOUT).wait(node, &format!("\"{} list\"", kind.program()), POLL_INTERVAL, || {
         let output = node.run(&list)?;
         Ok(match output.is_success() {
-            true => Progress::Done(parse(kind, &output.stdout)),
+            true => Progress::Done(parse_running(kind, &output.stdout)),
             false => Progress::Pending(output.tail()),
         })
     })
 }
 
-/// Reads `qm list`, where a name may have a blank in it and the state is the fourth word from the end, and `pct list`, where it is the
-/// second.
+/// Parses the ID and state of each guest. In `pct list`, the state is the second column. In `qm list`, it is the fourth
+/// from the end, because a name may contain a space.
 fn states(kind: Kind, text: &str) -> impl Iterator<Item = (u32, &str)> {
     text.lines().filter_map(move |line| {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let vmid = words.first()?.parse().ok()?;
-        let at = if kind == Kind::Lxc { 1 } else { words.len().checked_sub(4)? };
-        Some((vmid, *words.get(at)?))
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let vmid = columns.first()?.parse().ok()?;
+        let at = if kind == Kind::Lxc { 1 } else { columns.len().checked_sub(4)? };
+        Some((vmid, *columns.get(at)?))
     })
 }
 
-fn parse(kind: Kind, text: &str) -> Vec<u32> {
+fn parse_running(kind: Kind, text: &str) -> Vec<u32> {
     states(kind, text).filter(|(_, state)| *state != "stopped").map(|(vmid, _)| vmid).collect()
 }
 
-/// QEMU's machine that a virtual machine runs as, which need not be that of its configuration.
-pub fn machine(node: &Node, vmid: u32, timeout: Duration) -> anyhow::Result<Option<String>> {
+/// Returns the QEMU machine type of a running virtual machine, which may differ from the one in its configuration.
+pub fn running_machine_type(node: &Node, vmid: u32, timeout: Duration) -> anyhow::Result<Option<String>> {
     let output = node.run_ok(&Cmd::new("qm", ["status", &vmid.to_string(), "--verbose"], timeout))?;
     let machine = output.stdout.lines().find_map(|line| line.strip_prefix("running-machine:"));
     Ok(machine.map(|machine| machine.trim().to_owned()))
 }
 
-/// Both programs hand SIGTERM to who migrates, which unlocks the guest and starts a container again (`PVE/AbstractMigrate.pm`). Killed, it
-/// would leave the guest locked, and a container off.
-const TIDYING: Duration = Duration::from_secs(120);
+/// How long a migration may clean up after SIGTERM. Both programs forward the signal to the migration worker, which
+/// unlocks the guest and restarts a container (`PVE/AbstractMigrate.pm`). Killing it would leave the guest locked and a
+/// container stopped.
+const MIGRATION_CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How a virtual machine migrates.
+/// Options for the migration of a virtual machine.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct With {
-    /// Disks on local storages are copied.
+pub struct MigrationOptions {
+    /// Whether disks on local storages are copied.
     pub local_disks: bool,
-    /// The firewall of the target learns its open connections.
+    /// Whether the state of open connections is transferred to the target's firewall.
     pub connections: bool,
 }
 
-/// Whether this node can hand open connections to another member.
-pub fn hands_connections_to(node: &Node, name: &str) -> anyhow::Result<bool> {
-    Ok(node.exists(CONNTRACK)
-        && super::member_ssh::run(node, name, &["test", "-f", CONNTRACK], ASK)?.is_success())
+/// Whether both this node and another member can migrate the connection tracking state.
+pub fn can_migrate_connections_to(node: &Node, name: &str) -> anyhow::Result<bool> {
+    Ok(node.exists(CONNTRACK_HELPER)
+        && super::member_ssh::run(node, name, &["test", "-f", CONNTRACK_HELPER], COMMAND_TIMEOUT)?.is_success())
 }
 
-/// Takes a guest that runs to another node: a virtual machine runs on meanwhile, a container is started again there. It is given up only
-/// after a silence of this length.
+/// Migrates a running guest to another node. A virtual machine is migrated live; a container is restarted on the
+/// target. The migration is aborted only if it prints nothing for `idle_timeout`.
 pub fn migrate(
     node: &Node,
     kind: Kind,
     vmid: u32,
     target: &str,
-    with: With,
-    silence: Duration,
+    options: MigrationOptions,
+    idle_timeout: Duration,
 ) -> anyhow::Result<Output> {
     let vmid = vmid.to_string();
     let mut args = vec!["migrate", &vmid, target];
@@ -162,79 +167,80 @@ pub fn migrate(
         args.push("--restart");
     } else {
         args.push("--online");
-        args.extend(with.local_disks.then_some("--with-local-disks"));
-        args.extend(with.connections.then_some("--with-conntrack-state"));
+        args.extend(options.local_disks.then_some("--with-local-disks"));
+        args.extend(options.connections.then_some("--with-conntrack-state"));
     }
-    Ok(node.run(&Cmd::new(kind.program(), args, silence).with_idle_timeout().grace(TIDYING))?)
+    Ok(node.run(&Cmd::new(kind.program(), args, idle_timeout).with_idle_timeout().grace(MIGRATION_CLEANUP_TIMEOUT))?)
 }
 
-/// The state of a guest on another member: `stopped`, `running`, or another of QEMU's.
+/// Returns the state of a guest on another member: `stopped`, `running` or another QEMU state.
 pub fn state_on(node: &Node, name: &str, kind: Kind, vmid: u32) -> anyhow::Result<String> {
-    let output = there(node, name, kind, &["status", &vmid.to_string()], ASK)?;
+    let output = run_on(node, name, kind, &["status", &vmid.to_string()], COMMAND_TIMEOUT)?;
     let state = output.stdout.lines().find_map(|line| line.strip_prefix("status: "));
-    let state = state.with_context(|| format!("{name} does not say whether it runs: {}", output.tail()))?;
+    let state = state.with_context(|| format!("{name} did not report whether the guest is running: {}", output.tail()))?;
     Ok(state.trim().to_owned())
 }
 
-/// Lets a paused virtual machine of another member go on.
+/// Resumes a paused virtual machine on another member.
 pub fn resume_on(node: &Node, name: &str, vmid: u32) -> anyhow::Result<Output> {
-    there(node, name, Kind::Qemu, &["resume", &vmid.to_string()], ASK)
+    run_on(node, name, Kind::Qemu, &["resume", &vmid.to_string()], COMMAND_TIMEOUT)
 }
 
-/// Brings a guest that is off from another member to this one.
-pub fn fetch(
+/// Migrates a stopped guest from another member to this node.
+pub fn migrate_from(
     node: &Node,
     name: &str,
     kind: Kind,
     vmid: u32,
-    own: &str,
+    own_name: &str,
     timeout: Duration,
 ) -> anyhow::Result<Output> {
-    there(node, name, kind, &["migrate", &vmid.to_string(), own], timeout)
+    run_on(node, name, kind, &["migrate", &vmid.to_string(), own_name], timeout)
 }
 
 /// Runs `qm` or `pct` on another member.
-fn there(node: &Node, name: &str, kind: Kind, words: &[&str], timeout: Duration) -> anyhow::Result<Output> {
-    super::member_ssh::run(node, name, &[&[kind.program()], words].concat(), timeout)
+fn run_on(node: &Node, name: &str, kind: Kind, args: &[&str], timeout: Duration) -> anyhow::Result<Output> {
+    super::member_ssh::run(node, name, &[&[kind.program()], args].concat(), timeout)
 }
 
-/// Asks a guest to shut down, and never takes its power away.
-pub fn shut_down(node: &Node, kind: Kind, vmid: u32, patience: Duration) -> anyhow::Result<Output> {
-    let (vmid, seconds) = (vmid.to_string(), patience.as_secs().max(1).to_string());
+/// Requests a clean shutdown of a guest. The guest is never stopped forcibly.
+pub fn shut_down(node: &Node, kind: Kind, vmid: u32, timeout: Duration) -> anyhow::Result<Output> {
+    let (vmid, seconds) = (vmid.to_string(), timeout.as_secs().max(1).to_string());
     let args = ["shutdown", &vmid, "--timeout", &seconds];
-    Ok(node.run(&Cmd::new(kind.program(), args, patience + ASK))?)
+    Ok(node.run(&Cmd::new(kind.program(), args, timeout + COMMAND_TIMEOUT))?)
 }
 
-/// The same for a guest with a lock. `pct shutdown` can't skip one, so the program that it calls is used (PVE/LXC.pm, `vm_stop`).
-pub fn shut_down_locked(node: &Node, kind: Kind, vmid: u32, patience: Duration) -> anyhow::Result<Output> {
-    let (vmid, seconds) = (vmid.to_string(), patience.as_secs().max(1).to_string());
+/// Like [`shut_down`], for a locked guest. `pct shutdown` cannot skip the lock, so this runs the program that it would
+/// call (PVE/LXC.pm, `vm_stop`).
+pub fn shut_down_locked(node: &Node, kind: Kind, vmid: u32, timeout: Duration) -> anyhow::Result<Output> {
+    let (vmid, seconds) = (vmid.to_string(), timeout.as_secs().max(1).to_string());
     let cmd = match kind {
         Kind::Qemu => {
-            Cmd::new("qm", ["shutdown", &vmid, "--timeout", &seconds, "--skiplock", "1"], patience + ASK)
+            Cmd::new("qm", ["shutdown", &vmid, "--timeout", &seconds, "--skiplock", "1"], timeout + COMMAND_TIMEOUT)
         }
-        Kind::Lxc => Cmd::new("lxc-stop", ["-n", &vmid, "--nokill", "--timeout", &seconds], patience + ASK),
+        Kind::Lxc => Cmd::new("lxc-stop", ["-n", &vmid, "--nokill", "--timeout", &seconds], timeout + COMMAND_TIMEOUT),
     };
     Ok(node.run(&cmd)?)
 }
 
-/// Resumes a paused virtual machine, even if it has a lock.
+/// Resumes a paused virtual machine, even if it is locked.
 pub fn resume(node: &Node, vmid: u32) -> anyhow::Result<Output> {
-    Ok(node.run(&Cmd::new("qm", ["resume", &vmid.to_string(), "--skiplock", "1"], ASK))?)
+    Ok(node.run(&Cmd::new("qm", ["resume", &vmid.to_string(), "--skiplock", "1"], COMMAND_TIMEOUT))?)
 }
 
 /// Removes a guest's lock.
 pub fn unlock(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()> {
-    node.run_ok(&Cmd::new(kind.program(), ["unlock", &vmid.to_string()], ASK)).map(drop)
+    node.run_ok(&Cmd::new(kind.program(), ["unlock", &vmid.to_string()], COMMAND_TIMEOUT)).map(drop)
 }
 
-/// Takes a guest's power away. A lock does not prevent it.
+/// Stops a guest forcibly, even if it is locked.
 pub fn stop(node: &Node, kind: Kind, vmid: u32, is_locked: bool) -> anyhow::Result<Output> {
     let vmid = vmid.to_string();
     let skip: &[&str] = if is_locked { &["--skiplock", "1"] } else { &[] };
-    Ok(node.run(&Cmd::new(kind.program(), [&["stop", &vmid], skip].concat(), ASK))?)
+    Ok(node.run(&Cmd::new(kind.program(), [&["stop", &vmid], skip].concat(), COMMAND_TIMEOUT))?)
 }
 
-/// Starts a guest.
+/// Starts a guest on this node.
 pub fn start(node: &Node, kind: Kind, vmid: u32, timeout: Duration) -> anyhow::Result<Output> {
     Ok(node.run(&Cmd::new(kind.program(), ["start", &vmid.to_string()], timeout))?)
 }
@@ -246,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_that_starts_is_waited_for() {
+    fn listing_is_retried_while_a_container_is_starting() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let mut is_first = true;
         fake.on(move |_, cmd| {
@@ -261,13 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn who_runs() {
-        assert_eq!(parse(Kind::Lxc, &golden::stdout("61-ha/10-guests/pct-list")), [100]);
+    fn running_guests_are_parsed_from_both_lists() {
+        assert_eq!(parse_running(Kind::Lxc, &golden::stdout("61-ha/10-guests/pct-list")), [100]);
         let text = "      VMID NAME                 STATUS     MEM(MB)    BOOTDISK(GB) PID       \n       100 web                  running    \
                     2048              32.00 1234      \n       101 VM 101               stopped    512                0.00 0         \n       \
                     102 stopped              paused     512                0.00 77        \n       103 running              stopped    512                0.00 \
                     0         \n";
-        assert_eq!(parse(Kind::Qemu, text), [100, 102]);
-        assert!(parse(Kind::Qemu, "").is_empty());
+        assert_eq!(parse_running(Kind::Qemu, text), [100, 102]);
+        assert!(parse_running(Kind::Qemu, "").is_empty());
     }
 }

@@ -1,26 +1,26 @@
-//! `ha-manager`: what high availability does with nodes and guests, and its maintenance mode. Its commands are wishes, which the
-//! manager takes up seconds later; what came of them is in its status.
+//! `ha-manager`: the HA state of nodes and guests, and maintenance mode. Its commands only queue requests, which the HA
+//! manager processes a few seconds later. The outcome shows in the status.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use host::{Cmd, Node};
 
-/// What `ha-manager status` says.
+/// The parsed output of `ha-manager status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// Whether it has quorum.
+    /// Whether the node has quorum.
     pub is_quorate: bool,
-    /// Whether all watchdogs are released and nothing is moved (`crm-command disarm-ha`).
+    /// Whether HA is disarmed, so that all watchdogs are released and no resource is moved (`crm-command disarm-ha`).
     pub is_disarmed: bool,
-    /// What each local resource manager (LRM) does, as in `active` or `maintenance mode`.
+    /// The state of each node's local resource manager (LRM), such as `active` or `maintenance mode`.
     pub nodes: BTreeMap<String, String>,
-    /// Each resource with its node and state, as in `ct:100`, `pve1`, `started`.
+    /// The node and state of each resource, such as `pve1` and `started` for `ct:100`.
     pub services: BTreeMap<String, (String, String)>,
 }
 
-/// States in which the manager is about to change where a resource is, or whether it runs.
-const MOVING: [&str; 9] = [
+/// The states in which the HA manager is about to move, start or stop a resource.
+const TRANSITIONAL_STATES: [&str; 9] = [
     "migrate",
     "relocate",
     "starting",
@@ -33,60 +33,61 @@ const MOVING: [&str; 9] = [
 ];
 
 impl Status {
-    /// Whether the node is in maintenance mode. That says nothing of its guests.
+    /// Whether the node is in maintenance mode. Its guests may not have left yet.
     pub fn is_in_maintenance(&self, node: &str) -> bool {
         self.nodes.get(node).is_some_and(|state| state.starts_with("maintenance"))
     }
 
-    /// Resources that are on a node and not off, or on their way from it. One that was given up moves nowhere.
-    pub fn busy_on(&self, node: &str) -> Vec<String> {
-        let off = ["stopped", "disabled", "ignored", "error"];
-        let there =
-            self.services.iter().filter(|(_, (at, state))| at == node && !off.contains(&state.as_str()));
-        there.map(|(sid, (_, state))| format!("{sid} ({state})")).collect()
+    /// Lists the resources that are running on a node or are being moved away from it. Resources in the error state are
+    /// excluded, because they will not move.
+    pub fn active_on(&self, node: &str) -> Vec<String> {
+        let inactive = ["stopped", "disabled", "ignored", "error"];
+        let active =
+            self.services.iter().filter(|(_, (location, state))| location == node && !inactive.contains(&state.as_str()));
+        active.map(|(sid, (_, state))| format!("{sid} ({state})")).collect()
     }
 
-    /// Whether it starts, stops and moves this resource.
+    /// Whether the HA manager starts, stops and moves this resource.
     pub fn manages(&self, sid: &str) -> bool {
         self.services.get(sid).is_some_and(|(_, state)| state != "ignored")
     }
 
-    /// Resources that it gave up.
+    /// Lists the resources in the error state, which the HA manager has given up on.
     pub fn failed(&self) -> Vec<String> {
         let failed = self.services.iter().filter(|(_, (_, state))| state == "error");
-        failed.map(|(sid, (at, _))| format!("{sid} on {at}")).collect()
+        failed.map(|(sid, (location, _))| format!("{sid} on {location}")).collect()
     }
 
-    /// Resources that the manager has not done with.
-    pub fn moving(&self) -> Vec<String> {
-        self.moving_at(|_| true)
+    /// Lists the resources that are being moved, started or stopped.
+    pub fn in_transition(&self) -> Vec<String> {
+        self.in_transition_where(|_| true)
     }
 
-    /// Those of them that are on a node.
-    pub fn moving_on(&self, node: &str) -> Vec<String> {
-        self.moving_at(|at| at == node)
+    /// Like [`Self::in_transition`], but only for the resources on one node.
+    pub fn in_transition_on(&self, node: &str) -> Vec<String> {
+        self.in_transition_where(|location| location == node)
     }
 
-    fn moving_at(&self, is_there: impl Fn(&str) -> bool) -> Vec<String> {
+    fn in_transition_where(&self, is_selected: impl Fn(&str) -> bool) -> Vec<String> {
         let moving =
-            self.services.iter().filter(|(_, (at, state))| is_there(at) && MOVING.contains(&state.as_str()));
-        moving.map(|(sid, (at, state))| format!("{sid} ({at}, {state})")).collect()
+            self.services.iter().filter(|(_, (location, state))| is_selected(location) && TRANSITIONAL_STATES.contains(&state.as_str()));
+        moving.map(|(sid, (location, state))| format!("{sid} ({location}, {state})")).collect()
     }
 }
 
-/// Asks for the status.
+/// Runs `ha-manager status` and parses its output.
 pub fn status(node: &Node, timeout: Duration) -> anyhow::Result<Status> {
     Ok(parse(&node.run_ok(&Cmd::new("ha-manager", ["status"], timeout))?.stdout))
 }
 
-/// Has the manager take the guests of a node away, or ends that.
-pub fn set_maintenance(node: &Node, name: &str, is_on: bool, timeout: Duration) -> anyhow::Result<()> {
-    let verb = if is_on { "enable" } else { "disable" };
+/// Enables or disables maintenance mode, in which the HA manager moves the guests off a node.
+pub fn set_maintenance(node: &Node, name: &str, is_enabled: bool, timeout: Duration) -> anyhow::Result<()> {
+    let verb = if is_enabled { "enable" } else { "disable" };
     node.run_ok(&Cmd::new("ha-manager", ["crm-command", "node-maintenance", verb, name], timeout))?;
     Ok(())
 }
 
-/// Changes a resource's configuration, as in `["--state", "stopped"]`.
+/// Changes the configuration of a resource, with options such as `["--state", "stopped"]`.
 pub fn set(node: &Node, sid: &str, options: &[&str], timeout: Duration) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("ha-manager", [&["set", sid], options].concat(), timeout)).map(drop)
 }
@@ -120,28 +121,28 @@ mod tests {
 
     use super::*;
 
-    fn of(case: &str) -> Status {
+    fn captured_status(case: &str) -> Status {
         parse(&golden::stdout(&format!("61-ha/{case}")))
     }
 
     #[test]
-    fn maintenance_and_where_the_guests_are_are_two_things() {
-        let in_maintenance = of("06-maintenance/status");
+    fn maintenance_mode_is_independent_of_resource_placement() {
+        let in_maintenance = captured_status("06-maintenance/status");
         assert!(in_maintenance.is_quorate && in_maintenance.is_in_maintenance("pve3"));
         assert!(!in_maintenance.is_in_maintenance("pve1"));
-        assert_eq!(in_maintenance.busy_on("pve1"), ["ct:100 (started)"]);
-        assert!(in_maintenance.busy_on("pve3").is_empty() && in_maintenance.moving().is_empty());
+        assert_eq!(in_maintenance.active_on("pve1"), ["ct:100 (started)"]);
+        assert!(in_maintenance.active_on("pve3").is_empty() && in_maintenance.in_transition().is_empty());
 
-        let ended = of("06-maintenance/disable");
+        let ended = captured_status("06-maintenance/disable");
         assert!(!ended.is_in_maintenance("pve3"));
-        assert_eq!(ended.moving(), ["ct:100 (pve1, relocate)"]);
+        assert_eq!(ended.in_transition(), ["ct:100 (pve1, relocate)"]);
     }
 
     #[test]
-    fn every_state_of_the_manager() {
-        assert!(of("09-disarm/status-12s").is_disarmed && !of("03-resources/status").is_disarmed);
-        assert!(!of("08-no-quorum/status").is_quorate);
-        assert_eq!(of("07-one-node-down/status").nodes["pve3"], "old timestamp - dead?");
-        assert_eq!(of("02-cluster/status-empty"), Status { is_quorate: true, ..Status::default() });
+    fn parses_every_state_of_the_ha_manager() {
+        assert!(captured_status("09-disarm/status-12s").is_disarmed && !captured_status("03-resources/status").is_disarmed);
+        assert!(!captured_status("08-no-quorum/status").is_quorate);
+        assert_eq!(captured_status("07-one-node-down/status").nodes["pve3"], "old timestamp - dead?");
+        assert_eq!(captured_status("02-cluster/status-empty"), Status { is_quorate: true, ..Status::default() });
     }
 }

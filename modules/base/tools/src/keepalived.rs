@@ -1,36 +1,37 @@
-//! keepalived, which moves the one address of the cluster's API from node to node (keepalived.conf(5)). It has a configuration and a
-//! unit of its own, beside any that somebody else has.
+//! keepalived, which moves the cluster's floating API address between the nodes (keepalived.conf(5)). It runs with its
+//! own configuration file and unit, independently of any other keepalived instance.
 
 use std::fmt::Write;
 use std::net::Ipv4Addr;
 
 use host::Node;
 
-/// Its configuration.
+/// The path of our keepalived configuration.
 pub const CONF: &str = "/etc/keepalived/sddc-pve.conf";
-/// The label by which the address is known not to be the node's own.
+/// The address label that distinguishes the floating address from the node's own addresses.
 pub const LABEL: &str = "sddc:api";
 
-/// One node's part.
+/// The VRRP instance of one node.
 #[derive(Clone, Debug)]
 pub struct Instance {
-    /// The address that moves.
+    /// The floating address.
     pub address: Ipv4Addr,
-    /// Where it is added.
+    /// The interface to which the address is added.
     pub interface: String,
-    /// The node's own address there.
-    pub own: String,
-    /// Those of the other nodes.
+    /// The node's own address on that interface.
+    pub own_address: String,
+    /// The addresses of the other nodes.
     pub peers: Vec<String>,
 }
 
 impl Instance {
-    /// The configuration; `check` is the command that fails while this node must not have the address.
+    /// Renders the configuration. `check` is a command that fails while this node must not hold the address.
     ///
-    /// Unicast, so that routers that speak VRRP in the same network never hear it. A /32 brings no route, so the node's own traffic
-    /// never comes from it. Without preemption it moves only when it must.
+    /// VRRP uses unicast, so that routers that run VRRP in the same network never receive its packets. The address is a
+    /// /32, which adds no route, so it is never the source of the node's own traffic. Preemption is off, so the address
+    /// moves only when necessary.
     pub fn conf(&self, check: &str) -> String {
-        let Self { address, interface, own, .. } = self;
+        let Self { address, interface, own_address, .. } = self;
         let (router, mut peers) = (address.octets()[3].max(1), String::new());
         for peer in &self.peers {
             let _ = writeln!(peers, "    {peer}");
@@ -56,7 +57,7 @@ vrrp_instance api {{
   nopreempt
   interface {interface}
   virtual_router_id {router}
-  unicast_src_ip {own}
+  unicast_src_ip {own_address}
   check_unicast_src
   unicast_peer {{
 {peers}  }}
@@ -72,7 +73,7 @@ vrrp_instance api {{
     }
 }
 
-/// The address that this node may get at any time.
+/// Returns the configured floating address, which this node may take over at any time.
 pub fn address(node: &Node) -> anyhow::Result<Option<Ipv4Addr>> {
     let conf = node.read(CONF)?.unwrap_or_default();
     Ok(conf.lines().find_map(|line| line.trim().strip_suffix(LABEL)?.split('/').next()?.parse().ok()))

@@ -1,14 +1,14 @@
-//! What else runs on a node, a file for each program or service: how it is asked or started, and what it answers.
+//! Wrappers for the programs and services on a node. Each file runs or queries one of them and parses its output.
 
 pub mod api;
 pub mod apt;
 pub mod apt_get;
-pub mod apt_rehearsal;
+pub mod apt_dry_run;
 pub mod calendar;
-pub mod cards;
+pub mod nic_names;
 pub mod ceph;
 pub mod cfgtool;
-pub mod checklist;
+pub mod upgrade_checklist;
 pub mod cloud_init;
 pub mod cmapctl;
 pub mod corosync_log;
@@ -33,7 +33,7 @@ pub mod pveproxy;
 pub mod pvesh;
 pub mod pvesm;
 pub mod quorumtool;
-pub mod restarts;
+pub mod reboot_required;
 pub mod root_access;
 pub mod sdn;
 pub mod services;

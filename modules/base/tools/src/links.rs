@@ -1,5 +1,5 @@
-//! The network as the kernel has it now (`ip -json`): links with what they are made of, their addresses, and routes. And files that
-//! keep the names of network cards.
+//! The kernel's current network state (`ip -json`): links with their members and addresses, and routes. Also renders
+//! the link files that pin NIC names.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,118 +16,118 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// A network interface.
 #[derive(Clone, Debug, Default)]
 pub struct Link {
-    /// Its name.
+    /// The interface name.
     pub name: String,
-    /// Further names of it.
+    /// The alternative names of the interface.
     pub altnames: Vec<String>,
-    /// As in `bridge`; empty for hardware.
+    /// The link type, such as `bridge`; empty for hardware.
     pub kind: String,
-    /// Its MAC address; empty where it is not Ethernet.
+    /// The current MAC address; empty if the link is not Ethernet.
     pub mac: String,
-    /// The MAC address that it was made with, which a bond may have replaced.
-    pub own_mac: String,
-    /// Longest packet.
+    /// The permanent MAC address, which a bond may have overridden.
+    pub permanent_mac: String,
+    /// The maximum transmission unit, in bytes.
     pub mtu: u32,
-    /// Whether it is switched on.
+    /// Whether the link is administratively up.
     pub is_up: bool,
-    /// The bond or bridge that it is part of.
+    /// The bond or bridge that the link belongs to.
     pub master: Option<String>,
-    /// The link below a VLAN.
+    /// The link on which a VLAN is built.
     pub parent: Option<String>,
-    /// Settings of its kind, as the kernel names them.
+    /// The settings that are specific to the link type, under the kernel's names.
     pub details: Value,
-    /// Its lasting addresses: neither link-local nor temporary ones, nor that of the cluster's API.
+    /// The link's addresses, excluding link-local and temporary ones and the cluster's floating API address.
     pub addresses: Vec<IpNet>,
-    /// Those of them that DHCP or a router gave it for a time.
+    /// The subset of `addresses` that was assigned for a limited time, by DHCP or a router advertisement.
     pub leased: Vec<IpNet>,
 }
 
-/// A route of the main table that the kernel did not make for an address.
+/// A route in the main table, other than those that the kernel creates for an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// Its destination; of prefix length 0 for a default route.
+    /// The destination. Its prefix length is 0 for a default route.
     pub to: IpNet,
     /// The next hop.
     pub via: Option<IpAddr>,
-    /// The link.
+    /// The name of the outgoing link.
     pub link: String,
-    /// Of two to one destination, that with the lower one counts.
+    /// The metric. Of two routes to the same destination, the one with the lower metric is used.
     pub metric: u64,
-    /// Whether a router has advertised it, and will again.
+    /// Whether the route comes from a router advertisement, and will therefore be learned again.
     pub is_advertised: bool,
 }
 
-/// Something by which the kernel routes, and that a [`Route`] can't say.
+/// A routing rule or route that a [`Route`] cannot represent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Special {
-    /// What it is, for a person.
+pub struct AdvancedRouting {
+    /// A description for use in messages.
     pub text: String,
-    /// The link that it leads over.
+    /// The outgoing link, if there is one.
     pub link: Option<String>,
 }
 
 impl Link {
-    /// Whether a cable ends in it: hardware, or the end of a virtual cable that no container runtime has named.
-    pub fn is_card(&self) -> bool {
-        let is_of_guest = ["veth", "fwln", "fwpr"].iter().any(|start| self.name.starts_with(start));
-        !self.mac.is_empty() && (self.kind.is_empty() || self.kind == "veth" && !is_of_guest)
+    /// Whether the link is a NIC: either hardware, or a veth device that does not belong to a guest.
+    pub fn is_nic(&self) -> bool {
+        let belongs_to_guest = ["veth", "fwln", "fwpr"].iter().any(|start| self.name.starts_with(start));
+        !self.mac.is_empty() && (self.kind.is_empty() || self.kind == "veth" && !belongs_to_guest)
     }
 
-    /// Whether this is one of its names.
+    /// Whether `name` is the link's name or one of its alternative names.
     pub fn is_named(&self, name: &str) -> bool {
-        self.name == name || self.altnames.iter().any(|own| own == name)
+        self.name == name || self.altnames.iter().any(|altname| altname == name)
     }
 
-    /// Path and text of a file by which a card keeps its name under any kernel and systemd (systemd.link(5)). Pins of Proxmox VE's
-    /// own tool, `50-pmx-…`, go before it.
-    pub fn pin(&self) -> (String, String) {
-        let Self { name, own_mac, .. } = self;
-        // A bridge, bond or VLAN has its card's address, but another type.
+    /// Returns the path and content of a link file that keeps the NIC's name under any kernel and systemd version
+    /// (systemd.link(5)). The files of Proxmox VE's own pinning tool, `50-pmx-…`, take precedence over it.
+    pub fn pin_file(&self) -> (String, String) {
+        let Self { name, permanent_mac, .. } = self;
+        // A bridge, bond or VLAN has the same MAC address as its NIC, so the file must also match on the type.
         let text = format!(
-            "# Written by sddc.pve: another kernel may name this card otherwise.\n[Match]\nMACAddress={own_mac}\nType=ether\n\n\
+            "# Written by sddc.pve: another kernel may name this card otherwise.\n[Match]\nMACAddress={permanent_mac}\nType=ether\n\n\
              [Link]\nName={name}\n"
         );
         (format!("/etc/systemd/network/50-sddc-pve-{name}.link"), text)
     }
 }
 
-/// All links but loopback.
+/// Lists all links except loopback.
 pub fn links(node: &Node) -> anyhow::Result<Vec<Link>> {
-    Ok(ip(node, &["-details", "address"])?.iter().filter_map(link).collect())
+    Ok(ip(node, &["-details", "address"])?.iter().filter_map(parse_link).collect())
 }
 
-/// The routes of both families, the preferred ones first.
+/// Lists the IPv4 and IPv6 routes, with the preferred ones first.
 pub fn routes(node: &Node) -> anyhow::Result<Vec<Route>> {
     let mut found = Vec::new();
     for (family, default) in [("-4", "0.0.0.0/0"), ("-6", "::/0")] {
-        found.extend(ip(node, &[family, "route"])?.iter().filter_map(|listed| route(listed, default)));
+        found.extend(ip(node, &[family, "route"])?.iter().filter_map(|entry| parse_route(entry, default)));
     }
     Ok(found)
 }
 
-/// Rules, routes of further tables, routes that reject, and those with several next hops.
-pub fn specials(node: &Node) -> anyhow::Result<Vec<Special>> {
+/// Lists routing rules, routes in other tables, reject routes and routes with several next hops.
+pub fn advanced_routing(node: &Node) -> anyhow::Result<Vec<AdvancedRouting>> {
     let mut found = Vec::new();
     for family in ["-4", "-6"] {
-        // A kernel without rules, or without the family, refuses the question.
-        found.extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(special_rule));
-        found.extend(ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(special_route));
+        // The query fails if the kernel does not support rules or this address family.
+        found.extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(parse_advanced_rule));
+        found.extend(ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(parse_advanced_route));
     }
     Ok(found)
 }
 
-/// The link and the next hop of packets to an address.
-pub fn way_to(node: &Node, address: IpAddr) -> anyhow::Result<Option<(String, Option<IpAddr>)>> {
+/// Returns the outgoing link and the next hop for packets to an address.
+pub fn next_hop_to(node: &Node, address: IpAddr) -> anyhow::Result<Option<(String, Option<IpAddr>)>> {
     let found = ip(node, &["route", "get", &address.to_string()])?;
-    Ok(found.first().and_then(|way| Some((text(&way["dev"])?, parsed(&way["gateway"])))))
+    Ok(found.first().and_then(|entry| Some((text(&entry["dev"])?, parsed(&entry["gateway"])))))
 }
 
-fn ip(node: &Node, words: &[&str]) -> anyhow::Result<Vec<Value>> {
-    let cmd = Cmd::new("ip", ["-json"].iter().chain(words).copied(), TIMEOUT);
+fn ip(node: &Node, args: &[&str]) -> anyhow::Result<Vec<Value>> {
+    let cmd = Cmd::new("ip", ["-json"].iter().chain(args).copied(), TIMEOUT);
     let output = node.run_ok(&cmd)?.stdout;
-    // Of a family that is switched off it prints nothing.
+    // `ip` prints nothing for an address family that is disabled.
     let output = if output.trim().is_empty() { "[]" } else { &output };
-    serde_json::from_str(output).with_context(|| format!("the output of {:?} is not as expected", cmd.line()))
+    serde_json::from_str(output).with_context(|| format!("cannot parse the output of {:?}", cmd.line()))
 }
 
 fn text(value: &Value) -> Option<String> {
@@ -142,70 +142,70 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn link(listed: &Value) -> Option<Link> {
-    let name = text(&listed["ifname"]).filter(|_| listed["link_type"] != "loopback")?;
-    let info = &listed["linkinfo"];
-    let mac = text(&listed["address"]).filter(|_| listed["link_type"] == "ether").unwrap_or_default();
-    let is_lasting = |one: &&Value| {
-        !["link", "host"].iter().any(|scope| one["scope"] == *scope)
-            && one["temporary"] != true
-            && one["label"] != keepalived::LABEL
+fn parse_link(entry: &Value) -> Option<Link> {
+    let name = text(&entry["ifname"]).filter(|_| entry["link_type"] != "loopback")?;
+    let info = &entry["linkinfo"];
+    let mac = text(&entry["address"]).filter(|_| entry["link_type"] == "ether").unwrap_or_default();
+    let is_stable = |addr_info: &&Value| {
+        !["link", "host"].iter().any(|scope| addr_info["scope"] == *scope)
+            && addr_info["temporary"] != true
+            && addr_info["label"] != keepalived::LABEL
     };
     let address =
-        |one: &Value| IpNet::new(parsed(&one["local"])?, one["prefixlen"].as_u64()?.try_into().ok()?).ok();
-    let lasting = || items(&listed["addr_info"]).filter(is_lasting);
+        |addr_info: &Value| IpNet::new(parsed(&addr_info["local"])?, addr_info["prefixlen"].as_u64()?.try_into().ok()?).ok();
+    let stable = || items(&entry["addr_info"]).filter(is_stable);
     Some(Link {
         name,
-        altnames: items(&listed["altnames"]).filter_map(text).collect(),
+        altnames: items(&entry["altnames"]).filter_map(text).collect(),
         kind: text(&info["info_kind"]).unwrap_or_default(),
-        own_mac: text(&info["info_slave_data"]["perm_hwaddr"])
-            .or_else(|| text(&listed["permaddr"]))
+        permanent_mac: text(&info["info_slave_data"]["perm_hwaddr"])
+            .or_else(|| text(&entry["permaddr"]))
             .unwrap_or_else(|| mac.clone()),
         mac,
-        mtu: listed["mtu"].as_u64().and_then(|mtu| mtu.try_into().ok()).unwrap_or_default(),
-        is_up: items(&listed["flags"]).any(|flag| flag == "UP"),
-        master: text(&listed["master"]),
-        parent: text(&listed["link"]),
+        mtu: entry["mtu"].as_u64().and_then(|mtu| mtu.try_into().ok()).unwrap_or_default(),
+        is_up: items(&entry["flags"]).any(|flag| flag == "UP"),
+        master: text(&entry["master"]),
+        parent: text(&entry["link"]),
         details: info["info_data"].clone(),
-        addresses: lasting().filter_map(address).collect(),
-        leased: lasting().filter(|one| one["dynamic"] == true).filter_map(address).collect(),
+        addresses: stable().filter_map(address).collect(),
+        leased: stable().filter(|addr_info| addr_info["dynamic"] == true).filter_map(address).collect(),
     })
 }
 
-fn route(listed: &Value, default: &str) -> Option<Route> {
-    // ifupdown2 marks its gateways as the kernel's, too.
-    if listed["protocol"] == "kernel" && listed["gateway"].is_null() || listed["type"].is_string() {
+fn parse_route(entry: &Value, default: &str) -> Option<Route> {
+    // ifupdown2 also marks its gateway routes with the protocol `kernel`.
+    if entry["protocol"] == "kernel" && entry["gateway"].is_null() || entry["type"].is_string() {
         return None;
     }
-    let to = listed["dst"].as_str().map(|to| if to == "default" { default } else { to })?;
+    let to = entry["dst"].as_str().map(|to| if to == "default" { default } else { to })?;
     let to = to.parse().or_else(|_| to.parse::<IpAddr>().map(IpNet::from)).ok()?;
-    let hop = items(&listed["nexthops"]).next().unwrap_or(listed);
+    let hop = items(&entry["nexthops"]).next().unwrap_or(entry);
     Some(Route {
         to,
         via: parsed(&hop["gateway"]),
         link: text(&hop["dev"])?,
-        metric: listed["metric"].as_u64().unwrap_or(0),
-        is_advertised: listed["protocol"] == "ra",
+        metric: entry["metric"].as_u64().unwrap_or(0),
+        is_advertised: entry["protocol"] == "ra",
     })
 }
 
-fn special_rule(listed: &Value) -> Option<Special> {
-    let (priority, table) = (listed["priority"].as_u64()?, listed["table"].as_str().unwrap_or("none"));
-    let is_of_kernel = [(0, "local"), (32766, "main"), (32767, "default")].contains(&(priority, table));
+fn parse_advanced_rule(entry: &Value) -> Option<AdvancedRouting> {
+    let (priority, table) = (entry["priority"].as_u64()?, entry["table"].as_str().unwrap_or("none"));
+    let is_default_rule = [(0, "local"), (32766, "main"), (32767, "default")].contains(&(priority, table));
     let text =
-        format!("the rule {priority} from {} to table {table}", listed["src"].as_str().unwrap_or("all"));
-    (!is_of_kernel).then_some(Special { text, link: None })
+        format!("the rule {priority} from {} to table {table}", entry["src"].as_str().unwrap_or("all"));
+    (!is_default_rule).then_some(AdvancedRouting { text, link: None })
 }
 
-fn special_route(listed: &Value) -> Option<Special> {
-    let (to, hops) = (listed["dst"].as_str()?, items(&listed["nexthops"]).count());
-    let text = match (listed["table"].as_str().unwrap_or("main"), listed["type"].as_str()) {
-        _ if listed["protocol"] == "ra" => return None,
+fn parse_advanced_route(entry: &Value) -> Option<AdvancedRouting> {
+    let (to, hops) = (entry["dst"].as_str()?, items(&entry["nexthops"]).count());
+    let text = match (entry["table"].as_str().unwrap_or("main"), entry["type"].as_str()) {
+        _ if entry["protocol"] == "ra" => return None,
         ("local", _) => return None,
         ("main", None | Some("unicast")) if hops < 2 => return None,
-        ("main", None | Some("unicast")) => format!("the further next hops to {to}"),
+        ("main", None | Some("unicast")) => format!("the additional next hops to {to}"),
         ("main", Some(kind)) => format!("the {kind} route to {to}"),
         (table, _) => format!("the route to {to} in table {table}"),
     };
-    Some(Special { text, link: self::text(&listed["dev"]).filter(|link| link != "lo") })
+    Some(AdvancedRouting { text, link: self::text(&entry["dev"]).filter(|link| link != "lo") })
 }

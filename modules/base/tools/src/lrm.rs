@@ -1,81 +1,87 @@
-//! The local resource manager (LRM) of Proxmox VE's high availability: does it hold the watchdog, so that its node resets
-//! itself without quorum? The answer is the LRM's own, in `lrm_status`. watchdog-mux also serves the HA manager (CRM), which
-//! lets go of its watchdog when quorum is lost, so a client of watchdog-mux proves nothing (PVE/HA/CRM.pm).
+//! Determines whether a node's local resource manager (LRM) holds the watchdog, in which case the node resets itself
+//! when it loses quorum. Also reads the HA manager's status.
+//!
+//! The answer comes from the LRM's own `lrm_status`. An open connection to watchdog-mux proves nothing, because
+//! watchdog-mux also serves the HA manager (CRM), which releases its watchdog when quorum is lost (PVE/HA/CRM.pm).
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use host::Node;
 use serde_json::Value;
 
-/// How long after its last sign an LRM may hold its watchdog. It gives one every ten seconds and watchdog-mux resets the node
-/// after 60 s without; the rest is for clocks that differ. PVE's HA manager waits as long before it takes a node for fenced.
-pub const SILENCE: Duration = Duration::from_secs(120);
+/// How long after its last heartbeat an LRM may still hold its watchdog. It writes a heartbeat every ten seconds, and
+/// watchdog-mux resets the node after 60 s without one; the remainder allows for clock skew. The HA manager waits
+/// equally long before it considers a node fenced.
+pub const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What releases the watchdogs of the whole cluster, and of a node that has nowhere to move its HA resources.
-pub const DISARM: &str = "run \"ha-manager crm-command disarm-ha freeze\", wait until \"ha-manager status\" says \"disarmed\", and \
-                          run \"ha-manager crm-command arm-ha\" afterwards (before pve-ha-manager 5.1.3: \"ha-manager set SID \
-                          --state ignored\" for each HA resource, then \"systemctl restart pve-ha-lrm\")";
+/// Instructions for releasing the watchdogs of the whole cluster, including that of a node whose HA resources cannot
+/// move anywhere.
+pub const DISARM_HINT: &str = "run \"ha-manager crm-command disarm-ha freeze\", wait until \"ha-manager status\" shows \"disarmed\", and run \
+     \"ha-manager crm-command arm-ha\" afterwards (before pve-ha-manager 5.1.3: \"ha-manager set SID --state \
+     ignored\" for each HA resource, then \"systemctl restart pve-ha-lrm\")";
 
-/// How the frozen resources of a dead node are recovered. A resource leaves the state `freeze` only when its node's LRM reports the
-/// mode `active`, and no node is fenced for a frozen one. An ignored resource is forgotten, and starts afresh when it is added again
-/// (PVE/HA/Manager.pm, `manage`). Deleting `lrm_status` does not help: the mode is then `unknown` (PVE/HA/Config.pm).
-pub const UNFREEZE: &str = "for each frozen resource run \"ha-manager set SID --state ignored\", wait 30 seconds, and set \
-                            its former state again, as with \"ha-manager set SID --state started\"";
+/// Instructions for recovering the frozen resources of a dead node. A resource leaves the `freeze` state only when its
+/// node's LRM reports the mode `active`, and a frozen resource does not cause its node to be fenced. The HA manager
+/// forgets an ignored resource, and starts it afresh when it is added again (PVE/HA/Manager.pm, `manage`). Deleting
+/// `lrm_status` does not help, because the mode is then `unknown` (PVE/HA/Config.pm).
+pub const UNFREEZE_HINT: &str = "for each frozen resource, run \"ha-manager set SID --state ignored\", wait 30 seconds, and restore its previous \
+     state, for example with \"ha-manager set SID --state started\"";
 
-/// The HA manager's record: where each resource is, and what became of each node.
-pub struct Manager(Value);
+/// The HA manager's status file, which has the location and state of each resource and the state of each node.
+pub struct ManagerStatus(Value);
 
-impl Manager {
-    /// Reads it; empty where high availability was never used.
+impl ManagerStatus {
+    /// Reads the status. It is empty if HA has never been used.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         read_json(node, "/etc/pve/ha/manager_status").map(Self)
     }
 
-    /// Whether the HA manager of this node is the master.
+    /// Whether the HA manager on the given node is the master.
     pub fn is_master(&self, name: &str) -> bool {
         self.0["master_node"] == name
     }
 
-    /// Whether all watchdogs are released, or about to be, and nothing is started elsewhere (`crm-command disarm-ha`).
+    /// Whether HA is disarmed or being disarmed, so that the watchdogs are released and no resource is recovered
+    /// (`crm-command disarm-ha`).
     pub fn is_disarmed(&self) -> bool {
         self.0["disarm"].is_object()
     }
 
-    /// Whether it is disarmed and keeps its guests as they are, so that nobody can start or stop them.
+    /// Whether HA is disarmed in freeze mode, in which its guests cannot be started or stopped.
     pub fn is_frozen(&self) -> bool {
         self.0["disarm"]["mode"] == "freeze"
     }
 
-    /// Whether every node that is up has let go of its watchdog.
-    pub fn is_settled(&self) -> bool {
+    /// Whether disarming is complete, meaning that every online node has released its watchdog.
+    pub fn is_fully_disarmed(&self) -> bool {
         self.0["disarm"]["state"] == "disarmed"
     }
 
-    /// Whether there is a master that gave a sign lately.
-    pub fn is_at_work(&self, node: &Node) -> bool {
+    /// Whether there is a master with a recent heartbeat.
+    pub fn has_active_master(&self, node: &Node) -> bool {
         !self.0["timestamp"].is_null() && is_recent(node, &self.0)
     }
 
-    /// What it does with a resource; `None` where it does not know it.
+    /// Returns the state of a resource, or `None` if the HA manager does not know the resource.
     pub fn state_of(&self, sid: &str) -> Option<&str> {
         self.0["service_status"][sid]["state"].as_str()
     }
 
-    /// Resources that it has placed on a node.
+    /// Lists the resources that are placed on a node.
     pub fn placed_on(&self, name: &str) -> Vec<String> {
         let services = self.0["service_status"].as_object().into_iter().flatten();
         services.filter(|(_, service)| service["node"] == name).map(|(id, _)| id.clone()).collect()
     }
 
-    /// The resources on a node that are in the state `freeze`.
+    /// Lists the resources on a node that are in the `freeze` state.
     pub fn frozen_on(&self, name: &str) -> Vec<String> {
         self.placed_on(name).into_iter().filter(|sid| self.state_of(sid) == Some("freeze")).collect()
     }
 
-    /// Whether a master is at work that starts all resources of a node elsewhere once that node is fenced: neither one in error
-    /// nor a frozen one goes.
-    pub fn is_recovering(&self, node: &Node, name: &str) -> bool {
-        if !self.is_at_work(node) {
+    /// Whether an active master will start all resources of a node elsewhere once that node is fenced. Frozen resources
+    /// and those in the error state are not recovered.
+    pub fn will_recover(&self, node: &Node, name: &str) -> bool {
+        if !self.has_active_master(node) {
             return false;
         }
         let mut services = self.0["service_status"].as_object().into_iter().flatten();
@@ -85,23 +91,23 @@ impl Manager {
     }
 
     /// Whether any node is in maintenance mode.
-    pub fn has_maintenance(&self) -> bool {
-        self.in_maintenance().next().is_some()
+    pub fn has_node_in_maintenance(&self) -> bool {
+        self.nodes_in_maintenance().next().is_some()
     }
 
-    /// Names of the nodes in maintenance mode.
-    pub fn in_maintenance(&self) -> impl Iterator<Item = &str> {
+    /// Returns the names of the nodes in maintenance mode.
+    pub fn nodes_in_maintenance(&self) -> impl Iterator<Item = &str> {
         let nodes = self.0["node_status"].as_object().into_iter().flatten();
         nodes.filter(|(_, state)| *state == "maintenance").map(|(name, _)| name.as_str())
     }
 
-    /// Whether it is fencing the node at present.
+    /// Whether the node is currently being fenced.
     pub fn is_fencing(&self, name: &str) -> bool {
         self.0["node_status"][name] == "fence"
     }
 
-    /// Whether it has a resource on a node, or on the way there, that keeps the LRM from letting go.
-    fn is_busy(&self, name: &str) -> bool {
+    /// Whether an active resource is on the node or moving to it, which keeps the LRM from releasing its watchdog.
+    fn has_active_resources(&self, name: &str) -> bool {
         let mut services = self.0["service_status"].as_object().into_iter().flatten();
         services.any(|(_, service)| {
             (service["node"] == name || service["target"] == name)
@@ -115,25 +121,26 @@ pub fn is_active(state: &str) -> bool {
     !["stopped", "freeze", "error", "request_start"].contains(&state)
 }
 
-/// Whether a node's LRM holds the watchdog, as far as this node can tell.
-pub fn is_armed(node: &Node, name: &str, manager: &Manager) -> anyhow::Result<bool> {
+/// Whether a node's LRM holds the watchdog, according to the status that is visible on this node.
+pub fn is_armed(node: &Node, name: &str, manager: &ManagerStatus) -> anyhow::Result<bool> {
     let status = status(node, name)?;
-    let holds = match status["state"].as_str() {
-        // One that lost its lock is about to be fenced.
+    let holds_watchdog = match status["state"].as_str() {
+        // An LRM that has lost its lock is about to be fenced.
         Some("active" | "lost_agent_lock") => true,
-        // It lets go when the last resource has left, and the state stays.
-        Some("maintenance") => manager.is_busy(name),
+        // The LRM releases the watchdog once the last resource has left, but its state does not change.
+        Some("maintenance") => manager.has_active_resources(name),
         _ => false,
     };
-    Ok(holds && is_recent(node, &status))
+    Ok(holds_watchdog && is_recent(node, &status))
 }
 
-/// Whether the LRM of a node that is off will be taken for silent: it says when it gave its last sign.
-pub fn has_sign(node: &Node, name: &str) -> anyhow::Result<bool> {
+/// Whether the LRM's status has a timestamp. Only then can the LRM of an offline node be recognised as dead.
+pub fn has_heartbeat(node: &Node, name: &str) -> anyhow::Result<bool> {
     Ok(!status(node, name)?["timestamp"].is_null())
 }
 
-/// Attempts to take a resource from a node that have failed lately, each with the resource (PVE/HA/LRM.pm, `resource_command_finished`).
+/// Lists recent failed attempts to move a resource off a node, as pairs of attempt ID and resource ID (PVE/HA/LRM.pm,
+/// `resource_command_finished`).
 pub fn failed_moves(node: &Node, name: &str) -> anyhow::Result<Vec<(String, String)>> {
     let status = status(node, name)?;
     let results = status["results"].as_object().into_iter().flatten();
@@ -149,14 +156,15 @@ fn status(node: &Node, name: &str) -> anyhow::Result<Value> {
     read_json(node, &format!("/etc/pve/nodes/{name}/lrm_status"))
 }
 
-/// A sign from the future comes from a clock that is ahead: it counts until its time has passed.
+/// Whether the last heartbeat is within [`HEARTBEAT_TIMEOUT`]. A timestamp in the future comes from a clock that is
+/// ahead, and counts as recent until it has expired.
 fn is_recent(node: &Node, status: &Value) -> bool {
-    let Some(sign) = status["timestamp"].as_u64() else { return true };
+    let Some(timestamp) = status["timestamp"].as_u64() else { return true };
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    now < Duration::from_secs(sign).saturating_add(SILENCE)
+    now < Duration::from_secs(timestamp).saturating_add(HEARTBEAT_TIMEOUT)
 }
 
-/// A file that is absent or empty says nothing, as where high availability was never used.
+/// Reads a status file. A missing or empty file yields `Null`, as is normal if HA has never been used.
 fn read_json(node: &Node, path: &str) -> anyhow::Result<Value> {
     let text = node.pmxcfs().read(path)?.unwrap_or_default();
     if text.trim().is_empty() {
@@ -164,8 +172,8 @@ fn read_json(node: &Node, path: &str) -> anyhow::Result<Value> {
     }
     serde_json::from_str(&text).map_err(|error| {
         anyhow::anyhow!(
-            "{path} is not valid JSON ({error}), so the state of high availability is unknown: see \"ha-manager status\", and \
-             remove the file if it stays damaged"
+            "{path} is not valid JSON ({error}), so the HA state is unknown: see \"ha-manager status\", and remove \
+             the file if it remains damaged"
         )
     })
 }
@@ -176,15 +184,15 @@ mod tests {
 
     use super::*;
 
-    /// The fake's clock begins here.
+    /// The time at which the fake's clock starts.
     const NOW: u64 = 1_795_359_600;
 
-    fn is_armed_as(lrm_status: &str, manager_status: &str) -> bool {
+    fn is_armed_with(lrm_status: &str, manager_status: &str) -> bool {
         let fake = Fake::standalone("pve3", "10.88.0.13");
         fake.write("/etc/pve/nodes/pve3/lrm_status", lrm_status);
         fake.write("/etc/pve/ha/manager_status", manager_status);
         let node = fake.node();
-        is_armed(&node, "pve3", &Manager::read(&node).unwrap()).unwrap()
+        is_armed(&node, "pve3", &ManagerStatus::read(&node).unwrap()).unwrap()
     }
 
     fn lrm(state: &str, timestamp: u64) -> String {
@@ -192,29 +200,29 @@ mod tests {
     }
 
     #[test]
-    fn the_watchdog_is_held_in_these_states() {
+    fn watchdog_is_held_when_active_or_after_losing_the_lock() {
         for (state, is_held) in
             [("active", true), ("lost_agent_lock", true), ("wait_for_agent_lock", false), ("", false)]
         {
-            assert_eq!(is_armed_as(&lrm(state, NOW - 10), ""), is_held, "{state}");
+            assert_eq!(is_armed_with(&lrm(state, NOW - 10), ""), is_held, "{state}");
         }
-        assert!(!is_armed_as("", ""));
+        assert!(!is_armed_with("", ""));
     }
 
     #[test]
-    fn in_maintenance_it_is_held_while_resources_are_there() {
+    fn watchdog_is_held_in_maintenance_while_resources_remain() {
         let with = |node: &str, state: &str| {
             format!(r#"{{"service_status":{{"ct:100":{{"node":"{node}","state":"{state}"}}}}}}"#)
         };
         let lrm = lrm("maintenance", NOW - 5);
-        assert!(is_armed_as(&lrm, &with("pve3", "started")));
-        assert!(!is_armed_as(&lrm, &with("pve3", "freeze")));
-        assert!(!is_armed_as(&lrm, &with("pve1", "started")));
-        assert!(!is_armed_as(&lrm, ""));
+        assert!(is_armed_with(&lrm, &with("pve3", "started")));
+        assert!(!is_armed_with(&lrm, &with("pve3", "freeze")));
+        assert!(!is_armed_with(&lrm, &with("pve1", "started")));
+        assert!(!is_armed_with(&lrm, ""));
     }
 
     #[test]
-    fn a_migration_that_failed_is_known_by_its_attempt() {
+    fn failed_migration_is_reported_with_its_attempt_id() {
         let fake = Fake::standalone("pve3", "10.88.0.13");
         let result = |id: &str, state: &str, code: u8| {
             format!(r#""{id}":{{"exit_code":{code},"sid":"ct:100","state":"{state}"}}"#)
@@ -227,10 +235,10 @@ mod tests {
     }
 
     #[test]
-    fn an_lrm_that_gave_no_sign_for_two_minutes_holds_nothing() {
-        assert!(is_armed_as(&lrm("active", NOW - 119), ""));
-        assert!(!is_armed_as(&lrm("active", NOW - 120), ""));
-        assert!(is_armed_as(&lrm("active", NOW + 3600), ""), "a clock that is ahead");
-        assert!(is_armed_as(r#"{"state":"active"}"#, ""), "of unknown age");
+    fn lrm_without_a_heartbeat_for_two_minutes_holds_no_watchdog() {
+        assert!(is_armed_with(&lrm("active", NOW - 119), ""));
+        assert!(!is_armed_with(&lrm("active", NOW - 120), ""));
+        assert!(is_armed_with(&lrm("active", NOW + 3600), ""), "a timestamp in the future must count as recent");
+        assert!(is_armed_with(r#"{"state":"active"}"#, ""), "a missing timestamp must count as recent");
     }
 }

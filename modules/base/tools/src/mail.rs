@@ -1,31 +1,32 @@
-//! The mail program by which Proxmox VE notifies root, as of a node that it fences. Nothing is sent here.
+//! Probes the mail program that Proxmox VE uses to notify root, for example when it fences a node. No mail is sent.
 
 use std::time::Duration;
 
 use host::{Cmd, Node, RunError};
 
-/// How the mail program is.
+/// The state of the mail program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mail {
-    /// It answers.
-    Answers,
-    /// It was waited for in vain.
+pub enum MailState {
+    /// The program responds.
+    Responds,
+    /// The program did not finish within the timeout.
     Hangs,
-    /// There is none.
+    /// No mail program is installed.
     Missing,
 }
 
-/// Programs that take a mail, each with arguments by which it takes none: Postfix's `postdrop` makes a file in the queue and removes it
-/// when it reads nothing (`src/postdrop/postdrop.c`), and waits without end where it can make none; `sendmail -bp` lists the queue.
-const ASKED: [(&str, &[&str]); 2] = [("postdrop", &[]), ("sendmail", &["-bp"])];
+/// The programs that accept mail, each with arguments that make it send nothing. Postfix's `postdrop` creates a file in
+/// the queue and removes it again if its input is empty (`src/postdrop/postdrop.c`); it hangs forever if it cannot
+/// create the file. `sendmail -bp` lists the queue.
+const PROBES: [(&str, &[&str]); 2] = [("postdrop", &[]), ("sendmail", &["-bp"])];
 
-/// Asks it.
-pub fn ask(node: &Node, patience: Duration) -> anyhow::Result<Mail> {
-    let mut found = Mail::Missing;
-    for (program, args) in ASKED {
-        match node.run(&Cmd::new(program, args.iter().copied(), patience)) {
-            Ok(_) => found = Mail::Answers,
-            Err(RunError::TimedOut { .. }) => return Ok(Mail::Hangs),
+/// Checks whether a mail program is installed and responds.
+pub fn probe(node: &Node, timeout: Duration) -> anyhow::Result<MailState> {
+    let mut found = MailState::Missing;
+    for (program, args) in PROBES {
+        match node.run(&Cmd::new(program, args.iter().copied(), timeout)) {
+            Ok(_) => found = MailState::Responds,
+            Err(RunError::TimedOut { .. }) => return Ok(MailState::Hangs),
             Err(RunError::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),
         }
@@ -40,16 +41,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_hangs_is_distinguished_from_none() {
+    fn hanging_program_is_distinguished_from_a_missing_one() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let patience = Duration::from_secs(5);
-        assert_eq!(ask(&fake.node(), patience).unwrap(), Mail::Missing);
+        let timeout = Duration::from_secs(5);
+        assert_eq!(probe(&fake.node(), timeout).unwrap(), MailState::Missing);
         fake.answer("sendmail -bp", 0, "Mail queue is empty\n");
-        assert_eq!(ask(&fake.node(), patience).unwrap(), Mail::Answers);
+        assert_eq!(probe(&fake.node(), timeout).unwrap(), MailState::Responds);
         fake.on(move |_, cmd| {
             let error = RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() };
             (cmd.program == "postdrop").then_some(Err(error))
         });
-        assert_eq!(ask(&fake.node(), patience).unwrap(), Mail::Hangs);
+        assert_eq!(probe(&fake.node(), timeout).unwrap(), MailState::Hangs);
     }
 }

@@ -1,4 +1,5 @@
-//! ssh to another member, by the connection that Proxmox VE itself has for a migration (PVE/SSHInfo.pm).
+//! Runs commands on another member over SSH, with the same options that Proxmox VE uses for a migration
+//! (PVE/SSHInfo.pm).
 
 use std::time::Duration;
 
@@ -6,24 +7,24 @@ use anyhow::Context;
 use host::pmxcfs::MEMBERS;
 use host::{Cmd, Node, Output};
 
-/// The address that a member announces.
+/// Returns the address that a member announces through pmxcfs.
 pub fn address(node: &Node, name: &str) -> anyhow::Result<String> {
     let mut members = super::pmxcfs::members(node)?;
     let address = members.nodelist.remove(name).and_then(|member| member.ip);
-    address.with_context(|| format!("{MEMBERS} has no address of {name}"))
+    address.with_context(|| format!("{MEMBERS} has no address for {name}"))
 }
 
-/// Runs words in root's shell there.
-pub fn run(node: &Node, name: &str, words: &[&str], timeout: Duration) -> anyhow::Result<Output> {
-    run_at(node, name, &address(node, name)?, words, timeout)
+/// Runs a command in root's shell on a member.
+pub fn run(node: &Node, name: &str, command: &[&str], timeout: Duration) -> anyhow::Result<Output> {
+    run_at(node, name, &address(node, name)?, command, timeout)
 }
 
-/// The same at another address of that member.
+/// Like [`run`], but connects to the given address of that member.
 pub fn run_at(
     node: &Node,
     name: &str,
     address: &str,
-    words: &[&str],
+    command: &[&str],
     timeout: Duration,
 ) -> anyhow::Result<Output> {
     let (login, alias) = (format!("root@{address}"), format!("HostKeyAlias={name}"));
@@ -34,6 +35,6 @@ pub fn run_at(
         args.extend(["-o", &known, "-o", "GlobalKnownHostsFile=none"]);
     }
     args.push(&login);
-    args.extend(words);
+    args.extend(command);
     Ok(node.run(&Cmd::new("ssh", args, timeout))?)
 }

@@ -1,4 +1,4 @@
-//! The node's own addresses (`ip -json address`) and the state of an interface (/sys/class/net).
+//! Reads the node's own addresses (`ip -json address`) and the state of its interfaces (/sys/class/net).
 
 use std::time::Duration;
 
@@ -15,39 +15,40 @@ struct Interface {
     #[serde(default)]
     flags: Vec<String>,
     #[serde(default)]
-    addr_info: Vec<Info>,
+    addr_info: Vec<AddressInfo>,
 }
 
 #[derive(Deserialize)]
-struct Info {
+struct AddressInfo {
     local: Option<String>,
     prefixlen: Option<u8>,
     label: Option<String>,
 }
 
-/// All addresses of the node, apart from loopback and from the one that the cluster's API moves between the nodes.
+/// Lists the node's addresses, except for loopback and the cluster's floating API address.
 pub fn addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>> {
     parse(&node.run_ok(&Cmd::new("ip", ["-json", "address"], timeout))?.stdout)
 }
 
-/// The same with the address of the cluster's API, which the node may get at any time: for where Proxmox VE wants a node to have
-/// just one in a network.
+/// Like [`addresses`], but includes the floating API address, which the node may take over at any time. This matters
+/// when Proxmox VE requires a node to have exactly one address in a network.
 pub fn possible_addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>> {
     let mut all = addresses(node, timeout)?;
     let interface = keepalived::LABEL.to_owned();
-    all.extend(keepalived::address(node)?.map(|one| Address {
+    all.extend(keepalived::address(node)?.map(|floating| Address {
         interface,
-        address: one.to_string(),
+        address: floating.to_string(),
         prefix: 32,
         mtu: None,
     }));
     Ok(all)
 }
 
-/// Reads the JSON of `ip address`; some versions hold an empty object for what a filter left out.
+/// Parses the JSON output of `ip address`. Some versions print an empty object for each interface that was filtered
+/// out.
 pub fn parse(text: &str) -> anyhow::Result<Vec<Address>> {
     let all: Vec<serde_json::Value> = serde_json::from_str(text)
-        .map_err(|error| anyhow::anyhow!("ip -json address is not as expected: {error}"))?;
+        .map_err(|error| anyhow::anyhow!("ip -json address gave unexpected output: {error}"))?;
     let interfaces = all.into_iter().filter_map(|value| serde_json::from_value::<Interface>(value).ok());
     let own = interfaces.filter(|interface| !interface.flags.iter().any(|flag| flag == "LOOPBACK"));
     Ok(own
@@ -69,25 +70,25 @@ pub fn parse(text: &str) -> anyhow::Result<Vec<Address>> {
         .collect())
 }
 
-/// What there is of an interface.
+/// The state of a network interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InterfaceState {
-    /// No interface of that name.
+    /// There is no interface with that name.
     Absent,
-    /// Switched off (`ip link set … down`).
+    /// The interface is administratively down (`ip link set … down`).
     Down,
-    /// On, but no port of it has a carrier.
+    /// The interface is up, but none of its ports has a carrier.
     NoCarrier,
-    /// Up.
+    /// The interface is up and usable.
     Up,
 }
 
-/// Looks at an interface. A bridge without any port has no carrier by nature, so counts as up.
-pub fn interface(node: &Node, name: &str) -> anyhow::Result<InterfaceState> {
-    let file = |leaf: &str| node.read(&format!("/sys/class/net/{name}/{leaf}"));
+/// Returns the state of an interface. A bridge without ports never has a carrier, so it counts as up.
+pub fn interface_state(node: &Node, name: &str) -> anyhow::Result<InterfaceState> {
+    let file = |attribute: &str| node.read(&format!("/sys/class/net/{name}/{attribute}"));
     let Some(flags) = file("flags")? else { return Ok(InterfaceState::Absent) };
     let flags = u32::from_str_radix(flags.trim().trim_start_matches("0x"), 16).unwrap_or(0);
-    // IFF_UP
+    // Bit 0 is IFF_UP.
     if flags & 1 == 0 {
         return Ok(InterfaceState::Down);
     }
@@ -102,14 +103,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_of_the_cluster_is_not_the_nodes_own() {
+    fn floating_api_address_is_listed_only_as_a_possible_address() {
         let listed = r#"[{"ifname": "vmbr0", "addr_info": [{"local": "10.0.0.1", "prefixlen": 24, "label": "vmbr0"},
             {"local": "10.0.0.9", "prefixlen": 32, "label": "sddc:api"}]}]"#;
         let fake = fake::Fake::standalone("pve1", "10.0.0.1");
         fake.answer("ip -json address", 0, listed);
         fake.write(keepalived::CONF, "    10.0.0.9/32 label sddc:api\n");
-        let found = [addresses, possible_addresses].map(|look| {
-            Vec::from_iter(look(&fake.node(), Duration::ZERO).unwrap().into_iter().map(|own| own.address))
+        let found = [addresses, possible_addresses].map(|query| {
+            Vec::from_iter(query(&fake.node(), Duration::ZERO).unwrap().into_iter().map(|own| own.address))
                 .join(" ")
         });
         assert_eq!(found, ["10.0.0.1", "10.0.0.1 10.0.0.9"]);
@@ -117,8 +118,8 @@ mod tests {
     use fake::Fake;
 
     #[test]
-    fn reads_addresses_and_leaves_loopback_out() {
-        // iproute2 6.15 on a PVE 9 node
+    fn addresses_are_parsed_without_loopback() {
+        // The output of iproute2 6.15 on a Proxmox VE 9 node.
         let text = r#"[{"ifindex":1,"ifname":"lo","flags":["LOOPBACK","UP","LOWER_UP"],"operstate":"UNKNOWN","addr_info":
             [{"family":"inet","local":"127.0.0.1","prefixlen":8,"scope":"host","label":"lo"}]},{},
             {"ifindex":3,"ifname":"vmbr0","flags":["BROADCAST","MULTICAST","UP","LOWER_UP"],"operstate":"UP","addr_info":
@@ -133,9 +134,9 @@ mod tests {
     }
 
     #[test]
-    fn a_bridge_is_up_down_without_carrier_or_absent() {
+    fn bridge_state_is_up_down_no_carrier_or_absent() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let state = |name: &str| interface(&fake.node(), name).unwrap();
+        let state = |name: &str| interface_state(&fake.node(), name).unwrap();
         assert_eq!((state("vmbr0"), state("vmbr1")), (InterfaceState::Up, InterfaceState::Absent));
         fake.write("/sys/class/net/vmbr0/operstate", "down\n");
         assert_eq!(state("vmbr0"), InterfaceState::Up);

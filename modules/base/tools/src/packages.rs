@@ -1,4 +1,5 @@
-//! Installed packages, from dpkg's status file: one read, and a program only for what the file does not say.
+//! Queries the installed packages by reading dpkg's status file. A program is run only for information that the file
+//! does not have.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,53 +8,54 @@ use formats::facts::PveVersion;
 use formats::package::{InstalledPackage, InstallState, PackageSpec};
 use host::{Cmd, Node};
 
-/// Versions of Proxmox VE that are taken: 9 is tested, 8 and 7 are best effort.
-pub const SUPPORTED: std::ops::RangeInclusive<u32> = 7..=9;
-const STATUS: &str = "/var/lib/dpkg/status";
-const LOOK: Duration = Duration::from_secs(30);
+/// The supported major versions of Proxmox VE. Version 9 is tested; 7 and 8 are supported on a best-effort basis.
+pub const SUPPORTED_MAJORS: std::ops::RangeInclusive<u32> = 7..=9;
+const DPKG_STATUS: &str = "/var/lib/dpkg/status";
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Versions of those of the named packages that are installed.
+/// Returns the version of each of the given packages that is installed.
 pub fn versions(node: &Node, names: &[&str]) -> anyhow::Result<BTreeMap<String, String>> {
-    Ok(parse(&node.read(STATUS)?.unwrap_or_default(), names))
+    Ok(parse(&node.read(DPKG_STATUS)?.unwrap_or_default(), names))
 }
 
-/// Names of all packages that are installed.
-pub fn names(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(installed(&node.read(STATUS)?.unwrap_or_default()).iter().map(|one| one.name.to_owned()).collect())
+/// Returns the names of all installed packages.
+pub fn installed_names(node: &Node) -> anyhow::Result<Vec<String>> {
+    Ok(installed(&node.read(DPKG_STATUS)?.unwrap_or_default()).iter().map(|one| one.name.to_owned()).collect())
 }
 
-/// Those of the packages, as apt-get takes them, that are not installed.
+/// Returns the requested packages that are not installed. They are specified in apt-get's syntax.
 pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
-    let status = node.read(STATUS)?.unwrap_or_default();
+    let status = node.read(DPKG_STATUS)?.unwrap_or_default();
     let installed = installed(&status);
     let mut missing = Vec::new();
     for text in wanted {
-        let is_there = match PackageSpec::parse(text).install_state(&installed) {
+        let is_present = match PackageSpec::parse(text).install_state(&installed) {
             InstallState::Installed => true,
             InstallState::Missing => false,
-            InstallState::InstalledIfAtLeast(version, least) => is_at_least(node, version, least)?,
+            InstallState::InstalledIfAtLeast(version, minimum) => is_at_least(node, version, minimum)?,
             InstallState::Unknown => is_satisfied(node, text)?,
         };
-        if !is_there {
+        if !is_present {
             missing.push(text.clone());
         }
     }
     Ok(missing)
 }
 
-/// Whether a version is this one or a later one, by dpkg's rules.
-pub fn is_at_least(node: &Node, version: &str, least: &str) -> anyhow::Result<bool> {
-    Ok(node.run(&Cmd::new("dpkg", ["--compare-versions", version, "ge", least], LOOK))?.is_success())
+/// Whether `version` is the same as or newer than `minimum`, by dpkg's rules.
+pub fn is_at_least(node: &Node, version: &str, minimum: &str) -> anyhow::Result<bool> {
+    Ok(node.run(&Cmd::new("dpkg", ["--compare-versions", version, "ge", minimum], TIMEOUT))?.is_success())
 }
 
-/// Whether apt-get would install nothing for it. It names what it would by lines that begin with "Inst".
+/// Whether apt-get would install nothing for this request. A simulation prints a line starting with "Inst" for each
+/// package that it would install.
 fn is_satisfied(node: &Node, text: &str) -> anyhow::Result<bool> {
     let args = ["--simulate", "install", "--no-install-recommends", "--", text];
-    let output = node.run(&Cmd::new("apt-get", args, LOOK))?;
+    let output = node.run(&Cmd::new("apt-get", args, TIMEOUT))?;
     Ok(output.is_success() && !output.stdout.lines().any(|line| line.starts_with("Inst ")))
 }
 
-/// All packages that dpkg's status file has as installed.
+/// Parses all installed packages from dpkg's status file.
 fn installed(status: &str) -> Vec<InstalledPackage<'_>> {
     let mut found = Vec::new();
     for paragraph in status.split("\n\n") {
@@ -66,7 +68,7 @@ fn installed(status: &str) -> Vec<InstalledPackage<'_>> {
                 "Version" => package.version = value,
                 "Architecture" => package.architecture = value,
                 "Status" => is_installed = value.ends_with(" ok installed"),
-                // Each may have a version: `time-daemon (= 1)`.
+                // Each entry may have a version, as in `time-daemon (= 1)`.
                 "Provides" => {
                     let names = value.split(',').filter_map(|name| name.split_whitespace().next());
                     package.provides = names.map(|name| name.split(':').next().unwrap_or(name)).collect();
@@ -81,7 +83,7 @@ fn installed(status: &str) -> Vec<InstalledPackage<'_>> {
     found
 }
 
-/// The installed versions of PVE; `None` when pve-manager is not installed.
+/// Returns the installed Proxmox VE versions, or `None` if pve-manager is not installed.
 pub fn pve_version(node: &Node) -> anyhow::Result<Option<PveVersion>> {
     let mut found = versions(node, &["pve-manager", "pve-cluster", "corosync"])?;
     let Some(manager) = found.remove("pve-manager") else { return Ok(None) };
@@ -90,26 +92,28 @@ pub fn pve_version(node: &Node) -> anyhow::Result<Option<PveVersion>> {
     Ok(Some(PveVersion { manager, major, pve_cluster, corosync }))
 }
 
-/// The same for a member, which stays one while pve-manager is half installed.
+/// Like [`pve_version`], but also accepts half-installed packages, because a node remains a member while pve-manager is
+/// being upgraded.
 pub fn pve_version_of_member(node: &Node) -> anyhow::Result<Option<PveVersion>> {
-    let Some(manager) = unpacked(node, "pve-manager")? else { return Ok(None) };
-    let (pve_cluster, corosync) = (unpacked(node, "pve-cluster")?, unpacked(node, "corosync")?);
+    let Some(manager) = unpacked_version(node, "pve-manager")? else { return Ok(None) };
+    let (pve_cluster, corosync) = (unpacked_version(node, "pve-cluster")?, unpacked_version(node, "corosync")?);
     Ok(Some(PveVersion { major: major(&manager).unwrap_or(0), manager, pve_cluster, corosync }))
 }
 
-/// The version of a package in whatever state an upgrade has left it; `None` when dpkg has no more than its configuration.
-pub fn unpacked(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
-    let status = node.read(STATUS)?.unwrap_or_default();
-    let is_it = |paragraph: &&str| paragraph.lines().any(|line| line.strip_prefix("Package: ") == Some(name));
-    let paragraph = status.split("\n\n").find(is_it);
+/// Returns the version of a package in any state that an upgrade may leave it in. Returns `None` if the package is
+/// absent or only its configuration files remain.
+pub fn unpacked_version(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
+    let status = node.read(DPKG_STATUS)?.unwrap_or_default();
+    let is_match = |paragraph: &&str| paragraph.lines().any(|line| line.strip_prefix("Package: ") == Some(name));
+    let paragraph = status.split("\n\n").find(is_match);
     let field = |key: &str| paragraph?.lines().find_map(|line| line.strip_prefix(key));
-    let is_gone = |status: &&str| status.ends_with("config-files") || status.ends_with("not-installed");
-    Ok(field("Status: ").filter(|status| !is_gone(status)).and(field("Version: ")).map(str::to_owned))
+    let is_absent = |status: &&str| status.ends_with("config-files") || status.ends_with("not-installed");
+    Ok(field("Status: ").filter(|status| !is_absent(status)).and(field("Version: ")).map(str::to_owned))
 }
 
-/// Packages that are unpacked or configured by half: an installation or upgrade was cut off.
+/// Lists the packages that an interrupted installation or upgrade has left unpacked, half-installed or half-configured.
 pub fn unfinished(node: &Node) -> anyhow::Result<Vec<String>> {
-    let status = node.read(STATUS)?.unwrap_or_default();
+    let status = node.read(DPKG_STATUS)?.unwrap_or_default();
     let mut found = Vec::new();
     let mut package = "";
     for line in status.lines() {
@@ -125,43 +129,45 @@ pub fn unfinished(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(found)
 }
 
-/// Packages that apt must leave at their version.
+/// Lists the packages that are on hold, which apt does not update.
 pub fn held(node: &Node) -> anyhow::Result<Vec<String>> {
-    let status = node.read(STATUS)?.unwrap_or_default();
+    let status = node.read(DPKG_STATUS)?.unwrap_or_default();
     let held = status.split("\n\n").filter(|paragraph| paragraph.contains("\nStatus: hold ok installed"));
     let names =
         held.filter_map(|paragraph| paragraph.lines().find_map(|line| line.strip_prefix("Package: ")));
     Ok(names.map(str::to_owned).collect())
 }
 
-/// Whether a package was installed once and left only its configuration.
+/// Whether a package has been removed and only its configuration files remain.
 pub fn is_removed(node: &Node, name: &str) -> anyhow::Result<bool> {
-    let status = node.read(STATUS)?.unwrap_or_default();
-    let own = format!("Package: {name}");
-    let mut lines = status.lines().skip_while(|line| *line != own).take_while(|line| !line.is_empty());
+    let status = node.read(DPKG_STATUS)?.unwrap_or_default();
+    let heading = format!("Package: {name}");
+    let mut lines = status.lines().skip_while(|line| *line != heading).take_while(|line| !line.is_empty());
     Ok(lines.any(|line| line.starts_with("Status: ") && line.ends_with(" config-files")))
 }
 
-/// The first number of a version.
+/// Returns the major number of a version, ignoring any epoch.
 pub fn major(version: &str) -> Option<u32> {
     let version = version.split_once(':').map_or(version, |(_, rest)| rest);
     version.split(['.', '-', '~', '+']).next()?.parse().ok()
 }
 
-/// The `token_coefficient` that `pvecm create` writes by itself: 125 since pve-cluster 9.1.0, none before.
+/// Returns the `token_coefficient` that `pvecm create` writes by default: 125 since pve-cluster 9.1.0, and none before
+/// that.
 pub fn token_coefficient(version: Option<&PveVersion>) -> Option<u32> {
-    let of_cluster = version.and_then(|version| version.pve_cluster.as_deref()).unwrap_or("9.1.0");
-    let mut numbers = of_cluster.split(['.', '-', '~', '+']).map(|word| word.parse().unwrap_or(0));
+    let cluster_version = version.and_then(|version| version.pve_cluster.as_deref()).unwrap_or("9.1.0");
+    let mut numbers = cluster_version.split(['.', '-', '~', '+']).map(|word| word.parse().unwrap_or(0));
     let version: (u32, u32) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
     (version >= (9, 1)).then_some(125)
 }
 
-/// Reads dpkg's status file. Only `install ok installed` counts: a removed package keeps its paragraph.
+/// Parses the versions of the given packages from dpkg's status file. Only `install ok installed` counts, because a
+/// removed package keeps its paragraph.
 fn parse(status: &str, names: &[&str]) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let (mut package, mut is_installed) = ("", false);
     for line in status.lines() {
-        // The file has a megabyte: look at first letters before anything else.
+        // The file is about a megabyte in size, so lines are filtered by their first byte.
         match line.as_bytes().first() {
             Some(b'P') => {
                 if let Some(name) = line.strip_prefix("Package: ") {
@@ -187,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_installed_counts() {
+    fn only_installed_packages_have_a_version() {
         let status = "Package: pve-manager\nStatus: deinstall ok config-files\nVersion: 8.4.1\n\n\
                       Package: corosync\nStatus: install ok installed\nPriority: optional\nVersion: 3.1.10-pve3\n\
                       Description: of\n Version: 9\n";
@@ -196,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_installed_package_is_known_by_what_it_provides() {
+    fn installed_package_lists_what_it_provides() {
         let status = "Package: ntp\nStatus: deinstall ok config-files\nProvides: time-daemon\n\nPackage: chrony\nStatus: hold ok \
                       installed\nArchitecture: amd64\nVersion: 4.6.1-3\nProvides: time-daemon (= 1), ntp-client\nDescription: of\n a \
                       Package: x\n";
@@ -210,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_pves_version() {
+    fn reads_the_proxmox_ve_version() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let version = pve_version(&fake.node()).unwrap().unwrap();
         assert_eq!((version.manager.as_str(), version.major), ("9.1.10", 9));
@@ -220,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_major_number_is_the_first() {
+    fn major_version_is_the_first_number_after_the_epoch() {
         assert_eq!(
             (major("9.1.10"), major("1:8.2-1"), major("10~rc1"), major("x")),
             (Some(9), Some(8), Some(10), None)
@@ -229,12 +235,12 @@ mod tests {
 
     #[test]
     fn only_newer_versions_write_a_token_coefficient() {
-        let of = |version: &str| {
+        let coefficient_for = |version: &str| {
             let pve_cluster = Some(version.to_owned());
             token_coefficient(Some(&PveVersion { pve_cluster, ..PveVersion::default() }))
         };
         assert_eq!(
-            ["9.1.6", "9.1.0", "10.0.1", "9.0.7", "8.1.2"].map(of),
+            ["9.1.6", "9.1.0", "10.0.1", "9.0.7", "8.1.2"].map(coefficient_for),
             [Some(125), Some(125), Some(125), None, None]
         );
         assert_eq!(token_coefficient(None), Some(125));

@@ -1,4 +1,5 @@
-//! Reads the status files of pmxcfs, `.members` and `.vmlist`. What is unknown is an error, never "no members" or "no guests".
+//! Reads the pmxcfs status files `.members` and `.vmlist`. An unknown state is reported as an error, never as "no
+//! members" or "no guests".
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,16 +13,17 @@ use host::pmxcfs::{MEMBERS, Unavailable};
 use host::{Deadline, Node, Progress};
 
 const VMLIST: &str = "/etc/pve/.vmlist";
-/// pmxcfs connects to a running corosync right after it has mounted /etc/pve.
-const CONNECTING: Duration = Duration::from_secs(2);
+/// How long to wait for pmxcfs to connect to a running corosync, which it does right after mounting /etc/pve.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `.members` at this moment; `None` while /etc/pve is not mounted. For diagnoses, and for waits for quorum.
+/// Reads `.members` without waiting. Returns `None` while /etc/pve is not mounted. It is meant for diagnosis and for
+/// polling for quorum.
 pub fn members_if_mounted(node: &Node) -> anyhow::Result<Option<Members>> {
     node.read(MEMBERS)?.map(|text| Members::parse(&text)).transpose()
 }
 
-/// `.members`. Until pmxcfs has connected to corosync, that of a member reads like that of a standalone node (pve-cluster
-/// `src/pmxcfs/status.c`, `cfs_create_memberlist_msg`), which is an error here.
+/// Reads `.members`. Until pmxcfs has connected to corosync, a member's file looks like that of a standalone node
+/// (pve-cluster `src/pmxcfs/status.c`, `cfs_create_memberlist_msg`). If that state persists, this returns an error.
 pub fn members(node: &Node) -> anyhow::Result<Members> {
     let read = || {
         let members = Members::parse(&node.pmxcfs().read(MEMBERS)?.context(Unavailable::NotMounted)?)?;
@@ -30,13 +32,14 @@ pub fn members(node: &Node) -> anyhow::Result<Members> {
     if let Some(members) = read()? {
         return Ok(members);
     }
-    let waited = Deadline::after(node, CONNECTING).wait(node, "the members", CONNECTING / 10, || {
+    let waited = Deadline::after(node, CONNECT_TIMEOUT).wait(node, "the member list", CONNECT_TIMEOUT / 10, || {
         Ok(read()?.map_or(Progress::Pending(String::new()), Progress::Done))
     });
     waited.map_err(|error| if error.is::<Expired>() { Unavailable::NotConnected.into() } else { error })
 }
 
-/// All guests, by the directory in /etc/pve/nodes that holds their configuration; none on a host without Proxmox VE.
+/// Lists all guests, grouped by the directory in /etc/pve/nodes that holds their configuration. The map is empty on a
+/// host without Proxmox VE.
 pub fn guests(node: &Node) -> anyhow::Result<BTreeMap<String, Vec<Guest>>> {
     let Some(text) = node.pmxcfs().read(VMLIST)? else {
         ensure!(!node.is_pmxcfs_mounted(), "{VMLIST} is missing: run \"systemctl restart pve-cluster\"");

@@ -1,52 +1,53 @@
-//! The configuration of Proxmox VE's firewall: whether it filters this node, and rules of ours in it, known by the comment at their end. What
-//! else the file has is kept byte by byte.
+//! The Proxmox VE firewall configuration: checks whether the firewall is enabled on this node, and edits our rules.
+//! These are identified by a marker comment at the end of the line. All other content is preserved byte for byte.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use host::{Cmd, FileMode, Node, RunError};
 
-/// The rules for all nodes.
+/// The file with the cluster-wide options and rules.
 pub const PATH: &str = "/etc/pve/firewall/cluster.fw";
-/// The options and rules of this node alone.
+/// The file with the options and rules of this node only.
 pub const HOST_PATH: &str = "/etc/pve/local/host.fw";
-/// Under which PVE's tools change the file (`PVE/Cluster.pm`, `cfs_lock_firewall`).
+/// The cluster lock that Proxmox VE's tools hold while they change the file (`PVE/Cluster.pm`, `cfs_lock_firewall`).
 pub const LOCK: &str = "firewall-cluster";
-/// pve-firewall reads its configuration every 10 s, and needs some seconds for many guests.
-pub const LOADED_WITHIN: Duration = Duration::from_secs(45);
-/// The chain for what comes to the node itself.
+/// How long it may take until changed rules are in effect. pve-firewall reads its configuration every 10 s, and needs
+/// several seconds if there are many guests.
+pub const LOAD_TIMEOUT: Duration = Duration::from_secs(45);
+/// The chain for incoming traffic to the node itself.
 pub const HOST_IN: &str = "PVEFW-HOST-IN";
-/// The one for what it sends.
+/// The chain for outgoing traffic from the node itself.
 pub const HOST_OUT: &str = "PVEFW-HOST-OUT";
-const LISTS: Duration = Duration::from_secs(20);
+const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Whether pve-firewall filters what comes to this node.
-pub fn is_on(node: &Node) -> anyhow::Result<bool> {
+/// Whether pve-firewall filters incoming traffic on this node.
+pub fn is_enabled(node: &Node) -> anyhow::Result<bool> {
     let read = |path: &str| node.read(path).map(Option::unwrap_or_default);
     let number = |text: &str| option(text, "enable").and_then(|value| value.parse::<u64>().ok());
-    let is_on = match number(&read(PATH)?) {
+    let is_enabled_in_cluster = match number(&read(PATH)?) {
         None | Some(0) => false,
         Some(1) => true,
-        // A time: on trial, for a minute.
+        // A larger value is a timestamp, which enables the firewall on trial for one minute.
         Some(since) => {
             let now = node.now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
             now.saturating_sub(since) <= 60
         }
     };
-    Ok(is_on && number(&read(HOST_PATH)?) != Some(0))
+    Ok(is_enabled_in_cluster && number(&read(HOST_PATH)?) != Some(0))
 }
 
-/// The rules of a chain that are in force, as iptables lists them. Where there is no such chain, pve-firewall filters by nftables, or does
-/// not run.
-pub fn loaded(node: &Node, is_ipv6: bool, chain: &str) -> anyhow::Result<Option<String>> {
+/// Returns the active rules of a chain, as iptables lists them. Returns `None` if the chain does not exist, which means
+/// that pve-firewall uses nftables or is not running.
+pub fn loaded_rules(node: &Node, is_ipv6: bool, chain: &str) -> anyhow::Result<Option<String>> {
     let program = if is_ipv6 { "ip6tables" } else { "iptables" };
-    match node.run(&Cmd::new(program, ["-w", "-S", chain], LISTS)) {
+    match node.run(&Cmd::new(program, ["-w", "-S", chain], LIST_TIMEOUT)) {
         Ok(output) if output.is_success() => Ok(Some(output.stdout)),
         Ok(_) | Err(RunError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
 
-/// An option of a firewall file; the last one counts.
+/// Returns the value of an option in a firewall file. The last occurrence wins.
 pub fn option<'t>(text: &'t str, key: &str) -> Option<&'t str> {
     let mut is_options = false;
     let mut found = None;
@@ -63,7 +64,7 @@ pub fn option<'t>(text: &'t str, key: &str) -> Option<&'t str> {
     found
 }
 
-/// Changes the rules for all nodes. Who holds [`LOCK`] takes no edit in the web UI away.
+/// Edits the cluster-wide rules. The caller should hold [`LOCK`], so that a concurrent edit in the web UI is not lost.
 pub fn edit(node: &Node, change: impl Fn(&str) -> String) -> anyhow::Result<()> {
     let before = node.pmxcfs().read(PATH)?.unwrap_or_default();
     let after = change(&before);
@@ -73,47 +74,49 @@ pub fn edit(node: &Node, change: impl Fn(&str) -> String) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The file with these rules in place of those that end with the mark: where they are, or else behind all others.
-pub fn with(text: &str, mark: &str, wanted: &[String]) -> String {
+/// Returns the file with `desired` in place of the rules that end with `mark`. If there are no such rules, the new ones
+/// are added after all other rules.
+pub fn with_rules_replaced(text: &str, mark: &str, desired: &[String]) -> String {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
-    let (own, _) = places(&lines, mark);
-    let there = own.iter().map(|at| switched_on(lines[*at]));
-    match there.eq(wanted.iter().map(String::as_str)) {
+    let (own, _) = locate_rules(&lines, mark);
+    let current = own.iter().map(|at| without_disable_prefix(lines[*at]));
+    match current.eq(desired.iter().map(String::as_str)) {
         true => text.to_owned(),
-        false => with_own_lines(&lines, mark, &own, wanted),
+        false => replace_lines(&lines, mark, &own, desired),
     }
 }
 
-/// The file with these rules beside those that end with the mark.
-pub fn with_further(text: &str, mark: &str, wanted: Vec<String>) -> String {
-    let is_new = |rule: &String| !text.lines().any(|line| switched_on(line) == rule);
-    let new: Vec<String> = wanted.into_iter().filter(is_new).collect();
+/// Returns the file with the missing rules from `desired` added. Existing rules that end with `mark` are kept.
+pub fn with_rules_added(text: &str, mark: &str, desired: Vec<String>) -> String {
+    let is_new = |rule: &String| !text.lines().any(|line| without_disable_prefix(line) == rule);
+    let new: Vec<String> = desired.into_iter().filter(is_new).collect();
     if new.is_empty() {
         return text.to_owned();
     }
-    with_own_lines(&text.split_inclusive('\n').collect::<Vec<_>>(), mark, &[], &new)
+    replace_lines(&text.split_inclusive('\n').collect::<Vec<_>>(), mark, &[], &new)
 }
 
-/// Rules that end with the mark, also those that are switched off.
-pub fn marked<'t>(text: &'t str, mark: &str) -> Vec<&'t str> {
+/// Lists the rules that end with `mark`, including disabled ones.
+pub fn marked_rules<'t>(text: &'t str, mark: &str) -> Vec<&'t str> {
     let lines: Vec<&str> = text.lines().collect();
-    places(&lines, mark).0.into_iter().map(|at| switched_on(lines[at])).collect()
+    locate_rules(&lines, mark).0.into_iter().map(|at| without_disable_prefix(lines[at])).collect()
 }
 
-/// One that the administrator has switched off begins with "|", and stays so.
-fn switched_on(line: &str) -> &str {
+/// Strips the "|" that marks a disabled rule, so that a rule that the administrator has disabled is recognised and
+/// stays disabled.
+fn without_disable_prefix(line: &str) -> &str {
     line.trim().trim_start_matches('|')
 }
 
-/// The file with these lines in place of those that are ours.
-fn with_own_lines(lines: &[&str], mark: &str, own: &[usize], wanted: &[String]) -> String {
-    let (_, end) = places(lines, mark);
+/// Returns the file with `desired` in place of the lines at the indices in `own`.
+fn replace_lines(lines: &[&str], mark: &str, own: &[usize], desired: &[String]) -> String {
+    let (_, end) = locate_rules(lines, mark);
     let at = own.first().copied().or(end).unwrap_or(lines.len());
     let mut changed = String::new();
     for (number, line) in lines.iter().enumerate().take(at) {
         changed.push_str(if own.contains(&number) { "" } else { line });
     }
-    if !wanted.is_empty() {
+    if !desired.is_empty() {
         if !changed.is_empty() && !changed.ends_with('\n') {
             changed.push('\n');
         }
@@ -122,7 +125,7 @@ fn with_own_lines(lines: &[&str], mark: &str, own: &[usize], wanted: &[String]) 
             Some(end) if own.is_empty() && lines[end - 1].trim().starts_with('[') => changed.push('\n'),
             Some(_) => {}
         }
-        wanted.iter().for_each(|line| changed.extend([line, "\n"]));
+        desired.iter().for_each(|line| changed.extend([line, "\n"]));
     }
     for (number, line) in lines.iter().enumerate().skip(at) {
         changed.push_str(if own.contains(&number) { "" } else { line });
@@ -130,14 +133,15 @@ fn with_own_lines(lines: &[&str], mark: &str, own: &[usize], wanted: &[String]) 
     changed
 }
 
-/// The lines that are our rules, and the one behind the last rule; no such line without a section of rules.
-fn places(lines: &[&str], mark: &str) -> (Vec<usize>, Option<usize>) {
+/// Returns the indices of our rules, and the index of the line after the last rule. The latter is `None` if the file
+/// has no rules section.
+fn locate_rules(lines: &[&str], mark: &str) -> (Vec<usize>, Option<usize>) {
     let (mut own, mut end, mut is_rules) = (Vec::new(), None, false);
     for (number, line) in lines.iter().map(|line| line.trim()).enumerate() {
         if line.starts_with('[') {
             is_rules = line.eq_ignore_ascii_case("[rules]");
         }
-        // A comment may be about what follows.
+        // Comments do not extend the rules, because a comment may refer to what follows it.
         if is_rules && !line.is_empty() && !line.starts_with('#') {
             end = Some(number + 1);
             if line.ends_with(mark) {

@@ -1,34 +1,36 @@
-//! Whom the API lets in: `/etc/default/pveproxy`, with pveproxy(8)'s meaning of it. Pure, but for reading that file.
+//! Evaluates the API's access control in `/etc/default/pveproxy`, as pveproxy(8) describes it. The code is pure except
+//! for reading that file.
 //!
-//! pveproxy closes the connection of everybody else before it shows a certificate, be it another node or its own.
+//! pveproxy closes a denied connection before it presents a certificate, even if the connection comes from another node
+//! or from its own.
 
 use std::net::IpAddr;
 
 use formats::network::Network;
 use host::Node;
 
-/// What pveproxy reads when it starts (pve-http-server, `read_proxy_config`).
+/// The file that pveproxy reads at startup (pve-http-server, `read_proxy_config`).
 pub const FILE: &str = "/etc/default/pveproxy";
 
-/// Who may come in.
+/// The settings that determine which clients may connect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
-    /// `ALLOW_FROM`, as it stands there.
+    /// The entries of `ALLOW_FROM`, as written in the file.
     pub allow: Vec<String>,
-    /// `DENY_FROM`.
+    /// The entries of `DENY_FROM`, as written in the file.
     pub deny: Vec<String>,
-    /// `POLICY` is `deny`: what counts for an address that both or neither of them name.
-    pub is_closed: bool,
-    /// `LISTEN_IP`.
+    /// Whether `POLICY` is `deny`. The policy decides for an address that matches both lists or neither.
+    pub is_default_deny: bool,
+    /// The value of `LISTEN_IP`, unless pveproxy listens on all addresses.
     pub listen: Option<IpAddr>,
 }
 
-/// What the node's file says.
+/// Reads the node's access settings.
 pub fn access(node: &Node) -> anyhow::Result<Access> {
     Ok(parse(&node.read(FILE)?.unwrap_or_default()))
 }
 
-/// Reads the file. It is a shell script; assignments are what people write there.
+/// Parses the file. It is a shell script, but in practice contains only assignments.
 pub fn parse(text: &str) -> Access {
     let mut access = Access::default();
     for line in text.lines() {
@@ -46,7 +48,7 @@ pub fn parse(text: &str) -> Access {
         match name {
             "ALLOW_FROM" => access.allow = entries(),
             "DENY_FROM" => access.deny = entries(),
-            "POLICY" => access.is_closed = value == "deny",
+            "POLICY" => access.is_default_deny = value == "deny",
             "LISTEN_IP" => {
                 access.listen = value.parse().ok().filter(|address: &IpAddr| !address.is_unspecified())
             }
@@ -57,29 +59,30 @@ pub fn parse(text: &str) -> Access {
 }
 
 impl Access {
-    /// Whether a connection from this address is let in.
-    pub fn lets_in(&self, address: IpAddr) -> bool {
+    /// Whether a connection from this address is accepted.
+    pub fn allows(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
-        let is_in = |entries: &[String]| entries.iter().any(|entry| holds(entry, address));
+        let is_in = |entries: &[String]| entries.iter().any(|entry| entry_matches(entry, address));
         match (is_in(&self.allow), is_in(&self.deny)) {
-            (is_allowed, is_denied) if is_allowed == is_denied => !self.is_closed,
+            (is_allowed, is_denied) if is_allowed == is_denied => !self.is_default_deny,
             (is_allowed, _) => is_allowed,
         }
     }
 
-    /// Whether `DENY_FROM` names this address.
+    /// Whether this address matches `DENY_FROM`.
     pub fn denies(&self, address: IpAddr) -> bool {
-        self.deny.iter().any(|entry| holds(entry, address.to_canonical()))
+        self.deny.iter().any(|entry| entry_matches(entry, address.to_canonical()))
     }
 
-    /// Whether a node can speak to its own API at this address.
-    pub fn serves_itself(&self, address: IpAddr) -> bool {
-        self.lets_in(address) && self.listen.is_none_or(|listen| listen == address)
+    /// Whether a node can connect to its own API at this address.
+    pub fn allows_local_connection(&self, address: IpAddr) -> bool {
+        self.allows(address) && self.listen.is_none_or(|listen| listen == address)
     }
 }
 
-/// An address, a network or a range, as Net::IP takes them; what is none of these holds nobody.
-fn holds(entry: &str, address: IpAddr) -> bool {
+/// Whether an entry matches an address. An entry is an address, a network or a range in the syntax of Net::IP; anything
+/// else matches nothing.
+fn entry_matches(entry: &str, address: IpAddr) -> bool {
     let ip = |text: &str| text.trim().parse::<IpAddr>().ok().map(|address| address.to_canonical());
     if entry == "all" {
         return true;
@@ -90,7 +93,7 @@ fn holds(entry: &str, address: IpAddr) -> bool {
         return is_same_kind && first <= Some(address) && Some(address) <= last;
     }
     let Some((base, prefix)) = entry.split_once('/') else { return ip(entry) == Some(address) };
-    // 10.88/16 is 10.88.0.0/16.
+    // Trailing zeros may be omitted: 10.88/16 means 10.88.0.0/16.
     let missing = if base.contains(':') { 0 } else { 3usize.saturating_sub(base.matches('.').count()) };
     let network = format!("{base}{}/{prefix}", ".0".repeat(missing)).parse::<Network>();
     network.is_ok_and(|network| network.contains(&address.to_string()))
@@ -100,31 +103,31 @@ fn holds(entry: &str, address: IpAddr) -> bool {
 mod tests {
     use super::*;
 
-    fn lets_in(text: &str, address: &str) -> bool {
-        parse(text).lets_in(address.parse().unwrap())
+    fn allows(text: &str, address: &str) -> bool {
+        parse(text).allows(address.parse().unwrap())
     }
 
-    /// The table of pveproxy(8), "Host based Access Control".
+    /// The cases are from the table in pveproxy(8), "Host based Access Control".
     #[test]
-    fn allow_and_deny_and_the_policy_for_the_rest() {
-        for (address, by_deny, by_allow) in [
+    fn policy_decides_when_both_lists_or_neither_match() {
+        for (address, with_deny_policy, with_allow_policy) in [
             ("10.0.0.1", true, true),
             ("10.0.0.2", false, false),
             ("10.0.0.3", false, true),
             ("10.0.0.4", false, true),
         ] {
             let lists = "ALLOW_FROM=\"10.0.0.1,10.0.0.4\"\nDENY_FROM=\"10.0.0.2,10.0.0.4\"\n";
-            assert_eq!(lets_in(&format!("{lists}POLICY=\"deny\"\n"), address), by_deny, "{address}");
-            assert_eq!(lets_in(&format!("{lists}POLICY=\"allow\"\n"), address), by_allow, "{address}");
-            assert_eq!(lets_in(lists, address), by_allow, "{address}");
+            assert_eq!(allows(&format!("{lists}POLICY=\"deny\"\n"), address), with_deny_policy, "{address}");
+            assert_eq!(allows(&format!("{lists}POLICY=\"allow\"\n"), address), with_allow_policy, "{address}");
+            assert_eq!(allows(lists, address), with_allow_policy, "{address}");
         }
-        assert!(lets_in("", "10.0.0.1"));
+        assert!(allows("", "10.0.0.1"));
     }
 
     #[test]
-    fn addresses_are_written_in_many_ways() {
+    fn entries_match_in_every_address_notation() {
         let is_in =
-            |entry: &str, address: &str| lets_in(&format!("ALLOW_FROM={entry}\nDENY_FROM=all"), address);
+            |entry: &str, address: &str| allows(&format!("ALLOW_FROM={entry}\nDENY_FROM=all"), address);
         for (entry, address) in [
             ("\"10.0.0.1-10.0.0.5,192.168.0.0/22\"", "192.168.3.7"),
             ("'10.0.0.1-10.0.0.5' # the office", "10.0.0.5"),
@@ -143,12 +146,12 @@ mod tests {
         ] {
             assert!(!is_in(entry, address), "{entry} {address}");
         }
-        assert!(lets_in("# DENY_FROM=all\n", "10.0.0.1"));
+        assert!(allows("# DENY_FROM=all\n", "10.0.0.1"));
     }
 
     #[test]
-    fn an_api_on_another_address_does_not_answer_its_node() {
-        let serves = |text: &str| parse(text).serves_itself("10.0.0.1".parse().unwrap());
+    fn node_cannot_reach_its_api_when_denied_or_listening_elsewhere() {
+        let serves = |text: &str| parse(text).allows_local_connection("10.0.0.1".parse().unwrap());
         assert!(serves("LISTEN_IP=\"0.0.0.0\"\n") && serves("LISTEN_IP=10.0.0.1\n"));
         assert!(!serves("LISTEN_IP=192.0.2.1\n") && !serves("DENY_FROM=10.0.0.0/24\n"));
     }

@@ -1,5 +1,5 @@
-//! `pvesh`, Proxmox VE's API at a shell: for changes to the cluster's settings, and for what no file says. A call takes one or two
-//! seconds.
+//! `pvesh`, the command-line client of the Proxmox VE API. It is used to change cluster settings and to query
+//! information that no file provides. A call takes one to two seconds.
 
 use std::time::Duration;
 
@@ -8,61 +8,63 @@ use host::{Cmd, Deadline, Node, Output};
 use secrecy::{ExposeSecret, SecretString};
 use serde::de::DeserializeOwned;
 
-/// What a call may take: it waits up to 14 s for a lock that it does not get.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for one call. pvesh may wait up to 14 s for a lock before it gives up.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Without a locale it would not read letters beyond ASCII (PVE/JSONSchema.pm, `get_options`).
+/// pvesh needs a UTF-8 locale to read non-ASCII arguments (PVE/JSONSchema.pm, `get_options`).
 const LOCALE: &str = "LC_ALL=C.UTF-8";
 
-/// All that /usr/bin/pvesh does, with further arguments from standard input: it has no other way to take a secret unseen.
-const FED: &str = r"push @ARGV, split(/\0/, do { local $/; <STDIN> }); require PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()";
+/// The equivalent of /usr/bin/pvesh, but with additional arguments read from standard input. There is no other way to
+/// pass a secret without exposing it.
+const PVESH_WITH_STDIN: &str = r"push @ARGV, split(/\0/, do { local $/; <STDIN> }); require PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()";
 
-/// What Proxmox VE says now and then of a correct number, before it has changed anything: whether its Rust library takes one for a
-/// text depends on the order of a Perl hash (perlmod's `RSPL_type_flags`). Such a call is repeated so many times.
-const NUMBER_AS_TEXT: &str = "invalid type: string";
-const REPEATS: usize = 8;
+/// An error that Proxmox VE sporadically reports for a valid number, before it has changed anything. Whether its Rust
+/// library treats the number as a string depends on the order of a Perl hash (perlmod's `RSPL_type_flags`). Such a call
+/// is retried up to [`MAX_RETRIES`] times.
+const NUMBER_AS_STRING_ERROR: &str = "invalid type: string";
+const MAX_RETRIES: usize = 8;
 
-/// One call that changes something.
+/// An API call that changes a setting.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// What it does, for people: `make the user ansible@pve`.
-    pub line: String,
-    words: Vec<String>,
+    /// A description of the change for messages, such as `create the user ansible@pve`.
+    pub description: String,
+    args: Vec<String>,
     secret: Option<(&'static str, SecretString)>,
 }
 
 impl Change {
-    /// `verb` is `create`, `set` or `delete`.
-    pub fn new(line: impl Into<String>, verb: &str, path: impl Into<String>) -> Self {
-        Self { line: line.into(), words: vec![verb.to_owned(), path.into()], secret: None }
+    /// Creates a change without parameters. `verb` is `create`, `set` or `delete`.
+    pub fn new(description: impl Into<String>, verb: &str, path: impl Into<String>) -> Self {
+        Self { description: description.into(), args: vec![verb.to_owned(), path.into()], secret: None }
     }
 
-    /// With a parameter; a list is one parameter several times.
+    /// Adds a parameter. To pass a list, add the same parameter several times.
     #[must_use]
     pub fn with(mut self, key: &str, value: impl Into<String>) -> Self {
-        self.words.extend([format!("--{key}"), value.into()]);
+        self.args.extend([format!("--{key}"), value.into()]);
         self
     }
 
-    /// With a parameter that stays out of the command line.
+    /// Adds a parameter that must not appear on the command line.
     #[must_use]
     pub fn with_secret(self, key: &'static str, value: SecretString) -> Self {
         Self { secret: Some((key, value)), ..self }
     }
 
-    /// Runs it. Its output may have a secret, and its exit code proves nothing.
+    /// Runs the call. Its output may contain a secret, and its exit code does not prove success.
     pub fn run(&self, node: &Node) -> anyhow::Result<Output> {
-        let words = self.words.iter().map(String::as_str);
+        let args = self.args.iter().map(String::as_str);
         let cmd = match &self.secret {
-            None => Cmd::new("env", [LOCALE, "pvesh"].into_iter().chain(words), LIMIT),
+            None => Cmd::new("env", [LOCALE, "pvesh"].into_iter().chain(args), TIMEOUT),
             Some((key, value)) => {
-                Cmd::new("env", [LOCALE, "perl", "-e", FED, "--"].into_iter().chain(words), LIMIT)
+                Cmd::new("env", [LOCALE, "perl", "-e", PVESH_WITH_STDIN, "--"].into_iter().chain(args), TIMEOUT)
                     .stdin(format!("--{key}\0{}", value.expose_secret()).into())
             }
         };
         let mut output = node.run(&cmd)?;
-        for _ in 0..REPEATS {
-            if !output.stderr.contains(NUMBER_AS_TEXT) {
+        for _ in 0..MAX_RETRIES {
+            if !output.stderr.contains(NUMBER_AS_STRING_ERROR) {
                 break;
             }
             output = node.run(&cmd)?;
@@ -71,41 +73,41 @@ impl Change {
     }
 }
 
-/// Makes the changes that `plan` finds, each of which counts when `plan` no longer finds it. Each is whole in itself, so a run that is
-/// cut off is finished by the next.
+/// Applies the changes that `plan` returns. A change has succeeded once `plan` no longer returns it. Each change is
+/// self-contained, so the next run completes an interrupted one.
 pub fn apply(
     node: &Node,
     deadline: Deadline,
     plan: impl Fn() -> anyhow::Result<Vec<Change>>,
 ) -> anyhow::Result<()> {
     for change in plan()? {
-        let line = &change.line;
-        ensure!(!deadline.is_expired(node), "there was no time left to {line}: run this again to continue");
+        let description = &change.description;
+        ensure!(!deadline.is_expired(node), "no time was left to {description}: run this again to continue");
         let output = change.run(node)?;
-        let is_left = plan()?.iter().any(|left| left.line == *line);
-        ensure!(!is_left, "Proxmox VE failed to {line}: {}", reason(&output));
+        let is_pending = plan()?.iter().any(|pending| pending.description == *description);
+        ensure!(!is_pending, "Proxmox VE failed to {description}: {}", reason(&output));
     }
-    if let Some(left) = plan()?.first() {
-        bail!("somebody else is changing the same settings: it remains to {}: run this again", left.line);
+    if let Some(pending) = plan()?.first() {
+        bail!("another user or process is changing the same settings, so it is still necessary to {}: run this again", pending.description);
     }
     Ok(())
 }
 
-/// Asks the API; `parameters` are words, as in `["--content", "backup"]`.
+/// Queries the API. `parameters` are command-line arguments, such as `["--content", "backup"]`.
 pub fn get<T: DeserializeOwned>(node: &Node, path: &str, parameters: &[&str]) -> anyhow::Result<T> {
-    let words = [&["get", path], parameters, &["--output-format", "json"]].concat();
-    let output = node.run(&Cmd::new("pvesh", words, LIMIT))?;
+    let args = [&["get", path], parameters, &["--output-format", "json"]].concat();
+    let output = node.run(&Cmd::new("pvesh", args, TIMEOUT))?;
     ensure!(output.is_success(), "{}", reason(&output));
-    // A storage's plugin may print before the answer.
-    let answer = output.stdout.lines().last().unwrap_or_default();
-    serde_json::from_str(answer)
-        .with_context(|| format!("the answer of the API for {path} is not as expected"))
+    // A storage plugin may print other lines before the response.
+    let response = output.stdout.lines().last().unwrap_or_default();
+    serde_json::from_str(response)
+        .with_context(|| format!("cannot parse the API response for {path}"))
 }
 
-/// Why a call failed, without the usage that follows a wrong parameter.
+/// Returns the error message of a failed call, without the usage text that follows an invalid parameter.
 pub fn reason(output: &Output) -> String {
     let lines = output.stderr.lines().map(str::trim).take_while(|line| !line.starts_with("pvesh "));
     let lines: Vec<&str> =
         lines.filter(|line| !line.is_empty() && !line.starts_with("400 Parameter verification")).collect();
-    if lines.is_empty() { "it gave no reason".to_owned() } else { lines.join(" | ") }
+    if lines.is_empty() { "no reason was given".to_owned() } else { lines.join(" | ") }
 }

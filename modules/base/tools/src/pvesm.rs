@@ -1,4 +1,5 @@
-//! `pvesm status`: which storages are active on this node, and how full they are. It takes a second, and more where a server is gone.
+//! `pvesm status`: the storages that are active on this node, and their capacity. The call takes a second, or longer if
+//! a storage server is unreachable.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,12 +7,12 @@ use std::time::Duration;
 use formats::capacity::StorageSpace;
 use host::{Cmd, Node};
 
-/// The storages that are active.
+/// Returns the total and free space of each active storage.
 pub fn active(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<String, StorageSpace>> {
     Ok(parse(&node.run_ok(&Cmd::new("pvesm", ["status"], timeout))?.stdout))
 }
 
-/// Sizes are in KiB (PVE/CLI/pvesm.pm, `print_status`).
+/// Parses the table, whose sizes are in KiB (PVE/CLI/pvesm.pm, `print_status`).
 fn parse(text: &str) -> BTreeMap<String, StorageSpace> {
     let row = |line: &str| {
         let [id, _, "active", total, _, free, _] = line.split_whitespace().collect::<Vec<_>>()[..] else {
@@ -28,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_storage_that_is_not_active_has_no_room() {
+    fn inactive_storage_is_omitted() {
         let text = "Name         Type     Status     Total (KiB)      Used (KiB) Available (KiB)        %\n\
                     local         dir     active       264212084        23553160        71732728    8.91%\n\
                     tank          dir   inactive               0               0               0    0.00%\n";

@@ -1,53 +1,54 @@
-//! `corosync-quorumtool -s`: votes and members. Only node ids are taken from its membership table: the names
-//! in it are what corosync resolves, not node names, and a quorum device has a row of its own.
+//! `corosync-quorumtool -s`: votes and members. Only node IDs are taken from the membership table, because the names in
+//! it are resolved by corosync and are not node names. A quorum device has its own row.
 
 use std::time::Duration;
 
 use formats::facts::Quorum;
 use host::{Cmd, Node};
 
-/// What `corosync-quorumtool -s` says.
+/// The parsed output of `corosync-quorumtool -s`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumStatus {
-    /// Votes and members.
+    /// The vote counts and the IDs of the members.
     pub quorum: Quorum,
-    /// The node id of the node that was asked.
+    /// The ID of the node on which the command ran.
     pub nodeid: u32,
-    /// `1.d`: changes with every membership.
+    /// The ring ID, such as `1.d`, which changes with every new membership.
     pub ring_id: String,
-    /// `Flags:`, such as `Quorate`, `Qdevice`, `2Node`.
+    /// The values of the `Flags:` line, such as `Quorate`, `Qdevice` and `2Node`.
     pub flags: Vec<String>,
-    /// Votes of each member, by node id.
+    /// The votes of each member, by node ID.
     pub votes: Vec<(u32, u32)>,
-    /// Votes of the quorum device, where there is one.
+    /// The votes of the quorum device, if there is one.
     pub qdevice_votes: Option<u32>,
-    /// What each member with a running corosync-qdevice says of it, by node id, as in `A,V,NMW`: alive, it votes, no
-    /// master wins.
+    /// The device flags of each member that runs corosync-qdevice, by node ID. For example, `A,V,NMW` means alive,
+    /// voting, and "master wins" not set.
     pub qdevices: Vec<(u32, String)>,
 }
 
-/// Asks corosync; `None` when it is not running (exit code 1, `Cannot initialize CMAP service`).
+/// Queries the quorum status. Returns `None` if corosync is not running (exit code 1, `Cannot initialize CMAP
+/// service`).
 pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<QuorumStatus>> {
     match node.run(&Cmd::new("corosync-quorumtool", ["-s"], timeout)) {
-        // It exits with 2 when it is not quorate in newer versions, so only the text counts.
+        // Newer versions exit with 2 when there is no quorum, so the exit code is ignored.
         Ok(output) => Ok(parse(&output.stdout)),
         Err(host::RunError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Reads the text of `-s`, `-l` apart, with decimal or hexadecimal (`-H`) node ids; `None` without a
+/// Parses the output of `-s` (not `-l`), with decimal or hexadecimal (`-H`) node IDs. Returns `None` if it has no
 /// `Quorate:` line.
 pub fn parse(text: &str) -> Option<QuorumStatus> {
     let mut status = QuorumStatus::default();
-    let mut has_verdict = false;
+    let mut has_quorate_line = false;
     for line in text.lines() {
         if let Some((key, value)) = line.split_once(':') {
             let value = value.trim();
             let first = value.split_whitespace().next().unwrap_or_default();
             match key.trim() {
                 "Quorate" => {
-                    has_verdict = true;
+                    has_quorate_line = true;
                     status.quorum.quorate = first == "Yes";
                 }
                 "Node ID" => status.nodeid = number(first)?,
@@ -56,29 +57,30 @@ pub fn parse(text: &str) -> Option<QuorumStatus> {
                 "Total votes" => status.quorum.total_votes = number(first)?,
                 "Quorum" => status.quorum.quorum = number(first)?,
                 "Flags" => status.flags = value.split_whitespace().map(str::to_owned).collect(),
-                _ => member(line, &mut status),
+                _ => parse_member_row(line, &mut status),
             }
         } else {
-            member(line, &mut status);
+            parse_member_row(line, &mut status);
         }
     }
     status.quorum.members.sort();
     status.votes.sort();
-    has_verdict.then_some(status)
+    has_quorate_line.then_some(status)
 }
 
-/// A row `nodeid votes [qdevice flags] name [(local)]`; names may be IPv6 addresses, so hold colons.
-fn member(line: &str, status: &mut QuorumStatus) {
+/// Parses a row of the form `nodeid votes [qdevice flags] name [(local)]`. The name may be an IPv6 address, and so may
+/// contain colons.
+fn parse_member_row(line: &str, status: &mut QuorumStatus) {
     let mut words = line.split_whitespace();
     let ids = (words.next().and_then(number), words.next().and_then(number), words.next());
     let (Some(nodeid), Some(votes), Some(third)) = ids else { return };
     if nodeid == 0 {
-        // votequorum's QDEVICE_NODEID
+        // Node ID 0 is votequorum's QDEVICE_NODEID.
         status.qdevice_votes = Some(votes);
     } else {
         status.quorum.members.push(nodeid);
         status.votes.push((nodeid, votes));
-        // `NR` is not registered; a node's name has no comma.
+        // Only the flags of a registered device contain a comma; neither `NR` (not registered) nor a node name does.
         if third.contains(',') {
             status.qdevices.push((nodeid, third.to_owned()));
         }
@@ -103,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_votes_and_members_of_every_state() {
+    fn parses_votes_and_members_in_every_state() {
         let three = status("12-three-nodes/pve3/quorumtool-s");
         let expected =
             Quorum { quorate: true, expected_votes: 3, total_votes: 3, quorum: 2, members: vec![1, 2, 3] };
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn without_quorum_the_number_before_activity_blocked_counts() {
+    fn quorum_is_parsed_when_activity_is_blocked() {
         let lost = status("15-no-quorum/quorumtool-s");
         let expected =
             Quorum { quorate: false, expected_votes: 3, total_votes: 1, quorum: 2, members: vec![1] };
@@ -121,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn hexadecimal_ids_and_gaps_read_the_same() {
+    fn hexadecimal_and_non_consecutive_ids_are_parsed() {
         for state in ["05-single-node", "09-two-nodes", "15-no-quorum", "30-dual-link/10-healthy-pve3"] {
             let (decimal, hex) =
                 (status(&format!("{state}/quorumtool-s")), status(&format!("{state}/quorumtool-siH")));
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_device_and_addresses_with_colons_are_no_surprise() {
+    fn quorum_device_and_ipv6_names_are_parsed() {
         let text = "Quorate:          Yes\nFlags:            Quorate Qdevice \n\n    Nodeid      Votes    Qdevice \
                     Name\n         1          1    A,V,NMW fd00::11 (local)\n         5          1         NR \
                     node5.example.org\n         0          1            Qdevice\n";
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn no_answer_is_none() {
+    fn status_is_none_when_corosync_is_not_running() {
         assert_eq!(parse(&golden::stdout("01-standalone/quorumtool-s")), None);
     }
 }

@@ -1,6 +1,6 @@
-//! Who can log in as root on this node: finds and revokes public keys in every file that sshd reads (sshd_config(5), `AuthorizedKeysFile`).
-//! Keys are compared by their base64 text, so options and comments make no difference. The cluster's shared file is read here, but
-//! never written: that needs a cluster lock.
+//! Finds and revokes the public keys that can log in as root on this node, in every file that sshd reads
+//! (sshd_config(5), `AuthorizedKeysFile`). Keys are compared by their base64 text, so options and comments make no
+//! difference. The cluster's shared file is only read here, because writing it requires a cluster lock.
 
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
@@ -14,16 +14,16 @@ use crate::{ssh_keys, sshd};
 
 /// Proxmox VE merges this file into the shared one on the next `pvecm updatecerts` (PVE/Cluster/Setup.pm, `ssh_merge_keys`).
 const PENDING_MERGE: &str = "/root/.ssh/authorized_keys.org";
-/// As many links as Linux follows (path_resolution(7)).
+/// The maximum number of symbolic links to follow, which is the same as in Linux (path_resolution(7)).
 const MAX_LINKS: usize = 40;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The files that authorise root's logins on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyFiles {
-    /// Their paths with links resolved, the shared file included. Some may not exist.
+    /// The paths with symbolic links resolved, including the shared file. Some of them may not exist.
     pub paths: BTreeSet<String>,
-    /// Why sshd may accept further keys, a sentence each.
+    /// One message for each reason why sshd may accept keys that are not in these files.
     pub unverified: BTreeSet<String>,
 }
 
@@ -38,13 +38,14 @@ pub struct Revocation {
     pub unverified: Vec<String>,
 }
 
-/// Whether a line of such a file authorises one of these keys.
+/// Whether a line of a key file authorises one of these keys.
 pub fn authorises(line: &str, keys: &[String]) -> bool {
     root_keys::key_of(line).is_some_and(|key| keys.iter().any(|other| other == key))
 }
 
-/// Lists the files. `Match` blocks are evaluated for logins from this node's own address and from each of `sources`. The default
-/// files always count, since a later join or change of sshd's configuration activates them.
+/// Lists the key files. `Match` blocks are evaluated for logins from this node's own address and from each of
+/// `sources`. The default files are always included, because a later join or a change to sshd's configuration activates
+/// them.
 pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
     let mut files = KeyFiles::default();
     let mut patterns =
@@ -53,8 +54,8 @@ pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
     for source in BTreeSet::from_iter(sources.iter().chain([&own])) {
         match sshd::settings(node, source, &own) {
             Ok(Some(settings)) => {
-                let named = settings.key_files.iter().filter(|file| *file != "none");
-                patterns.extend(named.map(|file| expand_tokens(file)));
+                let configured = settings.key_files.iter().filter(|file| *file != "none");
+                patterns.extend(configured.map(|file| expand_tokens(file)));
                 let command = settings.key_command.iter();
                 files.unverified.extend(
                     command.map(|command| {
@@ -73,18 +74,19 @@ pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
 }
 
 impl KeyFiles {
-    /// Each file's path and content.
+    /// Returns the path and content of each file.
     pub fn contents(&self, node: &Node) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
         self.paths.iter().map(|path| Ok((path.clone(), read(node, path)?))).collect()
     }
 
-    /// Every line with a key.
+    /// Returns an entry for every line that contains a key.
     pub fn entries(&self, node: &Node) -> anyhow::Result<Vec<Entry>> {
         let (mut entries, domain) = (Vec::new(), own_domain(node)?);
         for (path, content) in self.contents(node)? {
             entries.extend(String::from_utf8_lossy(&content).lines().filter_map(|line| {
                 let (key, comment) = (root_keys::key_of(line)?, root_keys::comment_of(line)?);
-                // A node with a fully qualified host name. The same name in another domain is another machine.
+                // The comment may have a node's fully qualified name. Only this node's domain is stripped, because the
+                // same name in another domain is a different host.
                 let short = domain.as_ref().and_then(|domain| comment.strip_suffix(domain.as_str()));
                 let comment = short.filter(|short| short.starts_with("root@")).unwrap_or(comment);
                 Some(Entry { path: path.clone(), key: key.to_owned(), comment: comment.to_owned() })
@@ -93,20 +95,20 @@ impl KeyFiles {
         Ok(entries)
     }
 
-    /// The files that authorise one of these keys. Changes nothing.
+    /// Lists the files that authorise one of these keys, without changing them.
     pub fn authorising(&self, node: &Node, keys: &[String]) -> anyhow::Result<Vec<String>> {
         let entries = self.entries(node)?.into_iter().filter(|entry| keys.contains(&entry.key));
         Ok(Vec::from_iter(BTreeSet::from_iter(entries.map(|entry| entry.path))))
     }
 
-    /// The keys that have the comment `root@NAME` in one of these files.
+    /// Lists the keys that have the comment `root@NAME` in one of these files.
     pub fn keys_of_node(&self, node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
         let entries = self.entries(node)?.into_iter().filter(|entry| entry.host() == Some(name));
         Ok(Vec::from_iter(BTreeSet::from_iter(entries.map(|entry| entry.key))))
     }
 }
 
-/// The domain of this node in /etc/hosts, with its leading dot.
+/// Returns this node's domain from /etc/hosts, including the leading dot.
 fn own_domain(node: &Node) -> anyhow::Result<Option<String>> {
     let (own, hosts) = (crate::names::own_name(node)?, node.read_bytes("/etc/hosts")?.unwrap_or_default());
     let hosts = String::from_utf8_lossy(&hosts);
@@ -120,7 +122,7 @@ fn own_domain(node: &Node) -> anyhow::Result<Option<String>> {
 /// A line that authorises a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The file.
+    /// The path of the file that contains the line.
     pub path: String,
     /// The key, in base64.
     pub key: String,
@@ -140,14 +142,16 @@ impl Entry {
     }
 }
 
-/// The content of a key file without these keys. Other lines may be in any encoding, and stay as they are.
-pub fn without(content: &[u8], keys: &[String]) -> Vec<u8> {
+/// Returns the content of a key file without these keys. The other lines are preserved exactly, whatever their
+/// encoding.
+pub fn without_keys(content: &[u8], keys: &[String]) -> Vec<u8> {
     let lines = content.split_inclusive(|byte| *byte == b'\n');
     lines.filter(|line| !authorises(&String::from_utf8_lossy(line), keys)).flatten().copied().collect()
 }
 
-/// Fingerprints of root's own keys on the node `name`: the one that Proxmox VE shares, whatever its comment, and others that were
-/// generated here. Any other file `*.pub` may be an administrator's.
+/// Returns the fingerprints of root's own keys on the node `name`: the key that Proxmox VE shares, whatever its
+/// comment, and any others that were generated on this node. Other `*.pub` files are ignored, because they may belong
+/// to an administrator.
 pub fn own_fingerprints(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     let mut fingerprints = Vec::new();
     for file in node.list("/root/.ssh")?.iter().filter(|file| file.ends_with(".pub")) {
@@ -160,7 +164,8 @@ pub fn own_fingerprints(node: &Node, name: &str) -> anyhow::Result<Vec<String>> 
     Ok(fingerprints)
 }
 
-/// The fingerprint of the key with which root opened a connection (ssh(1), `SSH_CONNECTION`), if sshd has logged it.
+/// Returns the fingerprint of the key with which root opened a connection (ssh(1), `SSH_CONNECTION`), if sshd has
+/// logged it.
 pub fn login_fingerprint(node: &Node, connection: &str) -> Option<String> {
     let mut words = connection.split_whitespace();
     let login = format!("Accepted publickey for root from {} port {} ", words.next()?, words.next()?);
@@ -171,21 +176,21 @@ pub fn login_fingerprint(node: &Node, connection: &str) -> Option<String> {
     log.split_whitespace().find(|word| word.starts_with("SHA256:")).map(str::to_owned)
 }
 
-/// Why root@pam cannot log in to the API, with a password or with a ticket.
+/// Returns the reason, if any, why root@pam cannot log in to the API with either a password or a ticket.
 pub fn api_problem(node: &Node) -> anyhow::Result<Option<&'static str>> {
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     Ok(user_config::root_login_problem(&node.read("/etc/pve/user.cfg")?.unwrap_or_default(), now))
 }
 
-/// Removes every line of these keys from the files other than the shared one, then reads all files again. A file that cannot be
-/// written is reported, and does not keep the others from being cleaned.
+/// Removes these keys from all files except the shared one, then reads all files again to verify the result. A file
+/// that cannot be written is reported, and the other files are still cleaned.
 pub fn revoke(node: &Node, keys: &[String], sources: &[String]) -> anyhow::Result<Revocation> {
     let files = key_files(node, sources)?;
     let mut revocation =
         Revocation { unverified: Vec::from_iter(files.unverified.clone()), ..Revocation::default() };
     let mut failed = Vec::new();
     for path in files.authorising(node, keys)?.into_iter().filter(|path| path != SHARED) {
-        match node.rewrite(&path, &without(&read(node, &path)?, keys)) {
+        match node.rewrite(&path, &without_keys(&read(node, &path)?, keys)) {
             Ok(_) => revocation.changed.push(path),
             Err(error) => failed.push((path, error)),
         }
@@ -208,36 +213,36 @@ fn read(node: &Node, path: &str) -> anyhow::Result<Vec<u8>> {
     Ok(content.unwrap_or_default())
 }
 
-/// The absolute path of an `AuthorizedKeysFile` for root (sshd_config(5), TOKENS).
+/// Expands the tokens in an `AuthorizedKeysFile` value for root, and makes the path absolute (sshd_config(5), TOKENS).
 fn expand_tokens(file: &str) -> String {
     let expand = |part: &str| part.replace("%h", "/root").replace("%u", "root").replace("%U", "0");
     let path = Vec::from_iter(file.split("%%").map(expand)).join("%");
     if path.starts_with('/') { path } else { format!("/root/{path}") }
 }
 
-/// The paths that a pattern matches. Since OpenSSH 10.0, `AuthorizedKeysFile` may have the wildcards of glob(7).
+/// Returns the paths that match a pattern. Since OpenSSH 10.0, `AuthorizedKeysFile` may contain glob(7) wildcards.
 fn expand_wildcards(node: &Node, pattern: &str) -> anyhow::Result<Vec<String>> {
     let mut paths = vec![String::new()];
     for part in pattern.split('/').filter(|part| !part.is_empty()) {
         let wildcard = wildcard(part);
-        let mut longer = Vec::new();
+        let mut extended = Vec::new();
         for parent in &paths {
             let Some(wildcard) = &wildcard else {
-                longer.push(format!("{parent}/{part}"));
+                extended.push(format!("{parent}/{part}"));
                 continue;
             };
             let names = node.list(&format!("{parent}/"))?.into_iter();
             let visible = names.filter(|name| part.starts_with('.') || !name.starts_with('.'));
-            longer.extend(
+            extended.extend(
                 visible.filter(|name| wildcard.is_match(name)).map(|name| format!("{parent}/{name}")),
             );
         }
-        paths = longer;
+        paths = extended;
     }
     Ok(paths)
 }
 
-/// One component of a path as a regular expression; `None` if it is literal.
+/// Converts one path component to a regular expression. Returns `None` if it has no wildcards.
 fn wildcard(part: &str) -> Option<regex::Regex> {
     if !part.contains(['*', '?', '[']) {
         return None;
@@ -252,7 +257,8 @@ fn wildcard(part: &str) -> Option<regex::Regex> {
     regex::Regex::new(&format!("^{}$", String::from_iter(translated))).ok()
 }
 
-/// The file that a path leads to, so that rewriting it does not replace a link. Absolute targets are below the node's root.
+/// Resolves symbolic links, so that rewriting the file does not replace a link. Absolute targets are interpreted
+/// relative to the node's root directory.
 fn resolve_links(node: &Node, path: &str) -> String {
     let mut path = path.to_owned();
     for _ in 0..MAX_LINKS {
@@ -295,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_revoked_in_every_file_whatever_its_options_and_comment() {
+    fn key_is_revoked_in_every_file_regardless_of_options_and_comment() {
         let fake =
             with_sshd("authorizedkeysfile .ssh/authorized_keys /etc/ssh/keys/%u %h/.ssh/keys.d/*.pub\n");
         let files = [
@@ -318,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn links_stay_and_the_shared_file_is_only_reported() {
+    fn symlinks_are_kept_and_the_shared_file_is_only_reported() {
         let fake = with_sshd("authorizedkeysfile .ssh/authorized_keys .ssh/authorized_keys2\n");
         fake.write(SHARED, "ssh-rsa AAAAgone root@pve4\n");
         fake.write("/root/keys", "ssh-rsa AAAAgone copy\n");
@@ -336,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nodes_key_is_recognised_by_its_full_name_in_the_same_domain_only() {
+    fn node_key_is_recognised_by_its_full_name_only_in_the_same_domain() {
         let fake = with_sshd("");
         fake.write("/etc/hosts", "10.88.0.12 pve2.a.test pve2\n");
         fake.write(SHARED, "ssh-rsa AAAAgone root@pve4.a.test\nssh-rsa AAAAother root@pve4.b.test\n");
@@ -345,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_command_is_reported_as_unverified() {
+    fn key_command_is_reported_as_unverified() {
         assert_eq!(revoked(&with_sshd("authorizedkeyscommand none\n")), Revocation::default());
         assert_eq!(
             revoked(&with_sshd("authorizedkeyscommand /usr/bin/keys %u\n")).unverified,
@@ -354,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nodes_own_keys_exclude_those_that_were_copied_to_it() {
+    fn own_keys_exclude_keys_that_were_copied_to_the_node() {
         let fake = with_sshd("");
         fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAnode root@template\n");
         fake.write("/root/.ssh/sync.pub", "ssh-ed25519 AAAAsync root@pve2.example.com\n");

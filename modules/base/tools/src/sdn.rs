@@ -1,5 +1,6 @@
-//! Software-defined networking (SDN) on this node. The applied configuration is cluster-wide, but each node generates its own
-//! interfaces from it, and only when its network is reloaded (pve-manager `PVE/API2/Network.pm`). A join does not reload it.
+//! Software-defined networking (SDN) on this node. The applied configuration is cluster-wide, but each node generates
+//! its own interfaces from it, and only when its network is reloaded (pve-manager `PVE/API2/Network.pm`). A join does
+//! not trigger a reload.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -11,15 +12,15 @@ use serde_json::Value;
 
 use super::{names, network, pvesh};
 
-/// The applied configuration. The other files in that directory may have pending changes.
+/// The file with the applied configuration. The other files in that directory may contain pending changes.
 pub const APPLIED: &str = "/etc/pve/sdn/.running-config";
-/// What this node has generated from it.
+/// The interface definitions that this node has generated from the applied configuration.
 pub const GENERATED: &str = "/etc/network/interfaces.d/sdn";
 const INTERFACES: &str = "/etc/network/interfaces";
 const PENDING: &str = "/etc/network/interfaces.new";
-const RELOAD: Duration = Duration::from_secs(180);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// The applied configuration, unless it defines no network.
+/// Reads the applied configuration. Returns `None` if it does not define any network.
 fn applied(node: &Node) -> anyhow::Result<Option<Value>> {
     let text = node.pmxcfs().read(APPLIED)?.unwrap_or_default();
     if text.trim().is_empty() {
@@ -41,35 +42,37 @@ fn needs_frr(config: &Value) -> bool {
 /// Whether the cluster has an applied configuration that this node has not loaded (pve-network `PVE/Network/SDN/Zones.pm`, `status`).
 pub fn is_outdated(node: &Node) -> anyhow::Result<bool> {
     let Some(config) = applied(node)? else { return Ok(false) };
-    let wanted = format!("#version:{}", config["version"].to_string().trim_matches('"'));
-    if node.read(GENERATED)?.unwrap_or_default().lines().next() != Some(&wanted) {
+    let expected = format!("#version:{}", config["version"].to_string().trim_matches('"'));
+    if node.read(GENERATED)?.unwrap_or_default().lines().next() != Some(&expected) {
         return Ok(true);
     }
-    // A reload writes that file first, and exits with 0 even if it fails afterwards, as when dnsmasq is missing.
-    let own = names::own_name(node)?;
-    let is_here = |vnet: &Value| {
+    // The version alone is not enough. A reload writes the file first, and exits with 0 even if it fails afterwards,
+    // for example because dnsmasq is missing.
+    let own_name = names::own_name(node)?;
+    let is_on_this_node = |vnet: &Value| {
         let nodes = &config["zones"]["ids"][vnet["zone"].as_str().unwrap_or_default()]["nodes"];
-        nodes.is_null() || !nodes[&own].is_null()
+        nodes.is_null() || !nodes[&own_name].is_null()
     };
     let mut vnets = config["vnets"]["ids"].as_object().into_iter().flatten();
-    Ok(vnets.any(|(name, vnet)| is_here(vnet) && !node.exists(&format!("/sys/class/net/{name}"))))
+    Ok(vnets.any(|(name, vnet)| is_on_this_node(vnet) && !node.exists(&format!("/sys/class/net/{name}"))))
 }
 
-/// Loads the applied configuration on this node only, so that no pending SDN change takes effect. Returns whether there is one.
+/// Loads the applied configuration on this node only, so that no pending SDN change takes effect. Returns whether there
+/// was a configuration to load.
 pub fn load(node: &Node) -> anyhow::Result<bool> {
     let Some(config) = applied(node)? else { return Ok(false) };
-    let own = names::own_name(node)?;
-    reload(node, &own, &config).map(|()| true).map_err(|error| {
+    let own_name = names::own_name(node)?;
+    reload(node, &own_name, &config).map(|()| true).map_err(|error| {
         anyhow::anyhow!(
-            "{own} has not loaded the cluster's SDN configuration, so guests on VNets can't start there: {error:#}. After \
-             correcting that, run \"pvesh set /nodes/{own}/network\""
+            "{own_name} has not loaded the cluster's SDN configuration, so guests on VNets cannot start there: {error:#}. \
+             Fix the cause, then run \"pvesh set /nodes/{own_name}/network\""
         )
     })
 }
 
-fn reload(node: &Node, own: &str, config: &Value) -> anyhow::Result<()> {
+fn reload(node: &Node, own_name: &str, config: &Value) -> anyhow::Result<()> {
     ensure_safe(node, config)?;
-    let path = format!("/nodes/{own}/network");
+    let path = format!("/nodes/{own_name}/network");
     let mut args = vec!["set", &path];
     // Releases without this parameter always regenerate FRR's configuration; the first ones with it do so only on request.
     let has_parameter = || {
@@ -81,7 +84,7 @@ fn reload(node: &Node, own: &str, config: &Value) -> anyhow::Result<()> {
     if needs_frr(config) && has_parameter()? {
         args.extend(["--regenerate-frr", "1"]);
     }
-    let output = node.run(&Cmd::new("pvesh", args, RELOAD))?;
+    let output = node.run(&Cmd::new("pvesh", args, RELOAD_TIMEOUT))?;
     ensure!(
         output.is_success() && !is_outdated(node)?,
         "the network reload failed: {}",
@@ -90,7 +93,8 @@ fn reload(node: &Node, own: &str, config: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A reload also applies every other difference between the node's files and its running network.
+/// Fails if a reload would have side effects. A reload applies every difference between the node's files and its
+/// running network, not only the SDN changes.
 fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
     ensure!(!node.exists(PENDING), "a reload would also apply the pending changes in {PENDING}");
     let file = Interfaces::parse(&node.read(INTERFACES)?.unwrap_or_default())?;
@@ -103,25 +107,25 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
         "{INTERFACES} lacks the line that sources /etc/network/interfaces.d/*"
     );
     let generated = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;
-    for own in network::addresses(node, RELOAD)?.iter().filter(|own| !own.address.starts_with("fe80:")) {
-        // A node that joins may use an SDN network of its own.
+    for assigned in network::addresses(node, RELOAD_TIMEOUT)?.iter().filter(|assigned| !assigned.address.starts_with("fe80:")) {
+        // A joining node may still be using an SDN network of its own.
         ensure!(
-            !generated.all.contains_key(&own.interface) || !config["vnets"]["ids"][&own.interface].is_null(),
+            !generated.all.contains_key(&assigned.interface) || !config["vnets"]["ids"][&assigned.interface].is_null(),
             "a reload may remove {}, which has the address {} and is not a VNet of the cluster",
-            own.interface,
-            own.address
+            assigned.interface,
+            assigned.address
         );
-        let (Ok(address), Some(interface)) = (own.address.parse::<IpAddr>(), file.all.get(&own.interface))
+        let (Ok(address), Some(interface)) = (assigned.address.parse::<IpAddr>(), file.all.get(&assigned.interface))
         else {
             continue;
         };
-        // DHCP, or SLAAC with its prefix of 64 bits.
+        // The address may come from DHCP, or from SLAAC, which uses a 64-bit prefix.
         let is_automatic = interface.methods[family(address)].is_some()
-            || address.is_ipv6() && own.prefix == 64 && interface.addresses[family(address)].is_empty();
+            || address.is_ipv6() && assigned.prefix == 64 && interface.addresses[family(address)].is_empty();
         if !is_automatic && file.owner(address).is_none() {
             bail!(
                 "a reload would remove the address {address} from {}, because it is not in {INTERFACES}",
-                own.interface
+                assigned.interface
             );
         }
     }

@@ -1,4 +1,4 @@
-//! systemd units, all of them with one `systemctl show`.
+//! Queries and controls systemd units. Any number of units is queried with a single `systemctl show`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use formats::facts::Service;
 use host::{Cmd, Node};
 
-/// Units whose state says how a node is: those of PVE and of its cluster, ssh, and the time services.
+/// The units whose state describes a node: the Proxmox VE and cluster services, SSH and the time services.
 pub const UNITS: [&str; 13] = [
     "pve-cluster",
     "corosync",
@@ -23,29 +23,29 @@ pub const UNITS: [&str; 13] = [
     "ntpsec",
 ];
 
-/// Units that must run, and come back after a boot, on every member of a cluster.
-pub const OF_A_MEMBER: [&str; 5] = ["pve-cluster", "corosync", "pvedaemon", "pveproxy", "pvestatd"];
+/// The units that must be running and enabled on every cluster member.
+pub const MEMBER_UNITS: [&str; 5] = ["pve-cluster", "corosync", "pvedaemon", "pveproxy", "pvestatd"];
 
-/// Asks systemd for units by their names without `.service`.
+/// Queries the state of units. Services are named without the `.service` suffix.
 pub fn query(node: &Node, units: &[&str], timeout: Duration) -> anyhow::Result<BTreeMap<String, Service>> {
-    let is_whole = |unit: &str| unit.ends_with(".timer") || unit.ends_with(".socket");
+    let has_suffix = |unit: &str| unit.ends_with(".timer") || unit.ends_with(".socket");
     let names =
-        units.iter().map(|unit| if is_whole(unit) { (*unit).to_owned() } else { format!("{unit}.service") });
+        units.iter().map(|unit| if has_suffix(unit) { (*unit).to_owned() } else { format!("{unit}.service") });
     let args =
         ["show", "--property=Id,ActiveState,UnitFileState"].into_iter().map(str::to_owned).chain(names);
     let output = node.run_ok(&Cmd::new("systemctl", args, timeout))?;
     let states = parse(&output.stdout);
     anyhow::ensure!(
         states.len() == units.len(),
-        "systemctl show listed {} units, asked for {}",
+        "systemctl show listed {} units instead of the {} requested",
         states.len(),
         units.len()
     );
     Ok(units.iter().map(|unit| (*unit).to_owned()).zip(states).collect())
 }
 
-/// Reads `systemctl show` of several units: a block each, in the order asked. Not by `Id`, which for an alias
-/// is the name of another unit.
+/// Parses the output of `systemctl show` for several units, which has one block per unit in the requested order. Blocks
+/// cannot be matched by `Id`, because for an alias it is the name of a different unit.
 pub fn parse(text: &str) -> Vec<Service> {
     let blocks = text.trim().split("\n\n").filter(|block| !block.trim().is_empty());
     blocks
@@ -53,13 +53,13 @@ pub fn parse(text: &str) -> Vec<Service> {
         .collect()
 }
 
-/// When the process of a unit that does not run now was last started, in microseconds since the boot, or 0 if never. Nothing
-/// while it runs, starts or stops.
-pub fn ended_run(node: &Node, unit: &str, timeout: Duration) -> anyhow::Result<Option<u64>> {
+/// Returns the time at which a stopped unit's process was last started, in microseconds since boot, or 0 if it never
+/// was. Returns `None` while the unit is running, starting or stopping.
+pub fn last_start_if_stopped(node: &Node, unit: &str, timeout: Duration) -> anyhow::Result<Option<u64>> {
     let args = ["show", "--property=ActiveState,ExecMainStartTimestampMonotonic", unit];
-    let shown = node.run_ok(&Cmd::new("systemctl", args, timeout))?.stdout;
-    let started = || value(&shown, "ExecMainStartTimestampMonotonic").parse().unwrap_or(0);
-    Ok(matches!(value(&shown, "ActiveState").as_str(), "inactive" | "failed").then(started))
+    let properties = node.run_ok(&Cmd::new("systemctl", args, timeout))?.stdout;
+    let started = || value(&properties, "ExecMainStartTimestampMonotonic").parse().unwrap_or(0);
+    Ok(matches!(value(&properties, "ActiveState").as_str(), "inactive" | "failed").then(started))
 }
 
 fn value(block: &str, key: &str) -> String {
@@ -67,7 +67,7 @@ fn value(block: &str, key: &str) -> String {
     line.unwrap_or_default().to_owned()
 }
 
-/// Runs systemctl; its refusal is an error.
+/// Runs systemctl, and returns an error if it fails.
 pub fn systemctl(node: &Node, args: &[&str], timeout: Duration) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("systemctl", args.iter().copied(), timeout)).map(|_| ())
 }
@@ -79,8 +79,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_are_in_the_order_asked_and_a_missing_unit_reads_as_not_installed() {
-        // systemd 257
+    fn units_are_parsed_in_order_and_a_missing_unit_is_not_installed() {
+        // The output of systemd 257.
         let text = "Id=ssh.service\nActiveState=active\nUnitFileState=enabled\n\nId=no-such.service\nActiveState=inactive\n\
                     UnitFileState=\n\nId=corosync.service\nActiveState=failed\nUnitFileState=enabled\n";
         let units = parse(text);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn all_units_cost_one_program() {
+    fn all_units_are_queried_with_one_command() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let units = query(&fake.node(), &UNITS, Duration::from_secs(1)).unwrap();
         assert_eq!(fake.calls().len(), 1);

@@ -1,4 +1,5 @@
-//! Public ssh host keys and their fingerprints. Only public halves are read.
+//! Reads public SSH host keys and their fingerprints, and validates keys that the user supplies. The node's private
+//! host keys are never read.
 
 use anyhow::{Context, bail, ensure};
 use formats::host_key::{HostKey, fingerprint};
@@ -9,10 +10,11 @@ use zeroize::Zeroizing;
 use crate::sshd;
 
 const DIR: &str = "/etc/ssh";
-/// Of one wrapped key: the longest, RSA of 16384 bits, has 2800 letters.
-const MOST_LINES: usize = 64;
+/// The maximum number of lines over which one key may be wrapped. The longest key, RSA with 16384 bits, has 2800
+/// characters.
+const MAX_KEY_LINES: usize = 64;
 
-/// The node's public host keys, by file name.
+/// Returns the node's public host keys, ordered by file name.
 pub fn host_keys(node: &Node) -> anyhow::Result<Vec<HostKey>> {
     let mut keys = Vec::new();
     for name in node.list(DIR)? {
@@ -23,13 +25,14 @@ pub fn host_keys(node: &Node) -> anyhow::Result<Vec<HostKey>> {
     Ok(keys)
 }
 
-/// Reads a line of a `.pub` file; `None` when it is no public key.
+/// Parses a line of a `.pub` file. Returns `None` if it is not a public key.
 pub fn parse(line: &str) -> Option<HostKey> {
     HostKey::parse(line)
 }
 
-/// The keys that sshd shows by its settings; all of this node where the settings name no file that is there.
-pub fn served(node: &Node, settings: &sshd::Settings) -> anyhow::Result<Vec<HostKey>> {
+/// Returns the host keys that sshd presents with these settings. If none of the configured files exists, all of the
+/// node's host keys are considered.
+pub fn served_keys(node: &Node, settings: &sshd::Settings) -> anyhow::Result<Vec<HostKey>> {
     let mut keys = Vec::new();
     for file in &settings.host_keys {
         keys.extend(node.read(&format!("{file}.pub"))?.as_deref().and_then(parse));
@@ -39,28 +42,28 @@ pub fn served(node: &Node, settings: &sshd::Settings) -> anyhow::Result<Vec<Host
     }
     let offered = &settings.host_key_algorithms;
     keys.retain(|key| {
-        // RSA keys go by the names of their signatures (RFC 8332).
-        let is = |name: &String| {
+        // RSA keys are listed under the names of their signature algorithms (RFC 8332).
+        let is_algorithm = |name: &String| {
             *name == key.algorithm || key.algorithm == "ssh-rsa" && name.starts_with("rsa-sha2-")
         };
-        offered.is_empty() || offered.iter().any(is)
+        offered.is_empty() || offered.iter().any(is_algorithm)
     });
     Ok(keys)
 }
 
-/// Host keys that a peer may show, as `<algorithm> <base64>`, from texts as known_hosts, ssh-keyscan and `.pub` files have
-/// them: with names in front, comments behind, and line breaks anywhere.
-pub fn pins(texts: &[String]) -> anyhow::Result<Vec<String>> {
+/// Extracts the host keys to accept from a peer, in the form `<algorithm> <base64>`. The input may come from
+/// known_hosts, ssh-keyscan or `.pub` files, with leading host names, trailing comments and line breaks anywhere.
+pub fn parse_pins(texts: &[String]) -> anyhow::Result<Vec<String>> {
     let mut pins = Vec::new();
     for text in texts {
         pins.extend(keys_in(text)?);
     }
-    ensure!(!pins.is_empty(), "no host key is given: nothing would be pinned");
+    ensure!(!pins.is_empty(), "no host key was given, so nothing would be pinned");
     Ok(pins)
 }
 
 fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
-    const REMEDY: &str = "give \"<algorithm> <base64>\", as /etc/ssh/ssh_host_*_key.pub of the peer has it";
+    const REMEDY: &str = "specify \"<algorithm> <base64>\", as in /etc/ssh/ssh_host_*_key.pub on the peer";
     ensure!(!text.contains("PRIVATE KEY"), "one of the host keys is a private key: {REMEDY}");
     let text = pasted_text::normalise_lines(text);
     let words: Vec<&str> =
@@ -69,10 +72,10 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
         ensure!(!words.contains(&mark), "host key {:?} is marked {mark}: {REMEDY}", text.trim());
     }
     let (mut keys, mut at) = (Vec::new(), 1);
-    // Every ssh key begins with the length of a short name, so with these letters.
+    // Every SSH key starts with the length of a short algorithm name, which base64 encodes as "AAAA".
     while let Some(begin) = (at..words.len()).find(|index| words[*index].starts_with("AAAA")) {
-        let last = words.len().min(begin + MOST_LINES);
-        let end = (begin + 1..=last).find(|end| is_whole(&words[begin..*end].concat()));
+        let last = words.len().min(begin + MAX_KEY_LINES);
+        let end = (begin + 1..=last).find(|end| is_complete(&words[begin..*end].concat()));
         let key = end.and_then(|end| parse(&format!("{} {}", words[begin - 1], words[begin..end].concat())));
         let key =
             key.with_context(|| format!("host key {:?} is truncated or altered: {REMEDY}", text.trim()))?;
@@ -80,14 +83,14 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
         at = end.unwrap_or(begin) + 1;
     }
     if keys.is_empty() && words.iter().any(|word| word.starts_with("SHA256:") || word.starts_with("MD5:")) {
-        bail!("host key {:?} is the fingerprint of a key: {REMEDY}", text.trim());
+        bail!("host key {:?} is the fingerprint of a key, not the key itself: {REMEDY}", text.trim());
     }
     ensure!(!keys.is_empty() || words.is_empty(), "host key {:?} is not a key: {REMEDY}", text.trim());
     Ok(keys)
 }
 
-/// Whether a key is there to its last byte: it consists of texts that state their length (RFC 4253, 6.6).
-fn is_whole(key: &str) -> bool {
+/// Whether a key is complete. A key consists of length-prefixed strings (RFC 4253, 6.6).
+fn is_complete(key: &str) -> bool {
     let Some(blob) = base64::decode(key) else { return false };
     let mut rest = blob.as_slice();
     while let Some((length, after)) = rest.split_first_chunk::<4>() {
@@ -97,36 +100,38 @@ fn is_whole(key: &str) -> bool {
     rest.is_empty() && !blob.is_empty()
 }
 
-/// The private key of a file as ssh reads it, where the file has it in another form; an error where ssh could not use it.
+/// Returns a normalised copy of a private key if the file's encoding or line endings would keep `ssh` from reading it,
+/// or `None` if no repair is needed. Fails if `ssh` could not use the key at all.
 pub fn repaired_private_key(node: &Node, file: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     let bytes = Zeroizing::new(node.read_bytes(file)?.unwrap_or_default());
     let text = pasted_text::decode(&bytes);
     ensure!(
         !text.contains("PuTTY-User-Key-File"),
-        "{file:?} is a key of PuTTY, which ssh does not read: puttygen {file} -O private-openssh -o {file}.openssh \
-         (package putty-tools)"
+        "{file:?} is a PuTTY key, which ssh cannot read; convert it: puttygen {file} -O private-openssh -o \
+         {file}.openssh (package putty-tools)"
     );
     ensure!(
         !text.contains("PUBLIC KEY-----") && parse(&text).is_none(),
-        "{file:?} has the public half of a key: name the file with the private half, mostly the same name without .pub"
+        "{file:?} contains a public key: specify the file with the private key, which usually has the same name \
+         without .pub"
     );
     if !text.contains("PRIVATE KEY-----") {
         return Ok(None);
     }
-    // The name of the cipher "none" behind the frame (openssh, PROTOCOL.key).
-    let is_open = !text.contains("ENCRYPTED")
+    // This base64 text is the file header followed by the cipher name "none" (OpenSSH, PROTOCOL.key).
+    let is_unencrypted = !text.contains("ENCRYPTED")
         && (!text.contains("OPENSSH") || text.contains("b3BlbnNzaC1rZXktdjEAAAAABG5vbmU"));
     ensure!(
-        is_open,
-        "{file:?} has a passphrase, and nobody is there to type it: ssh-keygen -p -f {file}, with an empty new one"
+        is_unencrypted,
+        "{file:?} has a passphrase, which cannot be entered here; set an empty one: ssh-keygen -p -f {file}"
     );
     let lines = pasted_text::normalise_lines(&text);
-    // ssh wants the end of the last line, too (sshkey.c, MARK_END).
+    // `ssh` requires a newline after the last line (sshkey.c, MARK_END).
     let repaired = Zeroizing::new(format!("{}\n", lines.trim()));
     Ok((repaired.as_bytes() != bytes.as_slice()).then_some(repaired))
 }
 
-/// Fingerprint of a key that is given in base64; `None` when it is not valid.
+/// Returns the fingerprint of a base64-encoded key, or `None` if the encoding is invalid.
 pub fn fingerprint_of(key: &str) -> Option<String> {
     base64::decode(key).filter(|blob| !blob.is_empty()).map(|blob| fingerprint(&blob))
 }
@@ -141,14 +146,14 @@ mod tests {
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF test\n";
 
     #[test]
-    fn the_fingerprint_is_what_ssh_keygen_prints() {
+    fn fingerprint_matches_ssh_keygen() {
         let key = parse(LINE).unwrap();
         assert_eq!(key.algorithm, "ssh-ed25519");
         assert_eq!(key.fingerprint, "SHA256:lWpekyxIzfale8QCsv4BqT2yZawT/FuReula3kJXTvA");
     }
 
     #[test]
-    fn what_is_no_key_is_left_out() {
+    fn invalid_key_lines_are_not_parsed() {
         assert_eq!(parse(&LINE.replace("ssh-ed25519", "ssh-rsa")), None);
         for line in ["", "ssh-ed25519", "ssh-ed25519 AAAA"] {
             assert_eq!(parse(line), None, "{line:?}");
@@ -156,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn host_keys_are_pinned_from_every_text_that_has_them() {
+    fn host_keys_are_pinned_from_every_supported_format() {
         let key = LINE.trim_end().trim_end_matches(" test");
         let wrapped = format!("{}\r\n{}", &LINE[..50], &LINE[50..]);
         for text in [
@@ -170,15 +175,15 @@ mod tests {
             &format!("“{}”", key.replace(' ', "\u{a0}")),
             &wrapped,
         ] {
-            assert_eq!(pins(&[text.to_owned()]).unwrap(), [key], "{text}");
+            assert_eq!(parse_pins(&[text.to_owned()]).unwrap(), [key], "{text}");
         }
-        assert_eq!(pins(&[format!("a {LINE}b {LINE}"), LINE.to_owned()]).unwrap(), [key; 3]);
+        assert_eq!(parse_pins(&[format!("a {LINE}b {LINE}"), LINE.to_owned()]).unwrap(), [key; 3]);
     }
 
     #[test]
-    fn what_is_no_host_key_is_refused_by_what_it_is() {
+    fn invalid_host_key_is_refused_with_a_specific_reason() {
         let refuse = |text: &str, reason: &str| {
-            let error = pins(&[text.to_owned()]).unwrap_err().to_string();
+            let error = parse_pins(&[text.to_owned()]).unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");
         };
         refuse("", "nothing would be pinned");
@@ -192,43 +197,43 @@ mod tests {
         );
         let secret = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3Blbn\n";
         refuse(secret, "is a private key");
-        assert!(!pins(&[secret.to_owned()]).unwrap_err().to_string().contains("b3Blbn"));
+        assert!(!parse_pins(&[secret.to_owned()]).unwrap_err().to_string().contains("b3Blbn"));
     }
 
     #[test]
-    fn a_private_key_is_repaired_where_ssh_could_not_read_it() {
+    fn private_key_is_repaired_when_ssh_could_not_read_it() {
         const KEY: &str = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAA\n-----END OPENSSH PRIVATE KEY-----\n";
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let repaired = |content: &[u8]| {
             fake.write("/root/key", content);
             repaired_private_key(&fake.node(), "/root/key").map(|text| text.map(|text| text.to_string()))
         };
-        for fine in [KEY, "something else"] {
-            assert_eq!(repaired(fine.as_bytes()).unwrap(), None);
+        for valid in [KEY, "something else"] {
+            assert_eq!(repaired(valid.as_bytes()).unwrap(), None);
         }
         let utf16: Vec<u8> = format!("\u{feff}{KEY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         for saved in [KEY.replace('\n', "\r\n").as_bytes(), KEY.trim_end().as_bytes(), &utf16] {
             assert_eq!(repaired(saved).unwrap().as_deref(), Some(KEY));
         }
-        for (wrong, reason) in [
-            ("PuTTY-User-Key-File-3: ssh-ed25519\n", "is a key of PuTTY"),
-            (LINE, "has the public half"),
+        for (unusable, reason) in [
+            ("PuTTY-User-Key-File-3: ssh-ed25519\n", "is a PuTTY key"),
+            (LINE, "contains a public key"),
             (&KEY.replace("G5vbmU", "mFlczI1"), "has a passphrase"),
             ("-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n", "has a passphrase"),
         ] {
-            let error = repaired(wrong.as_bytes()).unwrap_err().to_string();
+            let error = repaired(unusable.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");
         }
     }
 
     #[test]
-    fn the_keys_that_sshd_shows_are_known_by_its_settings() {
+    fn served_keys_follow_the_sshd_settings() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let rsa = "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAAQA=";
         fake.write("/etc/ssh/ssh_host_rsa_key.pub", rsa);
         fake.write("/srv/key.pub", LINE);
         let served = |text: &str| -> Vec<String> {
-            let keys = served(&fake.node(), &sshd::parse(text)).unwrap();
+            let keys = served_keys(&fake.node(), &sshd::parse(text)).unwrap();
             keys.into_iter().map(|key| key.algorithm).collect()
         };
         assert_eq!(served(""), ["ssh-ed25519", "ssh-rsa"]);

@@ -1,5 +1,5 @@
-//! Whether the node's clock follows a reference: chrony's word (`chronyc -c tracking`), else systemd's
-//! (`timedatectl show`), which covers timesyncd and any other service that informs the kernel.
+//! Determines whether the node's clock is synchronised. It queries chrony (`chronyc -c tracking`) and falls back to
+//! systemd (`timedatectl show`), which covers timesyncd and any other service that informs the kernel.
 
 use std::time::Duration;
 
@@ -7,26 +7,27 @@ use host::{Cmd, Node, RunError};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
 
-/// chronyc answers within milliseconds, on a machine that is very busy within seconds.
-const ANSWER: Duration = Duration::from_secs(5);
+/// Timeout for chronyc, which responds within milliseconds, or within seconds on a very busy host.
+const CHRONYC_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How the clock is kept.
+/// The synchronisation state of the clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimeSync {
-    /// `chrony`, or `systemd` where chrony does not answer.
+    /// The origin of this information: `chrony`, or `systemd` if chrony does not respond.
     pub source: &'static str,
-    /// Whether it follows a reference.
+    /// Whether the clock is synchronised to a reference.
     pub is_synchronised: bool,
-    /// Whether the reference is the node's own clock (`local stratum` of chrony).
+    /// Whether the reference is the node's own clock (chrony's `local stratum`).
     pub is_local_reference: bool,
-    /// Seconds off the reference, where chrony says so.
+    /// The offset from the reference in seconds, if chrony reports it.
     pub offset: Option<f64>,
 }
 
-/// Asks chrony, then systemd; `None` when neither answers.
+/// Queries chrony, then systemd. Returns `None` if neither responds.
 pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<TimeSync>> {
-    // A chrony that is stopped, or hangs, keeps chronyc waiting: that it does not answer must not be taken for none.
-    let chrony = match node.run(&Cmd::new("chronyc", ["-c", "tracking"], timeout.min(ANSWER))) {
+    // chronyc blocks if chrony is suspended or hangs. That timeout is an error, so that it is not mistaken for a node
+    // without chrony.
+    let chrony = match node.run(&Cmd::new("chronyc", ["-c", "tracking"], timeout.min(CHRONYC_TIMEOUT))) {
         Ok(output) if output.is_success() => parse_tracking(&output.stdout),
         Ok(_) | Err(RunError::NotFound { .. }) => None,
         Err(error) => return Err(error.into()),
@@ -39,31 +40,32 @@ pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<TimeSync>>
         Ok(_) | Err(RunError::NotFound { .. }) => None,
         Err(error) => return Err(error.into()),
     };
-    // A running chrony that is not synchronised has the last word: it steers the clock.
+    // A running chrony takes precedence even if it is not synchronised, because it controls the clock.
     Ok(chrony.or(systemd))
 }
 
-/// A time source of chrony.
+/// A chrony time source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// Name or address.
+    /// The host name or address of the source.
     pub name: String,
-    /// It is the one that is followed.
+    /// Whether chrony currently synchronises to this source.
     pub is_selected: bool,
-    /// It has answered lately.
+    /// Whether the source has responded recently.
     pub is_reachable: bool,
 }
 
-/// chrony's sources; `None` where chrony does not answer.
+/// Lists chrony's sources. Returns `None` if chrony does not respond.
 pub fn sources(node: &Node, timeout: Duration) -> anyhow::Result<Option<Vec<Source>>> {
-    match node.run(&Cmd::new("chronyc", ["-c", "sources"], timeout.min(ANSWER))) {
+    match node.run(&Cmd::new("chronyc", ["-c", "sources"], timeout.min(CHRONYC_TIMEOUT))) {
         Ok(output) if output.is_success() => Ok(Some(parse_sources(&output.stdout))),
         Ok(_) | Err(RunError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Reads `chronyc -c sources`: mode, state, name, stratum, poll, reach (an octal register of answers) and more.
+/// Parses the output of `chronyc -c sources`. The first fields are mode, state, name, stratum, poll and reach (an octal
+/// register of recent responses).
 pub fn parse_sources(text: &str) -> Vec<Source> {
     let lines = text.lines().map(|line| line.split(',').collect::<Vec<_>>());
     lines
@@ -76,25 +78,26 @@ pub fn parse_sources(text: &str) -> Vec<Source> {
         .collect()
 }
 
-/// Seconds since 1970 of a date as HTTP writes it: `Sun, 22 Nov 2026 15:07:12 GMT` (RFC 9110).
-pub fn seconds_of_http_date(text: &str) -> Option<i64> {
+/// Parses an HTTP date such as `Sun, 22 Nov 2026 15:07:12 GMT` (RFC 9110) into seconds since the Unix epoch.
+pub fn parse_http_date(text: &str) -> Option<i64> {
     Some(OffsetDateTime::parse(text, &Rfc2822).ok()?.unix_timestamp())
 }
 
-/// Reads `chronyc -c tracking`: 14 fields, the fifth the offset, the last the leap status.
+/// Parses the output of `chronyc -c tracking`. Of its 14 fields, the fifth is the offset and the last is the leap
+/// status.
 pub fn parse_tracking(text: &str) -> Option<TimeSync> {
     let fields: Vec<&str> = text.trim().split(',').collect();
     let (reference, leap) = (*fields.first()?, *fields.get(13)?);
     Some(TimeSync {
         source: "chrony",
         is_synchronised: leap != "Not synchronised",
-        // 127.127.1.1, the reference id of the local clock
+        // This is 127.127.1.1, the reference ID of the local clock.
         is_local_reference: reference == "7F7F0101",
         offset: fields.get(4)?.parse().ok(),
     })
 }
 
-/// Reads `timedatectl show`.
+/// Parses the output of `timedatectl show`.
 pub fn parse_timedatectl(text: &str) -> Option<TimeSync> {
     let value = text.lines().find_map(|line| line.strip_prefix("NTPSynchronized="))?;
     Some(TimeSync {
@@ -116,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn chrony_is_asked_first() {
+    fn chrony_is_queried_first() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let sync = query_of(&fake).unwrap();
         assert_eq!((sync.source, sync.is_synchronised, sync.offset), ("chrony", true, Some(0.000012)));
@@ -124,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn without_chrony_systemd_knows() {
+    fn systemd_is_queried_when_chrony_is_not_running() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.answer("chronyc -c tracking", 1, "506 Cannot talk to daemon\n");
         assert_eq!(query_of(&fake).unwrap().source, "systemd");
@@ -135,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chrony_that_is_not_synchronised_is_not_overruled() {
+    fn unsynchronised_chrony_takes_precedence_over_systemd() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.machine().synchronised = Some(false);
         fake.answer("timedatectl show", 0, "NTPSynchronized=yes\n");
@@ -144,8 +147,8 @@ mod tests {
     }
 
     #[test]
-    fn sources_are_read_with_their_state() {
-        // chrony 4.6
+    fn sources_are_parsed_with_their_state() {
+        // The output of chrony 4.6.
         let text = "^,*,10.88.0.1,3,6,377,21,0.000012,0.000012,0.0003\n^,?,ntp.example.org,0,6,0,4294967295,0.0,0.0,0.0\n";
         let source =
             |name: &str, is_selected, is_reachable| Source { name: name.into(), is_selected, is_reachable };
@@ -156,18 +159,18 @@ mod tests {
     }
 
     #[test]
-    fn dates_of_http_are_seconds() {
-        assert_eq!(seconds_of_http_date("Thu, 01 Jan 1970 00:00:00 GMT"), Some(0));
-        assert_eq!(seconds_of_http_date("Sun, 06 Nov 1994 08:49:37 GMT"), Some(784_111_777));
-        assert_eq!(seconds_of_http_date("Thu, 29 Feb 2024 12:00:00 GMT"), Some(1_709_208_000));
-        assert_eq!(seconds_of_http_date("Sunday, 06-Nov-94 08:49:37 GMT"), None);
+    fn http_dates_are_parsed_into_seconds() {
+        assert_eq!(parse_http_date("Thu, 01 Jan 1970 00:00:00 GMT"), Some(0));
+        assert_eq!(parse_http_date("Sun, 06 Nov 1994 08:49:37 GMT"), Some(784_111_777));
+        assert_eq!(parse_http_date("Thu, 29 Feb 2024 12:00:00 GMT"), Some(1_709_208_000));
+        assert_eq!(parse_http_date("Sunday, 06-Nov-94 08:49:37 GMT"), None);
     }
 
     #[test]
-    fn a_local_reference_is_distinguished() {
+    fn local_reference_is_detected() {
         let local = parse_tracking("7F7F0101,,8,1.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0,Normal\n").unwrap();
         assert!(local.is_synchronised && local.is_local_reference);
-        // systemd 257 on the genuine node, with chrony beside it not synchronised
+        // Captured from systemd 257 on a real node whose chrony was not synchronised.
         let golden = parse_timedatectl(&golden::stdout("01-standalone/timedatectl")).unwrap();
         assert!(!golden.is_synchronised);
     }

@@ -86,7 +86,7 @@ pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
         if !keys.is_interrupted {
             plan.faults.extend(ceph::risks(node)?.iter().map(|risk| format!("Ceph is not healthy: {risk}")));
         }
-        plan.faults.extend(ceph::restarts(node)?);
+        plan.faults.extend(ceph::bulk_restarts(node)?);
     }
     Ok(plan)
 }

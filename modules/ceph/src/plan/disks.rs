@@ -117,7 +117,7 @@ pub(crate) fn find<'d>(
         );
     }
     if !disk.osds.is_empty() {
-        disks::ensure_distinct(all)?;
+        disks::ensure_unique_osd_ids(all)?;
         return Ok(None);
     }
     ensure_empty(disk, &osd.device, has_ceph_volume)?;

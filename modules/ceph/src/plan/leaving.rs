@@ -101,7 +101,7 @@ pub(super) fn leaving(wanted: &Wanted, status: &Status, new: &BTreeMap<String, V
 fn drain(wanted: &Wanted, status: &Status, asked: &str, farewell: &mut Farewell) {
     let host = wanted.hosts.iter().find(|host| host.name == asked);
     if let Some(facts) = host.and_then(|host| host.facts.as_ref()) {
-        let here = |kind: Service| ceph::id_of(&facts.daemons, kind.word(), asked).is_some();
+        let here = |kind: Service| ceph::daemon_id(&facts.daemons, kind.word(), asked).is_some();
         let services: Vec<Service> =
             [Service::Mds, Service::Mgr, Service::Mon].into_iter().filter(|kind| here(*kind)).collect();
         let osds = status.osds.get(asked).into_iter().chain(status.kept_by_host.get(asked)).flatten();

@@ -257,7 +257,7 @@ fn steps(wanted: &Wanted, plan: &Plan, osds: &Chosen) -> Vec<String> {
             parts.push("Ceph's packages".to_owned());
         }
         for service in plan.services.get(&host.name).into_iter().flatten() {
-            if ceph::id_of(&facts.daemons, service.word(), &host.name).is_none() {
+            if ceph::daemon_id(&facts.daemons, service.word(), &host.name).is_none() {
                 parts.push(format!("a {}", service.title()));
             }
         }

@@ -99,7 +99,7 @@ pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::R
         found.iter().filter(|(node, _)| *node != name).map(|(_, own)| own.address.clone()).collect();
     peers.sort();
     ensure!(!peers.is_empty(), "a cluster of one node needs no second address: use that of {name}");
-    Ok(Instance { address, interface: own.interface.clone(), own: own.address.clone(), peers })
+    Ok(Instance { address, interface: own.interface.clone(), own_address: own.address.clone(), peers })
 }
 
 /// A host that drops every packet still answers when its address is looked for (ARP).
@@ -187,7 +187,7 @@ fn api_fits(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Find
     let own = tools::names::own_address(node)?;
     let setting = match () {
         () if access.listen.is_some() => "LISTEN_IP",
-        () if !access.lets_in(own) || !access.lets_in(IpAddr::V4(address)) => {
+        () if !access.allows(own) || !access.allows(IpAddr::V4(address)) => {
             "a rule against the node's or the cluster's address"
         }
         () if has_key && !certificate::is_foreign(node)? => "TLS_KEY_FILE without a certificate",

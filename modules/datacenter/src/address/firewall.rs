@@ -6,7 +6,7 @@ use std::time::Duration;
 use host::{Deadline, Node, Progress};
 use operation::cluster_lock::ClusterLock;
 use tools::keepalived::Instance;
-use tools::pve_firewall::{self, HOST_IN, HOST_OUT, LOADED_WITHIN, PATH};
+use tools::pve_firewall::{self, HOST_IN, HOST_OUT, LOAD_TIMEOUT, PATH};
 
 /// The comment of our rules.
 const MARK: &str = "# sddc.pve.datacenter";
@@ -26,7 +26,7 @@ const OUT: Way = Way { word: "OUT", other: "-dest", chain: HOST_OUT, listed: "-d
 
 /// The file as it must become, if anything is to be done so that this node and the others hear each other.
 pub fn due(node: &Node, instance: &Instance) -> anyhow::Result<Option<String>> {
-    if !pve_firewall::is_on(node)? {
+    if !pve_firewall::is_enabled(node)? {
         return Ok(None);
     }
     let before = read(node)?;
@@ -40,7 +40,7 @@ pub fn open(node: &Node, instance: &Instance, deadline: Deadline) -> anyhow::Res
     let what = format!(
         "pve-firewall to let VRRP pass (\"pve-firewall compile\" says what keeps it from loading {PATH})"
     );
-    deadline.within(node, LOADED_WITHIN).wait(node, &what, Duration::from_millis(500), || {
+    deadline.within(node, LOAD_TIMEOUT).wait(node, &what, Duration::from_millis(500), || {
         Ok(waits_for(node, instance)?.map_or(Progress::Done(()), Progress::Pending))
     })
 }
@@ -48,12 +48,12 @@ pub fn open(node: &Node, instance: &Instance, deadline: Deadline) -> anyhow::Res
 /// The file without our rules, if it has any; also while the firewall is off.
 pub fn closed(node: &Node) -> anyhow::Result<Option<String>> {
     let before = read(node)?;
-    Ok(Some(pve_firewall::with(&before, MARK, &[])).filter(|after| *after != before))
+    Ok(Some(pve_firewall::with_rules_replaced(&before, MARK, &[])).filter(|after| *after != before))
 }
 
 /// Takes the rules away.
 pub fn close(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    edit(node, deadline, |text| pve_firewall::with(text, MARK, &[]))
+    edit(node, deadline, |text| pve_firewall::with_rules_replaced(text, MARK, &[]))
 }
 
 fn read(node: &Node) -> anyhow::Result<String> {
@@ -72,12 +72,12 @@ fn edit(node: &Node, deadline: Deadline, change: impl Fn(&str) -> String) -> any
 
 fn opened(text: &str, instance: &Instance) -> String {
     let lines: Vec<String> = rules(text, instance).into_iter().map(|(line, ..)| line).collect();
-    pve_firewall::with(text, MARK, &lines)
+    pve_firewall::with_rules_replaced(text, MARK, &lines)
 }
 
 /// Each rule's line, with its direction and its addresses.
 fn rules<'a>(text: &str, instance: &'a Instance) -> Vec<(String, &'static Way, Vec<&'a str>)> {
-    let mut all: Vec<&str> = instance.peers.iter().chain([&instance.own]).map(String::as_str).collect();
+    let mut all: Vec<&str> = instance.peers.iter().chain([&instance.own_address]).map(String::as_str).collect();
     all.sort_unstable();
     let drops_out =
         pve_firewall::option(text, "policy_out").is_some_and(|it| !it.eq_ignore_ascii_case("ACCEPT"));
@@ -98,7 +98,7 @@ fn waits_for(node: &Node, instance: &Instance) -> anyhow::Result<Option<String>>
         if !text.lines().any(|known| known.trim() == line) {
             continue;
         }
-        let Some(loaded) = pve_firewall::loaded(node, false, way.chain)? else { continue };
+        let Some(loaded) = pve_firewall::loaded_rules(node, false, way.chain)? else { continue };
         // Whether iptables lists the number or the name depends on its version.
         let has = |address: &str| {
             let rule =

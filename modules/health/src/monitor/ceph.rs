@@ -26,7 +26,7 @@ const LOOPBACK: &str = "127.0.0.1";
 
 /// Whether this node has a manager of Ceph.
 pub fn has_manager(node: &Node) -> anyhow::Result<bool> {
-    Ok(ceph::here(node)?.iter().any(|daemon| daemon.starts_with("mgr.")))
+    Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mgr.")))
 }
 
 /// Whether the exporter answers these clients, or everybody if there are none, and nobody else. One that somebody else had on before

@@ -195,7 +195,7 @@ fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
 
 /// The check here that reports one of Ceph's own.
 fn reporter(name: &str) -> &'static str {
-    let other = if ceph::is_of_old_keys(name) { "ceph-keys" } else { "ceph-health" };
+    let other = if ceph::is_old_key_check(name) { "ceph-keys" } else { "ceph-health" };
     OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or(other, |(_, id)| id)
 }
 
@@ -263,7 +263,7 @@ const OF_A_LOST_HOST: [&str; 13] = [
 
 /// What Ceph answers; nothing where it does not.
 fn ceph_json(node: &Node, args: &[&str], timeout: Duration) -> Value {
-    let output = node.run(&ceph::patient(args, timeout)).ok().filter(|output| output.is_success());
+    let output = node.run(&ceph::command_with_clamped_timeout(args, timeout)).ok().filter(|output| output.is_success());
     output.and_then(|output| serde_json::from_str(output.stdout.trim()).ok()).unwrap_or_default()
 }
 

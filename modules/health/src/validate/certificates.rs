@@ -31,7 +31,7 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let address = names::own_address(subject.node)?;
     let limit = subject.timeout.min(Duration::from_secs(5));
     // An API that is closed to its own node can't be looked at from here.
-    if pveproxy::access(subject.node)?.serves_itself(address) {
+    if pveproxy::access(subject.node)?.allows_local_connection(address) {
         match api::served_certificate(subject.node, address, limit) {
             Ok(shown) if Some(shown) == own => {}
             Ok(shown) => {

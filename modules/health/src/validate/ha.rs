@@ -10,7 +10,7 @@ use formats::capacity::NodeCapacity;
 use ha::checks::{CHECKS, Subject};
 use ha::{Config, disarm};
 use host::Node;
-use tools::lrm::Manager;
+use tools::lrm::ManagerStatus;
 
 use super::{Expected, View};
 
@@ -61,7 +61,7 @@ fn table() -> Vec<Check<Look>> {
 }
 
 fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let manager = Manager::read(node)?;
+    let manager = ManagerStatus::read(node)?;
     let offline = cluster.offline();
     if manager.is_disarmed() && node.exists(host::paths::OUTAGE) {
         return Finding::failed(
@@ -87,7 +87,7 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
     if let Some(frozen) = disarm::frozen(&manager, &offline) {
         return Finding::failed(frozen, disarm::offline_remedy(&manager));
     }
-    if !manager.is_at_work(node) {
+    if !manager.has_active_master(node) {
         return Finding::failed(
             "no manager of high availability is active",
             "it begins some 20 s after the first resource: see \"systemctl status pve-ha-crm\" on each node",

@@ -70,7 +70,7 @@ fn way(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Option<(Str
 /// What has sshd print its settings for this login. Only addresses come into that line.
 fn settings(from: &str, to: &str) -> anyhow::Result<String> {
     let (from, to): (IpAddr, IpAddr) = (from.parse()?, to.parse()?);
-    Ok(format!("/usr/sbin/sshd -T -C {}", sshd::connection(&from.to_string(), &to.to_string())))
+    Ok(format!("/usr/sbin/sshd -T -C {}", sshd::connection_spec(&from.to_string(), &to.to_string())))
 }
 
 fn log_in(node: &Node, name: &str, address: &str, line: &str) -> anyhow::Result<Output> {
@@ -107,7 +107,7 @@ fn fault(output: &Output, name: &str) -> Option<(String, String)> {
         let hint = format!("let /root/.bashrc on {name} print only where the shell is interactive");
         return Some((format!("root's login prints {first:?}, which breaks the tunnel"), hint));
     }
-    let setting = sshd::parse(settings).against_tunnels?;
+    let setting = sshd::parse(settings).forwarding_restriction?;
     let hint = format!(
         "allow local forwarding for root from the other members in sshd_config of {name}, and reload ssh"
     );

@@ -8,7 +8,7 @@ use host::Deadline;
 use observe::clocks;
 use operation::cluster_lock::{self, ClusterLock};
 use servicing::outage::{self, Hold};
-use tools::services::OF_A_MEMBER;
+use tools::services::MEMBER_UNITS;
 use tools::time_sync;
 
 use super::Subject;
@@ -35,7 +35,7 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     anyhow::ensure!(!subject.facts.services.is_empty(), "systemd did not list the services");
     let (mut wrong, mut units) = (Vec::new(), Vec::new());
-    for name in OF_A_MEMBER {
+    for name in MEMBER_UNITS {
         let state = subject.facts.services.get(name).cloned().unwrap_or_default();
         if !state.is_active() {
             wrong.push(format!("{name} is {}", state.active));
@@ -47,7 +47,7 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
         units.extend((!state.is_active() || !state.is_enabled()).then_some(name));
     }
     if wrong.is_empty() {
-        return Finding::passed(format!("{} run and are enabled", OF_A_MEMBER.join(", ")));
+        return Finding::passed(format!("{} run and are enabled", MEMBER_UNITS.join(", ")));
     }
     let pmxcfs = &subject.facts.pmxcfs;
     wrong.extend((!pmxcfs.mounted).then(|| "/etc/pve is not mounted".to_owned()));

@@ -99,8 +99,8 @@ impl Adoption {
             format!("the route to {}{hop} over {}", route.to, route.link)
         });
         let is_lost =
-            |one: &links::Special| one.link.as_ref().map_or(has_manager, |link| self.taken.contains(link));
-        let specials = links::specials(node)?.into_iter().filter(is_lost).map(|one| one.text);
+            |one: &links::AdvancedRouting| one.link.as_ref().map_or(has_manager, |link| self.taken.contains(link));
+        let specials = links::advanced_routing(node)?.into_iter().filter(is_lost).map(|one| one.text);
         Ok(links.chain(routes).chain(specials).collect())
     }
 
@@ -188,7 +188,7 @@ pub(super) fn keep_name_servers(node: &Node, record: &Record) -> anyhow::Result<
 }
 
 fn is_of_machine(link: &Link) -> bool {
-    link.is_card() || ["bond", "vlan", "bridge"].contains(&&*link.kind) && !is_misnamed(link)
+    link.is_nic() || ["bond", "vlan", "bridge"].contains(&&*link.kind) && !is_misnamed(link)
 }
 
 /// Proxmox VE takes `vlan.101` for VLAN 101 of a card called `vlan`.
@@ -249,11 +249,11 @@ fn from_kernel(links: &[Link], routes: &[links::Route], own: IpAddr) -> (Interfa
 fn usual_mac<'a>(link: &'a Link, one: &Interface, links: &'a [Link]) -> Option<&'a String> {
     let find = |name: &str| links.iter().find(|other| other.name == name);
     match &*link.kind {
-        "bond" => Some(&find(one.members().first()?)?.own_mac),
+        "bond" => Some(&find(one.members().first()?)?.permanent_mac),
         "bridge" => Some(&find(one.members().first()?)?.mac),
         "vlan" => Some(&find(link.parent.as_ref()?)?.mac),
         _ if link.master.as_deref().and_then(find).is_some_and(|master| master.kind == "bond") => None,
-        _ => Some(&link.own_mac),
+        _ => Some(&link.permanent_mac),
     }
 }
 

@@ -113,7 +113,7 @@ pub fn undo_as_unit(node: &Node) -> anyhow::Result<String> {
         anyhow::Ok(has_got_in || on_trial()?.is_none())
     };
     if has_booted {
-        grub::forget_once(node)?;
+        grub::clear_boot_once(node)?;
     } else {
         wait(node, NEVER, || Ok(!is_at_work(node)))?;
     }
@@ -169,7 +169,7 @@ fn has_fallen_back(node: &Node, record: &mut Record) -> anyhow::Result<bool> {
 }
 
 fn end(node: &Node, record: &mut Record, undone: Option<String>) -> anyhow::Result<()> {
-    grub::forget_once(node)?;
+    grub::clear_boot_once(node)?;
     (record.is_installing, record.is_on_trial, record.undone) = (false, false, undone);
     record.save(node)?;
     UNDO.clear(node)

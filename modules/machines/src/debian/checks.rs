@@ -7,7 +7,7 @@ use formats::check::Check;
 use formats::finding::Finding;
 use formats::interfaces::edit;
 use host::{Cmd, Node};
-use tools::{cards, efi, grub, packages};
+use tools::{nic_names, efi, grub, packages};
 
 use super::adoption::Adoption;
 use super::name::Name;
@@ -153,7 +153,7 @@ pub struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// `interfaces` and `bridge` are as [`network::look`] takes them afterwards.
+    /// `interfaces` and `bridge` are as [`network::inspect`] takes them afterwards.
     pub fn new(
         node: &'a Node,
         request: &'a Request,
@@ -253,14 +253,14 @@ fn boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "install the package grub-efi-amd64",
         );
     }
-    if let Some(fault) = grub::disk_fault(node)? {
-        return Finding::failed(fault, grub::CHOOSE_DISKS);
+    if let Some(fault) = grub::install_device_problem(node)? {
+        return Finding::failed(fault, grub::INSTALL_DEVICE_REMEDY);
     }
     Finding::passed(format!("GRUB boots {kernel}"))
 }
 
 fn efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let lines = efi::unkept(subject.node)?;
+    let lines = efi::unmaintained_loaders(subject.node)?;
     Finding::failed_if_any(
         &lines,
         &format!("{}; if the firmware never starts it, ignore this check", efi::REMEDY),
@@ -344,7 +344,7 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn card_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
-        &cards::look(subject.node)?.doubtful,
+        &nic_names::inspect(subject.node)?.problems,
         "Proxmox's kernel may name it otherwise, and only the way in is on trial: check its network afterwards",
     )
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 use formats::apt_sources::{self, Source};
 use host::{Cmd, FileMode, Node};
 use tools::apt::{self, Change};
-use tools::apt_rehearsal::Rehearsal;
+use tools::apt_dry_run::DryRun;
 use tools::packages;
 
 use super::Request;
@@ -76,7 +76,7 @@ pub(super) fn packages(node: &Node) -> anyhow::Result<Vec<&'static str>> {
 
 /// What goes once Proxmox's kernel runs. Headers depend on their image, and os-prober would put the disks of guests into GRUB's menu.
 pub(super) fn retired(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(packages::names(node)?.into_iter().filter(|name| is_retired(name)).collect())
+    Ok(packages::installed_names(node)?.into_iter().filter(|name| is_retired(name)).collect())
 }
 
 fn is_retired(name: &str) -> bool {
@@ -111,7 +111,7 @@ impl Proxmox {
     /// `None` where the machine has such a source already.
     pub(super) fn lacking(node: &Node, request: &Request) -> anyhow::Result<Option<Self>> {
         let release = release(node)?;
-        for path in apt::files(node)?.into_iter().filter(|path| path != FILE) {
+        for path in apt::source_files(node)?.into_iter().filter(|path| path != FILE) {
             let sources = apt_sources::parse(&path, &node.read(&path)?.unwrap_or_default());
             if sources.iter().any(|source| source.provides(release.suite, COMPONENT)) {
                 return Ok(None);
@@ -140,7 +140,7 @@ impl Proxmox {
 
     /// Adds key and source to the machine.
     pub(super) fn install(&self, node: &Node) -> anyhow::Result<()> {
-        let rehearsal = Rehearsal::begin(node)?;
+        let rehearsal = DryRun::begin(node)?;
         let key = node.read_bytes(&self.fetch_key(node, &rehearsal)?)?.context("the key has vanished")?;
         node.create_public_dir(self.place.rsplit_once('/').unwrap_or_default().0)?;
         node.write(&self.place, &key, FileMode::Public)?;
@@ -148,8 +148,8 @@ impl Proxmox {
     }
 
     /// By apt's own ways and proxies, which every Debian has. The checksum makes plain HTTP safe.
-    fn fetch_key(&self, node: &Node, rehearsal: &Rehearsal<'_>) -> anyhow::Result<String> {
-        let path = rehearsal.key(self.place.rsplit('/').next().unwrap_or_default());
+    fn fetch_key(&self, node: &Node, rehearsal: &DryRun<'_>) -> anyhow::Result<String> {
+        let path = rehearsal.key_path(self.place.rsplit('/').next().unwrap_or_default());
         let url = self.key.strip_prefix("file:").map_or(self.key.clone(), |path| format!("copy:{path}"));
         let args = ["/usr/lib/apt/apt-helper", "download-file", &url, &path, &self.checksum];
         let output = node.run(&Cmd::new("env", args, FETCH))?;
@@ -177,12 +177,12 @@ pub(super) struct Rehearsed {
 
 /// Nothing of the machine changes.
 pub(super) fn rehearse(node: &Node, request: &Request) -> anyhow::Result<Rehearsed> {
-    let rehearsal = Rehearsal::begin(node)?;
-    for path in apt::files(node)?.into_iter().filter(|path| path != FILE) {
-        node.read_bytes(&path)?.map_or(Ok(()), |text| rehearsal.add(&path, &text))?;
+    let rehearsal = DryRun::begin(node)?;
+    for path in apt::source_files(node)?.into_iter().filter(|path| path != FILE) {
+        node.read_bytes(&path)?.map_or(Ok(()), |text| rehearsal.add_source_file(&path, &text))?;
     }
     if let Some(source) = Proxmox::lacking(node, request)? {
-        rehearsal.add(FILE, source.text(&source.fetch_key(node, &rehearsal)?).as_bytes())?;
+        rehearsal.add_source_file(FILE, source.text(&source.fetch_key(node, &rehearsal)?).as_bytes())?;
     }
     rehearsal.refresh(FETCH)?;
     let mut command = [&["dist-upgrade", KERNEL][..], &packages(node)?].concat();

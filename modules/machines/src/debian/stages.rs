@@ -9,7 +9,7 @@ use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tools::{apt, apt_get, cards, efi, grub, names, packages, restarts, services};
+use tools::{apt, apt_get, nic_names, efi, grub, names, packages, reboot_required, services};
 
 use super::adoption::{self, Adoption};
 use super::boot;
@@ -94,7 +94,7 @@ impl Request {
         if !packages::unfinished(run.node)?.is_empty() {
             // It fails for packages that wait for others which were not unpacked yet. apt takes those up, or fails in turn.
             run.step("finish what dpkg had begun", |run| {
-                let ended = apt_get::configure(run.node, run.deadline.remaining(run.node) + GRACE);
+                let ended = apt_get::configure_pending(run.node, run.deadline.remaining(run.node) + GRACE);
                 Ok(((), ended.err().map(|error| format!("{error:#}")).unwrap_or_default()))
             })?;
         }
@@ -113,26 +113,26 @@ impl Request {
         record.save(run.node)?;
         step(run, "name the node", |node, _| Name::find(node, self)?.apply(node, &self.cluster_name))?;
         step(run, "keep the cards' names and Debian's kernel for every boot", |node, _| {
-            cards::pin(node)?;
-            grub::choose(node, Some(&super::running_kernel(node)?))
+            nic_names::pin(node)?;
+            grub::set_default_kernel(node, Some(&super::running_kernel(node)?))
         })?;
         step(run, "set up the way back", |node, _| boot::watch(node, record))
     }
 
     fn kernel(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         // The checks have named these, and somebody has decided to go on.
-        let accepted = efi::unkept(run.node)?;
+        let accepted = efi::unmaintained_loaders(run.node)?;
         step(run, "add Proxmox's source and key", |node, limit| {
             sources::keep_boot_loader(node)?;
             Proxmox::lacking(node, self)?.map_or(Ok(()), |source| source.install(node))?;
             apt::refresh(node, limit)
         })?;
-        step(run, "update the packages", apt::complete)?;
+        step(run, "update the packages", apt::complete_upgrade)?;
         step(run, "install Proxmox's kernel", |node, limit| {
             // Ansible's reboot needs Python.
             apt::install(node, &["--no-install-recommends", sources::KERNEL, "python3"], limit)?;
-            record.kernel = restarts::next_kernel(node)?.context("no kernel of Proxmox is in /boot")?;
-            let mut left = efi::outdated(node)?;
+            record.kernel = reboot_required::next_kernel(node)?.context("no kernel of Proxmox is in /boot")?;
+            let mut left = efi::outdated_loaders(node)?;
             left.retain(|place| !accepted.iter().any(|line| line.ends_with(place)));
             ensure!(
                 left.is_empty(),
@@ -147,7 +147,7 @@ impl Request {
     fn before_the_packages(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         let name = Name::find(run.node, self)?;
         step(run, "keep Proxmox's kernel for every boot", |node, _| {
-            grub::choose(node, Some(&record.kernel))
+            grub::set_default_kernel(node, Some(&record.kernel))
         })?;
         step(run, "write down the network", |node, _| {
             Adoption::look(node, name.address)?.write(node, record)
@@ -198,7 +198,7 @@ fn cleanup(run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         let kernel = super::running_kernel(node)?;
         ensure!(kernel.ends_with("-pve"), "the machine runs the kernel {kernel}: reboot it into Proxmox's");
         apt_get::remove(node, &sources::retired(node)?, limit)?;
-        grub::choose(node, None)
+        grub::set_default_kernel(node, None)
     })?;
     record.stage = Stage::Done;
     record.save(run.node)

@@ -41,7 +41,7 @@ pub(super) fn understood(wanted: &Wanted, file: &Interfaces, links: &[Link]) -> 
         }
     };
     let is_member = |link: &&Link| {
-        link.master.as_ref() == Some(name) && (link.is_card() || ["bond", "vlan"].contains(&&*link.kind))
+        link.master.as_ref() == Some(name) && (link.is_nic() || ["bond", "vlan"].contains(&&*link.kind))
     };
     let live: Vec<&str> = links.iter().filter(is_member).map(|link| &*link.name).collect();
     let members = if one.is_ovs() { one.members() } else { live };

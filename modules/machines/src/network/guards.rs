@@ -114,7 +114,7 @@ fn guest_on(node: &Node, own: &str, bridge: &str) -> anyhow::Result<Option<Strin
         let files = node.pmxcfs().list(&format!("/etc/pve/nodes/{own}/{}", kind.directory()))?;
         for vmid in files.iter().filter_map(|file| file.strip_suffix(".conf")?.parse().ok()) {
             if guests::config(node, own, kind, vmid)?.bridges.iter().any(|used| used == bridge) {
-                return Ok(Some(format!("{} {vmid}", kind.word())));
+                return Ok(Some(format!("{} {vmid}", kind.label())));
             }
         }
     }
@@ -218,7 +218,7 @@ fn ends(node: &Node) -> Option<(IpAddr, IpAddr)> {
 /// Only what is added beside the way is known to be harmless.
 pub(super) fn may_cut_the_way(node: &Node, change: &Change) -> anyhow::Result<bool> {
     let Some((far, _)) = ends(node) else { return Ok(false) };
-    let Some((link, hop)) = links::way_to(node, far)? else { return Ok(true) };
+    let Some((link, hop)) = links::next_hop_to(node, far)? else { return Ok(true) };
     // Loading the file also loads what somebody has written into it, and never loaded.
     if !load::faults(node, &Interfaces::parse(&change.text)?)?.is_empty() {
         return Ok(true);

@@ -117,7 +117,7 @@ fn fit_below(
 /// What a card has from DHCP or from systemd, where the file says nothing.
 fn of_card(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
     let is_written = file.all.get(name).is_some_and(|one| one.mtu().is_some());
-    let link = links.iter().find(|link| link.is_named(name) && link.is_card() && link.master.is_none())?;
+    let link = links.iter().find(|link| link.is_named(name) && link.is_nic() && link.master.is_none())?;
     Some(link.mtu).filter(|mtu| !is_written && *mtu > 0)
 }
 

@@ -112,7 +112,7 @@ fn remove(
         bail!("{upper} is built on {name}: change or remove it too");
     }
     file.all.retain(|own, _| own != name && without_alias(own) != name);
-    let is_made = links.iter().any(|link| link.is_named(name) && !link.is_card() && !link.kind.is_empty());
+    let is_made = links.iter().any(|link| link.is_named(name) && !link.is_nic() && !link.kind.is_empty());
     if former.kind(name) == Kind::Nic && !is_made && without_alias(name) == name {
         file.entry(name);
     }
@@ -140,7 +140,7 @@ fn start(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link])
         let is_card = own.kind(&one) == Kind::Nic && own.custom_lines.iter().all(Vec::is_empty);
         if is_card && !links.iter().any(|link| link.is_named(&one)) {
             let cards: Vec<&str> =
-                links.iter().filter(|link| link.is_card()).map(|link| &*link.name).collect();
+                links.iter().filter(|link| link.is_nic()).map(|link| &*link.name).collect();
             bail!("this node has no network card {one}: its cards are {}", cards.join(", "));
         }
     }

@@ -78,7 +78,7 @@ fn global(global: &Global, places: &Places, faults: &mut Vec<String>) {
     }
     for key in &global.root_ssh_keys {
         let is_line = !key.trim().contains(['\n', '\r']);
-        if !is_line || !ssh_keys::pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1) {
+        if !is_line || !ssh_keys::parse_pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1) {
             let start: String = key.chars().take(40).collect();
             faults.push(format!(
                 "ssh key \"{start}…\" is not one whole public key: use the line of a .pub file"

@@ -49,7 +49,7 @@ pub fn answer(node: &Node, id: &str, question: &str) -> Reply {
 /// Answers a question of who may admit nodes and nothing else: the dedicated user, by sudo.
 pub fn answer_admin(node: &Node, question: &str) -> Reply {
     replied(question, &|question| {
-        names::is_root(node)?;
+        names::ensure_root(node)?;
         let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
         let (name, wanted) = (conf.cluster_name().unwrap_or_default(), &question.cluster_name);
         ensure!(name == wanted, "this member is in cluster {name:?}, not {wanted:?}");
@@ -134,7 +134,7 @@ fn reply(node: &Node, id: &str, question: &Question) -> anyhow::Result<Reply> {
 
 /// The token of an id, on a member.
 pub(super) fn known(node: &Node, id: &str) -> anyhow::Result<Registered> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     registry::find(node, id)?.with_context(|| {
         format!("token {id} is not known here: it was revoked, or belongs to another cluster")
     })

@@ -260,7 +260,7 @@ fn unregister(node: &Node, ids: &[String], authorised: &[String]) -> anyhow::Res
 fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
     let address = sshd::own_address(node);
     let settings = sshd::settings(node, &address, &address)?.unwrap_or_default();
-    let pins = pins(&ssh_keys::served(node, &settings)?);
+    let pins = pins(&ssh_keys::served_keys(node, &settings)?);
     ensure!(!pins.is_empty(), "this node has no public host key in /etc/ssh to pin in the token");
     // The SSH port of the other members is unknown. Members are configured alike, so this member's port is assumed for
     // all.

@@ -91,7 +91,7 @@ impl GuestImport {
             macs: BTreeSet::new(),
         };
         for guest in observe::all_guests(node)?.remove(name).unwrap_or_default() {
-            reader.add_guest(node, guest.vmid, Kind::of(&guest.kind), &tasks)?;
+            reader.add_guest(node, guest.vmid, Kind::from_vmlist(&guest.kind), &tasks)?;
         }
         reader.add_jobs(node, &defaults)?;
         leases::collect(node, &mut reader.import, &reader.macs)?;

@@ -134,7 +134,7 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         let node = run.node;
         // The running guests are listed first because that takes several seconds.
         let own = observe::all_guests(node)?.remove(name).unwrap_or_default();
-        let running = restart::running(node, &Vec::from_iter(own.iter().map(|guest| Kind::of(&guest.kind))));
+        let running = restart::running(node, &Vec::from_iter(own.iter().map(|guest| Kind::from_vmlist(&guest.kind))));
         let settings = belongings::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
         ensure!(import.faults.is_empty(), "{}", import.faults.join("; "));

@@ -131,7 +131,7 @@ pub fn settled_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<Pe
     deadline.wait(node, "the peer's quorum", Duration::from_secs(1), || {
         let cluster = peer.cluster()?;
         let is_unsettled =
-            cluster.as_ref().is_some_and(|cluster| !cluster.is_quorate && !cluster.has_pending);
+            cluster.as_ref().is_some_and(|cluster| !cluster.is_quorate && !cluster.has_pending_node);
         Ok(match is_unsettled && !deadline.is_expired(node) {
             true => Progress::Pending("there is none".to_owned()),
             false => Progress::Done(cluster),
@@ -161,9 +161,9 @@ pub fn opening(
     );
     let offline = cluster.nodes.iter().map(|node| &node.name).filter(|name| !cluster.online.contains(name));
     let standing = MembershipState {
-        pending: match &cluster.uncertified {
+        pending: match &cluster.node_without_certificate {
             Some(name) => [name.clone()].into(),
-            None => offline.filter(|_| cluster.has_pending).cloned().collect(),
+            None => offline.filter(|_| cluster.has_pending_node).cloned().collect(),
         },
         nodes: cluster.nodes.clone(),
         online: cluster.online.iter().cloned().collect(),
@@ -176,7 +176,7 @@ pub fn opening(
         admission::decide(standing, std::slice::from_ref(newcomer))
             .map_err(|faults| anyhow::anyhow!(faults.join("; ")))
     };
-    if cluster.lists(name) {
+    if cluster.has_node(name) {
         ensure!(
             decide(&standing)?.online.is_empty(),
             "node {name:?} is a member already, and this node is not that one"
@@ -184,13 +184,13 @@ pub fn opening(
         ensure_removable(peer, cluster, name)
             .with_context(|| format!("node {name:?} is listed in {cluster_name:?} already"))?;
     }
-    let holders = cluster.turns.iter().filter(|turn| turn.blocks(name, cluster.now)).map(|turn| &turn.node);
+    let holders = cluster.join_locks.iter().filter(|turn| turn.blocks(name, cluster.now)).map(|turn| &turn.node);
     let mut ahead: Vec<String> = holders.cloned().collect();
     if ahead.is_empty() {
         ahead.extend(standing.pending.iter().filter(|pending| *pending != name).cloned());
     }
     decide(&standing.after_joining(&ahead))?;
-    Ok(match (ahead.is_empty(), cluster.lists(name)) {
+    Ok(match (ahead.is_empty(), cluster.has_node(name)) {
         (false, _) => Opening::Behind(ahead),
         (true, true) => Opening::ListedBefore,
         (true, false) => Opening::Free,
@@ -199,7 +199,7 @@ pub fn opening(
 
 /// Whether the API may take a listed node off the list: as `withdrawal` decides it on a member, by what the API shows.
 pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) -> anyhow::Result<()> {
-    let is_never_up = cluster.uncertified.as_deref() == Some(name);
+    let is_never_up = cluster.node_without_certificate.as_deref() == Some(name);
     let is_only_one_off =
         cluster.nodes.iter().all(|node| node.name == name || cluster.online.contains(&node.name));
     ensure!(

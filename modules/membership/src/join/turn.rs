@@ -63,13 +63,13 @@ pub(super) fn take(
 
 /// Lets the next node join.
 pub(super) fn end(peer: &Peer<'_>, name: &str) -> anyhow::Result<()> {
-    peer.turns()?.iter().filter(|turn| turn.node == name).try_for_each(|turn| peer.remove_turn(turn))
+    peer.join_locks()?.iter().filter(|turn| turn.node == name).try_for_each(|turn| peer.remove_join_lock(turn))
 }
 
 impl Queue<'_> {
     fn look(&mut self, run: &mut Run<'_>) -> anyhow::Result<Progress<(Opening, usize)>> {
         let (peer, name, now) = (self.peer, &self.newcomer.name, run.node.monotonic());
-        let turns = peer.turns()?;
+        let turns = peer.join_locks()?;
         if let Some(turn) = turns.iter().find(|turn| turn.blocks(name, peer.now()))
             && now < self.looked_closer + CLOSER_LOOK
         {
@@ -83,19 +83,19 @@ impl Queue<'_> {
         }
         ensure_no_guests(run.node, name)?;
         run.mark(TAKEN, &peer.address().to_string())?;
-        let own = JoinLock::after(&cluster.turns, name, peer.now() + (self.time + UNDOING).as_secs());
-        if let Err(error) = peer.add_turn(&own) {
+        let own = JoinLock::after(&cluster.join_locks, name, peer.now() + (self.time + UNDOING).as_secs());
+        if let Err(error) = peer.add_join_lock(&own) {
             return self.not_added(error);
         }
         // Of two that added different groups, at least one sees the other's now.
         let (opening, cluster) = self.opening(run.node)?;
         if let Opening::Behind(ahead) = opening {
             // Without quorum it stays, and is this node's to take up again.
-            let _ = peer.remove_turn(&own);
+            let _ = peer.remove_join_lock(&own);
             return Ok(behind(&ahead));
         }
-        for obsolete in cluster.turns.iter().filter(|turn| **turn != own) {
-            if let Err(error) = peer.remove_turn(obsolete) {
+        for obsolete in cluster.join_locks.iter().filter(|turn| **turn != own) {
+            if let Err(error) = peer.remove_join_lock(obsolete) {
                 run.warn(format!("the obsolete group {} stays: {error:#}", obsolete.group()));
             }
         }
@@ -110,7 +110,7 @@ impl Queue<'_> {
     }
 
     fn not_added<T>(&mut self, error: anyhow::Error) -> anyhow::Result<Progress<T>> {
-        let turns = self.peer.turns()?;
+        let turns = self.peer.join_locks()?;
         if let Some(turn) = turns.iter().find(|turn| turn.blocks(&self.newcomer.name, self.peer.now())) {
             return Ok(behind(std::slice::from_ref(&turn.node)));
         }
@@ -130,7 +130,7 @@ impl Queue<'_> {
         ahead: &[String],
         now: Duration,
     ) -> anyhow::Result<()> {
-        let has_turn = cluster.turns.iter().any(|turn| turn.blocks(&self.newcomer.name, cluster.now));
+        let has_turn = cluster.join_locks.iter().any(|turn| turn.blocks(&self.newcomer.name, cluster.now));
         let earlier = self.stalled.take().filter(|(names, _)| names == ahead);
         if has_turn && cluster.is_quorate {
             return Ok(());

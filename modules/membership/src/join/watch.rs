@@ -52,10 +52,10 @@ pub(super) fn beside<T>(
 
 /// Says that corosync has exited, and why.
 pub(super) fn exited(node: &Node) -> anyhow::Error {
-    Exited(corosync_log::why_exited(node, TOOL_TIMEOUT)).into()
+    Exited(corosync_log::exit_reason(node, TOOL_TIMEOUT)).into()
 }
 
 /// Of a systemd that does not answer nothing follows: the deadline still ends the wait.
 fn ended_run(node: &Node) -> Option<u64> {
-    services::ended_run(node, "corosync", TOOL_TIMEOUT).ok().flatten()
+    services::last_start_if_stopped(node, "corosync", TOOL_TIMEOUT).ok().flatten()
 }

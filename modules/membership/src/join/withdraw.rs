@@ -111,13 +111,13 @@ impl Withdrawal {
                     Progress::Done(cluster)
                 })
             })?;
-        if !cluster.lists(name) {
+        if !cluster.has_node(name) {
             return Ok(());
         }
         check::ensure_removable(peer.address(), &cluster, name)?;
         peer.remove_node(name)?;
         ensure!(
-            !look()?.lists(name),
+            !look()?.has_node(name),
             "the member did not remove it: use pve_cluster_member state=absent there"
         );
         Ok(())

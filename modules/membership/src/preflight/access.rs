@@ -48,7 +48,7 @@ pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding
 }
 
 fn login_problem(settings: &sshd::Settings) -> Option<String> {
-    if let Some(setting) = settings.locks_root_out() {
+    if let Some(setting) = settings.root_lockout() {
         return Some(format!("sshd is configured with {setting}"));
     }
     let is_default_file = |file: &String| file.ends_with(".ssh/authorized_keys");
@@ -127,13 +127,13 @@ pub(super) fn api_open_to_nodes(context: &Context<'_>) -> anyhow::Result<Finding
     }
     let peers = context.peers().filter_map(|peer| ip(&peer.address));
     let refused: Vec<IpAddr> =
-        own.into_iter().chain(peers).filter(|address| !access.lets_in(*address)).collect();
+        own.into_iter().chain(peers).filter(|address| !access.allows(*address)).collect();
     if refused.is_empty() {
         return Finding::passed("pveproxy accepts all nodes");
     }
     let names = refused.iter().map(IpAddr::to_string).collect::<Vec<_>>();
     // With the deny policy, an address must be in ALLOW_FROM and must not be in DENY_FROM.
-    let is_denied = access.is_closed && refused.iter().any(|address| access.denies(*address));
+    let is_denied = access.is_default_deny && refused.iter().any(|address| access.denies(*address));
     let allow: Vec<&str> = access.allow.iter().chain(&names).map(String::as_str).collect();
     Finding::failed(
         format!("pveproxy rejects the node addresses {} (see {file})", names.join(", ")),

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
-use tools::packet_filter::{Fate, Filter, Packet, network};
+use tools::packet_filter::{Decision, Filter, Packet, parse_network};
 use tools::pve_firewall;
 
 use super::Context;
@@ -25,10 +25,10 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
     let (mut closed, mut closed_optional, mut undetermined) = (Vec::new(), Vec::new(), Vec::new());
     let mut evaluate = |packet: Packet, name: &str| {
         let text = format!("{} {} from {name}", packet.protocol, packet.port);
-        match filter.fate(&packet) {
-            Fate::Accepted => {}
-            Fate::Dropped => closed.push(text),
-            Fate::Unknown => undetermined.push(text),
+        match filter.evaluate(&packet) {
+            Decision::Accepted => {}
+            Decision::Dropped => closed.push(text),
+            Decision::Unknown => undetermined.push(text),
         }
     };
     for peer in context.peers() {
@@ -37,7 +37,7 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
             let packet = |port| Packet { protocol: "tcp", port, source, interface: interface.clone() };
             REQUIRED_PORTS.into_iter().for_each(|port| evaluate(packet(port), &peer.name));
             for ports in OPTIONAL_PORTS {
-                let dropped = ports.filter(|port| filter.fate(&packet(*port)) == Fate::Dropped);
+                let dropped = ports.filter(|port| filter.evaluate(&packet(*port)) == Decision::Dropped);
                 closed_optional.extend(format_ranges(dropped).into_iter().map(|run| format!("tcp {run} from {}", peer.name)));
             }
         }
@@ -91,7 +91,7 @@ fn abbreviated_list(all: &[String]) -> String {
 }
 
 pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
-    if !pve_firewall::is_on(context.node)? {
+    if !pve_firewall::is_enabled(context.node)? {
         return Finding::passed("pve-firewall is disabled");
     }
     let read = |path: &str| context.node.read(path).map(Option::unwrap_or_default);
@@ -134,7 +134,7 @@ fn is_accepted_earlier(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bo
         source.is_none_or(|source| {
             let interface = own.get(link).and_then(|own| interface_of(context, own));
             let port = FIRST_PORT + u16::from(*link);
-            filter.fate(&Packet { protocol: "udp", port, source, interface }) == Fate::Accepted
+            filter.evaluate(&Packet { protocol: "udp", port, source, interface }) == Decision::Accepted
         })
     };
     // If its chains are missing, pve-firewall has not started yet.
@@ -159,7 +159,7 @@ fn is_port_open(text: &str, port: u16, from: &[String]) -> bool {
             })
         });
         let is_from = value("source").is_none_or(|list| {
-            let parts = || list.split(',').map(network);
+            let parts = || list.split(',').map(parse_network);
             from.iter().all(|address| parts().any(|part| part.is_none_or(|part| part.contains(address))))
         });
         is_udp && is_from && ports.unwrap_or(true)

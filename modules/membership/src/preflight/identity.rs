@@ -33,7 +33,7 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(config) = cloud_init::read(context.node)? else {
         return Finding::skipped("cloud-init does not run on this node");
     };
-    let hint = |setting: &Setting, line: &str| match setting.is_of_instance() {
+    let hint = |setting: &Setting, line: &str| match setting.is_from_instance_data() {
         true => format!(
             "set \"{line}\" in the host's user data, or disable cloud-init with touch /etc/cloud/cloud-init.disabled"
         ),

@@ -5,7 +5,7 @@ use formats::finding::Finding;
 use formats::inventory::DesiredLink;
 use formats::network::{Network, addresses_equal};
 pub(super) use preparation::link_probe::FIRST_PORT;
-use tools::network::{InterfaceState, interface};
+use tools::network::{InterfaceState, interface_state};
 
 use super::{Context, Purpose};
 
@@ -30,7 +30,7 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
     }
     let mut problems = Vec::new();
     for (link, own) in &links {
-        let state = match interface(context.node, &own.interface)? {
+        let state = match interface_state(context.node, &own.interface)? {
             InterfaceState::Up => continue,
             InterfaceState::Absent => "does not exist",
             InterfaceState::Down => "is down",

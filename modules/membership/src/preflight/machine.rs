@@ -96,7 +96,7 @@ fn release_name(rank: usize) -> &'static str {
 /// Checks that APT can read its sources. A single unreadable source prevents all installations and updates.
 pub(super) fn apt_usable(context: &Context<'_>) -> anyhow::Result<Finding> {
     let count = apt::sources(context.node)?.len();
-    match apt::objection(context.node, context.timeout)? {
+    match apt::sources_error(context.node, context.timeout)? {
         None => Finding::passed(format!("APT can read all {count} package sources")),
         Some(why) => Finding::failed(
             format!("APT cannot read its package sources: {why}"),
@@ -107,7 +107,7 @@ pub(super) fn apt_usable(context: &Context<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn subscription(context: &Context<'_>) -> anyhow::Result<Finding> {
     let has_subscription = apt::has_subscription(context.node)?;
-    let enterprise = apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE));
+    let enterprise = apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
     match (has_subscription, enterprise) {
         (true, _) => Finding::passed("the node has a subscription"),
         (false, true) => Finding::failed(

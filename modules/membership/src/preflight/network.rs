@@ -9,7 +9,7 @@ use host::Cmd;
 use host::threads::NETWORK_CONCURRENCY;
 use preparation::prepare::firewall;
 use tools::names;
-use tools::network::{InterfaceState, interface};
+use tools::network::{InterfaceState, interface_state};
 
 use super::{Context, Purpose};
 
@@ -116,7 +116,7 @@ pub(super) fn bridge_up(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     let mut problems = Vec::new();
     for bridge in bridges {
-        match interface(context.node, bridge)? {
+        match interface_state(context.node, bridge)? {
             InterfaceState::Up => {}
             InterfaceState::Absent => problems.push(format!("bridge {bridge} does not exist")),
             InterfaceState::Down => problems.push(format!("{bridge} is down")),

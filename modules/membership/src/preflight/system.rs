@@ -3,7 +3,7 @@
 use formats::certificate;
 use formats::facts::PveVersion;
 use formats::finding::Finding;
-use tools::packages::{self, SUPPORTED};
+use tools::packages::{self, SUPPORTED_MAJORS};
 use tools::time_sync;
 
 use super::Context;
@@ -35,10 +35,10 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
     let Some(PveVersion { manager, major, .. }) = &context.facts.version else {
         return Finding::skipped("Proxmox VE is not installed");
     };
-    let range = format!("{} to {}", SUPPORTED.start(), SUPPORTED.end());
+    let range = format!("{} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
     match *major {
         TESTED_MAJOR_VERSION => Finding::passed(format!("version {manager}")),
-        major if SUPPORTED.contains(&major) => Finding::passed(format!(
+        major if SUPPORTED_MAJORS.contains(&major) => Finding::passed(format!(
             "version {manager} has no known problems, but only version {TESTED_MAJOR_VERSION} is tested"
         )),
         _ => Finding::failed(format!("version {manager} is not supported (supported versions: {range})"), "upgrade Proxmox VE"),

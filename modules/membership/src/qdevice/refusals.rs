@@ -10,7 +10,7 @@ use formats::finding::Finding;
 use formats::network::addresses_equal;
 use formats::votequorum::{Options, votes};
 use host::Node;
-use tools::lrm::DISARM;
+use tools::lrm::DISARM_HINT;
 
 use super::{Facts, PORT, Request, UNIT, address, helps};
 
@@ -194,7 +194,7 @@ pub fn against_removal(facts: &Facts) -> Vec<Finding> {
     if facts.is_ha_active {
         faults.push(Finding::error("ha-active", format!("high availability is active on this node, and without \
                                                             the device the next node that fails may cost quorum, and \
-                                                            this one be fenced: {DISARM}"
+                                                            this one be fenced: {DISARM_HINT}"
         )));
     }
     faults

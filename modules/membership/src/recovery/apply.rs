@@ -8,7 +8,7 @@ use formats::finding::{Action, Finding};
 use host::{Deadline, FileMode, Node, Progress};
 use operation::PreviousOperation;
 use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
-use tools::services::{self, OF_A_MEMBER};
+use tools::services::{self, MEMBER_UNITS};
 use tools::{names, quorumtool};
 
 use super::DUPLICATE;
@@ -102,7 +102,7 @@ pub(super) fn share(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Re
 /// What starts with the node waits for quorum (pveproxy.service runs `pvecm updatecerts` first): it is not down.
 fn wait_until_started(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "the services of the node to have started", Duration::from_millis(300), || {
-        let services = tools::services::query(node, &OF_A_MEMBER, TOOL_TIMEOUT)?;
+        let services = tools::services::query(node, &MEMBER_UNITS, TOOL_TIMEOUT)?;
         let starting: Vec<&str> = services
             .iter()
             .filter(|(_, unit)| unit.active == "activating")
@@ -145,8 +145,8 @@ fn clear_mount_point(node: &Node) -> anyhow::Result<()> {
 }
 
 fn start(node: &Node) -> anyhow::Result<String> {
-    let stopped = tools::services::query(node, &OF_A_MEMBER, TOOL_TIMEOUT)?;
-    let stopped: Vec<&str> = OF_A_MEMBER
+    let stopped = tools::services::query(node, &MEMBER_UNITS, TOOL_TIMEOUT)?;
+    let stopped: Vec<&str> = MEMBER_UNITS
         .into_iter()
         .filter(|unit| stopped.get(*unit).is_none_or(|service| service.active != "active"))
         .collect();

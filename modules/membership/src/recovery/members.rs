@@ -2,7 +2,7 @@
 
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts};
-use tools::services::OF_A_MEMBER;
+use tools::services::MEMBER_UNITS;
 
 use super::{Action, DUPLICATE, Picture, names, online};
 use crate::pmxcfs_down;
@@ -233,7 +233,7 @@ pub(super) fn listed_node(
     let can_start =
         |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE);
     let stopped: Vec<&str> =
-        OF_A_MEMBER.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
+        MEMBER_UNITS.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
     let obstacle = pmxcfs_down::obstacle(facts)
         .filter(|_| stopped.contains(&"pve-cluster") && facts.operation.is_none());
     if let Some((finding, remedy)) = obstacle {

@@ -57,7 +57,7 @@ pub(super) fn pending_changes(node: &Node, desired: Repository) -> anyhow::Resul
     let release =
         release.map(|value| value.trim_matches('"')).context("/etc/os-release does not specify a Debian release codename")?;
     let mut existing = Vec::new();
-    for path in apt::files(node)? {
+    for path in apt::source_files(node)? {
         let text = files::read(node, &path)?;
         existing.push(File { sources: apt_sources::parse(&path, &text), text, path });
     }
@@ -81,9 +81,9 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     existing.iter().filter(is_managed).flat_map(|file| &file.sources).for_each(&mut add);
     for file in existing.iter().filter(|file| !is_managed(file) && desired == Repository::NoSubscription) {
         let mut after = file.text.clone();
-        for source in file.sources.iter().filter(|source| source.is_enabled && source.uses_host(apt::ENTERPRISE))
+        for source in file.sources.iter().filter(|source| source.is_enabled && source.uses_host(apt::ENTERPRISE_HOST))
         {
-            if let Some(other) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE) {
+            if let Some(other) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE_HOST) {
                 bail!(
                     "nothing was changed because a single entry in {} lists both the enterprise repository and \
                      {other}: split it into one entry per URI",
@@ -132,7 +132,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
 /// Returns the entry for a product in the managed file, or `None` if another file already provides it from any mirror.
 fn entry(desired: Repository, release: &str, major: u32, product: &str, others: &[&Source]) -> Option<Source> {
     let (base, kind) = match desired {
-        Repository::Enterprise => (format!("https://{}/debian", apt::ENTERPRISE), "enterprise"),
+        Repository::Enterprise => (format!("https://{}/debian", apt::ENTERPRISE_HOST), "enterprise"),
         _ => (PUBLIC_URI.to_owned(), "no-subscription"),
     };
     // Components are named like "pve-no-subscription" and "pbs-no-subscription", except for Ceph, which has no prefix.
@@ -281,9 +281,9 @@ mod tests {
             "Package: pve-manager\nStatus: install ok installed\nVersion: 8.4.1\n\n",
         );
         let both = "deb https://enterprise.proxmox.com/debian/pve bookworm pve-enterprise\ndeb http://a.example bookworm main\n";
-        fake.write(apt::LIST, both);
+        fake.write(apt::SOURCES_LIST, both);
         assert_eq!(apply(&fake, Repository::NoSubscription), ["sources.list", "sddc-pve.list"]);
-        assert_eq!(fake.machine().read(apt::LIST), format!("# {both}"));
+        assert_eq!(fake.machine().read(apt::SOURCES_LIST), format!("# {both}"));
         let managed = fake.machine().read(MANAGED_FILES[1]);
         assert!(
             managed.ends_with(").\ndeb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n"),

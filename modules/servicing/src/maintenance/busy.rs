@@ -28,5 +28,5 @@ pub(super) fn migrations(node: &Node) -> anyhow::Result<Vec<String>> {
 pub(super) fn holds(node: &Node, own: &str, vmid: u32) -> anyhow::Result<bool> {
     let mut jobs = replicas::local(node, own)?.into_iter();
     Ok(jobs.any(|replica| replica.job.vmid == vmid && replica.may_have_blocked_migration(node))
-        || tasks::running(node)?.iter().any(|task| !task.is_migration() && task.may_hold(vmid)))
+        || tasks::running(node)?.iter().any(|task| !task.is_migration() && task.may_hold_lock(vmid)))
 }

@@ -64,7 +64,7 @@ pub(super) fn return_to_service(
             let mut rests_since = None;
             run.deadline.wait(run.node, &what, LOOK, || {
                 let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
-                let moving = if is_patient { status.moving() } else { status.moving_on(own) };
+                let moving = if is_patient { status.in_transition() } else { status.in_transition_on(own) };
                 if status.is_in_maintenance(own) || !moving.is_empty() {
                     rests_since = None;
                     let mode =
@@ -83,7 +83,7 @@ pub(super) fn return_to_service(
     // Also where none of its OSDs came up again.
     if record.is_ceph_waiting && run.node.pmxcfs().exists(ceph::CONF)? {
         run.step("stop Ceph from waiting for the node", |run| {
-            ceph::set_waits_for(run.node, own, false)?;
+            ceph::set_node_noout(run.node, own, false)?;
             record.is_ceph_waiting = false;
             record.save(run.node, own).map(|()| ((), String::new()))
         })?;

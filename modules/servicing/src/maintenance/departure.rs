@@ -57,10 +57,10 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
         ensure!(left.is_empty(), "new guests run on {own}: {}: run again", left.join(", "));
         Ok(((), "none is left to move".to_owned()))
     })?;
-    if ceph::has_osd(&ceph::here(run.node)?) {
+    if ceph::has_osd(&ceph::local_daemons(run.node)?) {
         run.step("make Ceph wait for the node", |run| {
             let mut record = Record::load(run.node, own)?.unwrap_or_default();
-            match ceph::waits_for(run.node, own) {
+            match ceph::is_node_noout(run.node, own) {
                 // What somebody else has set stays when the node comes back.
                 Ok(true) if !record.is_ceph_waiting => return Ok(((), "it was set before".to_owned())),
                 Err(error) if request.is_ignored("ceph-forecast") => return Ok(((), format!("{error:#}"))),
@@ -68,7 +68,7 @@ pub(super) fn leave(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Valu
             };
             record.is_ceph_waiting = true;
             record.save(run.node, own)?;
-            ceph::set_waits_for(run.node, own, true)?;
+            ceph::set_node_noout(run.node, own, true)?;
             Ok(((), "its data stays where it is".to_owned()))
         })?;
     }
@@ -100,7 +100,7 @@ fn wait_for_managed(run: &Run<'_>, own: &str, patience: Duration) -> anyhow::Res
         ensure_moving(node, own, &mut failures)?;
         let status = ha_manager::status(node, TOOL_TIMEOUT)?;
         // The mode is shown before the guests have left.
-        let state = match (status.is_in_maintenance(own), status.busy_on(own)) {
+        let state = match (status.is_in_maintenance(own), status.active_on(own)) {
             (true, busy) if busy.is_empty() => return Ok(Progress::Done(())),
             (true, busy) => busy.join(", "),
             (false, _) => format!("{own} is not in maintenance mode yet"),

@@ -30,7 +30,7 @@ impl Guest {
 
     pub(super) fn title(&self) -> String {
         let name = self.config.name.as_ref().map_or(String::new(), |name| format!(" ({name})"));
-        format!("{} {}{name}", self.kind.word(), self.vmid)
+        format!("{} {}{name}", self.kind.label(), self.vmid)
     }
 }
 

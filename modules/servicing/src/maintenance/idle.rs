@@ -22,7 +22,7 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
         let dead = status.nodes.iter().filter(|(_, state)| state.starts_with("old timestamp"));
         found.extend(dead.map(|(name, _)| format!("high availability has no status of {name}")));
         found.extend(
-            status.moving().into_iter().map(|service| format!("high availability is busy with {service}")),
+            status.in_transition().into_iter().map(|service| format!("high availability is busy with {service}")),
         );
         found.extend(
             status.failed().into_iter().map(|service| format!("high availability has given up on {service}")),
@@ -30,7 +30,7 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
     }
     found.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
     if found.is_empty() {
-        found = ceph::restarts(node)?;
+        found = ceph::bulk_restarts(node)?;
     }
     Ok(found)
 }

@@ -19,7 +19,7 @@ const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 /// Names of the nodes that are out of service, by the record of it or by high availability's own mode.
 pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let mut names: BTreeSet<String> = record::out_of_service(node)?.into_iter().collect();
-    names.extend(lrm::Manager::read(node)?.in_maintenance().map(str::to_owned));
+    names.extend(lrm::ManagerStatus::read(node)?.nodes_in_maintenance().map(str::to_owned));
     Ok(names)
 }
 
@@ -33,7 +33,7 @@ pub fn look(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Resu
     let paused = if has_machines { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
     for (vmid, kind) in running {
         let config = guests::config(node, &own, kind, vmid)?;
-        let machine = if config.has_vnc_clipboard { guests::machine(node, vmid, TOOL_TIMEOUT)? } else { None };
+        let machine = if config.has_vnc_clipboard { guests::running_machine_type(node, vmid, TOOL_TIMEOUT)? } else { None };
         here.push(Guest { vmid, kind, config, machine, is_paused: paused.contains(&vmid) });
     }
     let mut rooms = places::rooms(nodes);
@@ -53,9 +53,9 @@ pub fn look(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Resu
         tasks: tasks::running(node)?,
         controller: controller(node)?,
         // After a reboot, Ceph may be without a manager for a while, and then does not answer this.
-        ceph: if matches!(action, Action::Leave) { ceph::needs(node, &own)? } else { Vec::new() },
+        ceph: if matches!(action, Action::Leave) { ceph::stop_blockers(node, &own)? } else { Vec::new() },
         ceph_restarts: match action {
-            Action::Leave if !ceph::here(node)?.is_empty() => ceph::restarts(node)?,
+            Action::Leave if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
             _ => Vec::new(),
         },
         own,
@@ -91,7 +91,7 @@ pub(crate) fn running(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>
     let mut found = Vec::new();
     for kind in [Kind::Qemu, Kind::Lxc] {
         // Each program takes a second: only who has such guests is asked.
-        if here.iter().any(|guest| Kind::of(&guest.kind) == kind) {
+        if here.iter().any(|guest| Kind::from_vmlist(&guest.kind) == kind) {
             found.extend(guests::running(node, kind, TOOL_TIMEOUT)?.into_iter().map(|vmid| (vmid, kind)));
         }
     }
@@ -105,7 +105,7 @@ pub(super) fn is_here(node: &Node, name: &str, vmid: u32) -> anyhow::Result<bool
 /// The mode of a node outlives the last resource, and the next one would find it so.
 pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
     let has_resources = node.pmxcfs().read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
-    Ok(has_resources || lrm::Manager::read(node)?.has_maintenance())
+    Ok(has_resources || lrm::ManagerStatus::read(node)?.has_node_in_maintenance())
 }
 
 /// Those of the guests that high availability manages, and the others.

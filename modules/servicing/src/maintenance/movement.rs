@@ -7,7 +7,7 @@ use formats::replication;
 use host::{Deadline, Node, Output, Progress};
 use observe::replicas;
 use operation::Run;
-use tools::guests::{self, Kind, With};
+use tools::guests::{self, Kind, MigrationOptions};
 
 use super::look::is_here;
 use super::power::{SHUTDOWN, start};
@@ -41,10 +41,10 @@ pub(super) fn migrate(run: &mut Run<'_>, request: &Request, guest: &Moved, to: &
 fn send(node: &Node, request: &Request, guest: &Stopped, to: &str, left: Duration) -> anyhow::Result<Output> {
     let (own, vmid) = (&request.own, guest.vmid);
     let has_firewall = guest.kind == Kind::Qemu && guests::config(node, own, guest.kind, vmid)?.has_firewall;
-    let with = With {
+    let with = MigrationOptions {
         // To a node with a replica goes only what has changed since.
         local_disks: request.local_disks || replication::job_to(&replicas::jobs(node)?, vmid, to).is_some(),
-        connections: has_firewall && guests::hands_connections_to(node, to)?,
+        connections: has_firewall && guests::can_migrate_connections_to(node, to)?,
     };
     let what = format!("a backup or replication of {} to end, which still runs on {own}", guest.title());
     Deadline::after(node, left).wait(node, &what, LOOK, || {
@@ -113,7 +113,7 @@ fn fetch_back(
 ) -> anyhow::Result<()> {
     let title = guest.title();
     // Disks that were copied take as long again.
-    let back = guests::fetch(run.node, from, guest.kind, guest.vmid, own, took + SHUTDOWN)?;
+    let back = guests::migrate_from(run.node, from, guest.kind, guest.vmid, own, took + SHUTDOWN)?;
     ensure!(
         is_here(run.node, own, guest.vmid)?,
         "{title} does not start on {from} ({message}), is off there, and does not come back to {own}: {}",

@@ -76,7 +76,7 @@ impl<'a> Case<'a> {
         );
         // That of a task is waited for.
         why.extend(
-            config.lock.iter().filter(|_| !self.facts.tasks.iter().any(|task| task.may_hold(self.guest.vmid))).map(|lock| {
+            config.lock.iter().filter(|_| !self.facts.tasks.iter().any(|task| task.may_hold_lock(self.guest.vmid))).map(|lock| {
                 format!(
                     "it is locked ({lock}): wait until that has finished. If nothing works on it any more, \"{} unlock {}\" removes the lock",
                     self.guest.kind.program(),
@@ -133,7 +133,7 @@ impl<'a> Case<'a> {
                 "it has snapshots of disks on {}, which is local, and Proxmox VE can't move them with a running {}: remove \
                  them, or shut it down",
                 one.storage,
-                self.guest.kind.word()
+                self.guest.kind.label()
             )
         }));
         why

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use host::paths::STATE_DIR;
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
-use tools::restarts;
+use tools::reboot_required;
 
 /// dpkg writes it again with each change.
 const DPKG: &str = "/var/lib/dpkg/status";
@@ -51,7 +51,7 @@ pub fn look(node: &Node) -> anyhow::Result<Reasons> {
     let text = node.read(&path())?.unwrap_or_default();
     let tried: Tried = serde_json::from_str(&text).unwrap_or_default();
     let was_rebooted = tried.boot != boot(node)? && !is_changed_since_boot(node)?;
-    let (vain, due) = restarts::reasons(node)?
+    let (vain, due) = reboot_required::reasons(node)?
         .into_iter()
         .partition(|reason| was_rebooted && tried.reasons.contains(reason));
     Ok(Reasons { due, vain })

@@ -54,7 +54,7 @@ pub struct Stopped {
 
 impl Stopped {
     pub(crate) fn title(&self) -> String {
-        format!("{} {}", self.kind.word(), self.vmid)
+        format!("{} {}", self.kind.label(), self.vmid)
     }
 }
 

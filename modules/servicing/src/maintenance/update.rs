@@ -75,7 +75,7 @@ pub struct Due {
 /// the node one of Proxmox VE.
 pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
     if let Err(error) = apt::refresh(node, limit) {
-        let is_enterprise = apt::sources(node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE));
+        let is_enterprise = apt::sources(node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
         let remedy = match is_enterprise && !apt::has_subscription(node)? {
             true => {
                 "the enterprise repository needs a subscription: run sddc.pve.site with -e \
@@ -88,7 +88,7 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
     let unfinished = packages::unfinished(node)?;
     // apt simulates nothing over packages that are half done.
     let (changes, kept_back) =
-        if unfinished.is_empty() { apt::updates(node, TOOL_TIMEOUT)? } else { Default::default() };
+        if unfinished.is_empty() { apt::pending_updates(node, TOOL_TIMEOUT)? } else { Default::default() };
     let lost = vital_losses(&changes);
     ensure!(
         lost.is_empty(),
@@ -98,13 +98,13 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
     if let Some(text) = next_release(&changes) {
         bail!("{text}");
     }
-    if let Some((fault, remedy)) = grub::intruder(node, &changes) {
+    if let Some((fault, remedy)) = grub::grub_pc_conflict(node, &changes) {
         bail!("{fault}: {remedy}");
     }
     if changes.iter().any(|change| change.name == "grub-pc" && change.to.is_some())
-        && let Some(fault) = grub::disk_fault(node)?
+        && let Some(fault) = grub::install_device_problem(node)?
     {
-        bail!("{fault}: {}", grub::CHOOSE_DISKS);
+        bail!("{fault}: {}", grub::INSTALL_DEVICE_REMEDY);
     }
     let kernels = changes.iter().filter(|change| is_kernel(change));
     let reboot_after: Vec<String> =
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn a_source_that_needs_a_subscription_is_reported_with_its_remedy() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        fake.write(apt::LIST, "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
+        fake.write(apt::SOURCES_LIST, "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
         let stderr = "E: Failed to fetch https://enterprise.proxmox.com/debian/pve/dists/trixie/InRelease  401  Unauthorized\n";
         fake.on(move |_, _| {
             Some(Ok(Output { code: Some(100), stdout: String::new(), stderr: stderr.to_owned() }))

@@ -8,7 +8,7 @@ use formats::ha_config::{self, Section};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use tools::guests::{self, Kind};
-use tools::lrm::Manager;
+use tools::lrm::ManagerStatus;
 use tools::{ha_manager, pvesm, sdn};
 
 use super::TOOL_TIMEOUT;
@@ -35,7 +35,7 @@ pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
         return Ok(found);
     }
     let (rules, online, held) = (config.placement(), online(node)?, held_except(node, "")?);
-    let manager = Manager::read(node)?;
+    let manager = ManagerStatus::read(node)?;
     let up = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
     for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
         let sid = resource.sid();
@@ -93,8 +93,8 @@ fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()>
     ensure!(!sdn::is_outdated(node)?, "it has not loaded the SDN configuration");
     let mut needed = BTreeSet::new();
     for (host, all) in observe::all_guests(node)? {
-        for guest in all.iter().filter(|guest| resources.contains(&Kind::of(&guest.kind).sid(guest.vmid))) {
-            needed.extend(guests::config(node, &host, Kind::of(&guest.kind), guest.vmid)?.storages);
+        for guest in all.iter().filter(|guest| resources.contains(&Kind::from_vmlist(&guest.kind).sid(guest.vmid))) {
+            needed.extend(guests::config(node, &host, Kind::from_vmlist(&guest.kind), guest.vmid)?.storages);
         }
     }
     if !needed.is_empty() {

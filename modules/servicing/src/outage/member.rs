@@ -145,7 +145,7 @@ fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
 /// A node hangs on its way down where a file system is mounted whose monitors are gone. pvestatd would mount it again.
 fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
     let Some(conf) = node.pmxcfs().read(ceph::CONF)?.map(|text| parse_global(&text)) else { return Ok(()) };
-    let mounted = mounts::of_ceph(node, &conf.fsid, &conf.monitors)?;
+    let mounted = mounts::ceph_mounts(node, &conf.fsid, &conf.monitors)?;
     if !mounted.is_empty() {
         services::systemctl(node, &["stop", "pvestatd"], TOOL_TIMEOUT)?;
         mounts::unmount(node, mounted.iter().map(String::as_str));

@@ -135,7 +135,7 @@ impl Others {
             observe::all_guests(node)?.into_iter().filter(|(name, _)| name != own && online.contains(name))
         {
             let order = |guest: &formats::facts::Guest| {
-                Ok(guests::config(node, &name, Kind::of(&guest.kind), guest.vmid)?.startup.order())
+                Ok(guests::config(node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?.startup.order())
             };
             let lowest = all.iter().map(order).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
             next.extend(lowest.map(|order| (name, order)));

@@ -8,7 +8,7 @@ use formats::ha_config::Section;
 use host::{Deadline, Node, Progress};
 use tools::guests::Kind;
 use tools::ha_manager;
-use tools::lrm::Manager;
+use tools::lrm::ManagerStatus;
 
 use super::{LOOK, TOOL_TIMEOUT, hold, restored};
 use crate::maintenance::Stopped;
@@ -18,7 +18,7 @@ const MANAGER_ROUNDS: Duration = Duration::from_secs(60);
 
 /// The guests that `qm` and `pct` hand over to HA at present (PVE/HA/Config.pm, `vm_is_ha_managed`).
 pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
-    let manager = Manager::read(node)?;
+    let manager = ManagerStatus::read(node)?;
     if manager.is_disarmed() && !manager.is_frozen() {
         return Ok(BTreeSet::new());
     }
@@ -35,7 +35,7 @@ pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stop
     Ok(here
         .iter()
         .filter(|guest| started.contains(&guest.vmid))
-        .map(|guest| Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) })
+        .map(|guest| Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) })
         .collect())
 }
 
@@ -73,13 +73,13 @@ pub(super) fn request(node: &Node, guest: &Stopped, state: &str) -> anyhow::Resu
         return restored::set_state(node, guest.vmid, state);
     }
     // Only `disabled` leads out of the error state (ha-manager(1), "Error Recovery").
-    let is_in_error = || anyhow::Ok(Manager::read(node)?.state_of(&sid) == Some("error"));
+    let is_in_error = || anyhow::Ok(ManagerStatus::read(node)?.state_of(&sid) == Some("error"));
     if is_in_error()? {
         ha_manager::set(node, &sid, &["--state", "disabled"], TOOL_TIMEOUT)?;
         if state == "stopped" {
             return Ok(());
         }
-        if Manager::read(node)?.is_disarmed() {
+        if ManagerStatus::read(node)?.is_disarmed() {
             bail!("{sid} is in HA's error state, which it can't leave while HA is disarmed");
         }
         Deadline::after(node, MANAGER_ROUNDS).wait(

@@ -57,7 +57,7 @@ impl Selection {
     fn add_after_installation(&mut self, node: &Node, own: &str) -> anyhow::Result<()> {
         let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
         let here = Vec::from_iter(
-            here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) }),
+            here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
         let mut unfit = self.compare_replicas(node, own, &here)?;
         self.outdated.extend(here.iter().filter(|guest| unfit.contains(&guest.vmid)).cloned());

@@ -12,7 +12,7 @@ use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tools::lrm::Manager;
+use tools::lrm::ManagerStatus;
 use tools::{ceph, member_ssh, names};
 
 use super::TOOL_TIMEOUT;
@@ -96,7 +96,7 @@ pub fn refusals(node: &Node) -> anyhow::Result<Vec<String>> {
             .extend((!off.is_empty()).then(|| format!("{} not online, and may run guests", off.join(", "))));
         faults.extend((!observe::is_pmxcfs_quorate(node)?).then(|| "there is no quorum".to_owned()));
     }
-    if Manager::read(node)?.is_frozen() {
+    if ManagerStatus::read(node)?.is_frozen() {
         faults.push("high availability is disarmed with its guests frozen: arm it first".to_owned());
     }
     faults.extend(disarm::is_needed(node).err().map(|error| format!("{error:#}")));
@@ -115,7 +115,7 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut say: impl FnMut(String
         seconds.map_or(Some(ON_BATTERY), |text| text.parse().ok()).filter(|seconds| *seconds >= SHORTEST);
     let seconds =
         seconds.with_context(|| format!("usage: pve {COMMAND} [SECONDS], with {SHORTEST} or more"))?;
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let mut all = Shutdown::new(node, Deadline::after(node, Duration::from_secs(seconds)))?;
     all.is_on_battery = true;
     let mut is_complete = all.members_error.is_none();
@@ -345,7 +345,7 @@ impl<'n> Shutdown<'n> {
     fn with_monitor(&self) -> anyhow::Result<Vec<String>> {
         let conf = self.node.pmxcfs().read(ceph::CONF)?.unwrap_or_default();
         let has_one =
-            |name: &&String| ceph::listed(&conf, name).iter().any(|daemon| daemon.starts_with("mon."));
+            |name: &&String| ceph::daemons_in_conf(&conf, name).iter().any(|daemon| daemon.starts_with("mon."));
         Ok(self.members.keys().filter(has_one).cloned().collect())
     }
 

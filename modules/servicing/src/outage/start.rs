@@ -233,7 +233,7 @@ fn missing_storage(
         .filter(|(name, _)| !online.contains(name) && conf.node(name).is_some())
     {
         for guest in all.iter().filter(|guest| of_ha.contains(&guest.vmid)) {
-            needed.extend(guests::config(node, name, Kind::of(&guest.kind), guest.vmid)?.storages);
+            needed.extend(guests::config(node, name, Kind::from_vmlist(&guest.kind), guest.vmid)?.storages);
         }
     }
     let shared = storages::shared(&observe::storage_list(node)?, own);
@@ -378,7 +378,7 @@ fn unavailable(node: &Node) -> Option<String> {
     let look = || {
         let has_ceph = Outage::load(node)?.is_some_and(|outage| outage.is_noout)
             || Hold::load(node)?.is_some_and(|hold| hold.osds > 0);
-        if has_ceph { ceph::unavailable(node) } else { Ok(None) }
+        if has_ceph { ceph::unavailable_reason(node) } else { Ok(None) }
     };
     look().unwrap_or_else(|error| Some(format!("{error:#}")))
 }

@@ -11,7 +11,7 @@ use host::{Deadline, Node, Progress};
 use operation::Run;
 use operation::journal::unix_seconds;
 use tools::guests::{self, Kind};
-use tools::lrm::Manager;
+use tools::lrm::ManagerStatus;
 use tools::{pvesm, sdn};
 
 use super::disks::STORAGES;
@@ -34,7 +34,7 @@ pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Resul
     let locked = || {
         let mut found = Vec::new();
         for guest in observe::all_guests(node)?.remove(own).unwrap_or_default() {
-            let guest = Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) };
+            let guest = Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
             let lock = guests::config(node, own, guest.kind, guest.vmid)?.lock;
             found.extend((lock.as_deref() == Some("backup")).then_some(guest));
         }
@@ -224,7 +224,7 @@ fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> 
         if runs(node, own, guest)? {
             return Ok(Progress::Done(true));
         }
-        let is_given_up = is_managed && Manager::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
+        let is_given_up = is_managed && ManagerStatus::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
         ensure!(!is_given_up, "HA has failed to start it: see \"journalctl -u pve-ha-lrm\" on its node");
         Ok(Progress::Pending("it is off".to_owned()))
     })
@@ -232,7 +232,7 @@ fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> 
 
 fn host_of(node: &Node, guest: &Stopped) -> anyhow::Result<Option<String>> {
     let is_it =
-        |other: &formats::facts::Guest| other.vmid == guest.vmid && Kind::of(&other.kind) == guest.kind;
+        |other: &formats::facts::Guest| other.vmid == guest.vmid && Kind::from_vmlist(&other.kind) == guest.kind;
     Ok(observe::all_guests(node)?.into_iter().find(|(_, all)| all.iter().any(is_it)).map(|(name, _)| name))
 }
 

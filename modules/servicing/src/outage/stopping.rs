@@ -88,7 +88,7 @@ impl<'n> Stopping<'n> {
     fn running(&self, matches: impl Fn(&Guest) -> bool) -> anyhow::Result<Vec<Guest>> {
         let mut all = Vec::new();
         for guest in observe::all_guests(self.node)?.remove(self.own).unwrap_or_default() {
-            let id = Stopped { vmid: guest.vmid, kind: Kind::of(&guest.kind) };
+            let id = Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
             let guest = Guest { config: guests::config(self.node, self.own, id.kind, id.vmid)?, id };
             all.extend(matches(&guest).then_some(guest));
         }

@@ -1,7 +1,7 @@
 //! The messages of Proxmox's checklists as findings, each with an id by which a person accepts it. Pure.
 
 use formats::finding::{Finding, Severity, Status};
-use tools::checklist::{Level, Message};
+use tools::upgrade_checklist::{Level, Message};
 
 use super::releases::{Release, Topic};
 

@@ -10,8 +10,8 @@ use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use host::Node;
 use tools::apt::{self, Change};
-use tools::checklist::Message;
-use tools::{cards, efi, grub, packages, restarts};
+use tools::upgrade_checklist::Message;
+use tools::{nic_names, efi, grub, packages, reboot_required};
 
 use super::releases::Release;
 use super::sources::{self, Files};
@@ -184,7 +184,7 @@ pub fn look(node: &Node, asked: Question<'_>) -> anyhow::Result<Vec<Finding>> {
         return Ok([selection.run(CHECKS, &subject), of_ceph].concat());
     }
     let rehearsed = sources::rehearse(node, &sources::for_release(&sources, release), limit);
-    let list = |program| (program, tools::checklist::run(node, program, true, limit));
+    let list = |program| (program, tools::upgrade_checklist::run(node, program, true, limit));
     let listed = super::checklists(node, release)?.into_iter().map(list).collect();
     let subject = Subject { node, asked, sources, rehearsed, listed };
     let mut found = [Selection::ignoring(accepted).run(CHECKS, &subject), of_ceph].concat();
@@ -247,7 +247,7 @@ fn has_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut problems = Vec::new();
     let places = if subject.asked.only_ceph.is_some() { &SPACE_OF_CEPH[..] } else { &SPACE };
     for &(path, needed) in places {
-        let free = tools::mounts::free(subject.node, path)? >> 10;
+        let free = tools::mounts::free_kib(subject.node, path)? >> 10;
         if free < needed {
             problems.push(format!("{free} MiB are free for {path}, and the upgrade needs {needed}"));
         }
@@ -307,7 +307,7 @@ fn removes_nothing(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    if let Some(pinned) = restarts::pinned_kernel(subject.node)? {
+    if let Some(pinned) = reboot_required::pinned_kernel(subject.node)? {
         let finding = format!("kernel {pinned} is pinned, and would boot the new release");
         return Finding::failed(finding, "unpin it, as \"Host Bootloader\" in the manual of Proxmox VE says");
     }
@@ -319,15 +319,15 @@ fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn has_grub_disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some((fault, remedy)) =
-        grub::intruder(subject.node, subject.rehearsed.as_deref().unwrap_or_default())
+        grub::grub_pc_conflict(subject.node, subject.rehearsed.as_deref().unwrap_or_default())
     {
         return Finding::failed(fault, remedy);
     }
-    Finding::failed_if_any(grub::disk_fault(subject.node)?.as_slice(), grub::CHOOSE_DISKS)
+    Finding::failed_if_any(grub::install_device_problem(subject.node)?.as_slice(), grub::INSTALL_DEVICE_REMEDY)
 }
 
 fn keeps_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let lines = efi::unkept(subject.node)?;
+    let lines = efi::unmaintained_loaders(subject.node)?;
     let hint = format!(
         "{}; or accept this, and copy the new loader when the upgrade stops before the reboot",
         efi::REMEDY
@@ -346,12 +346,12 @@ fn has_no_backup_server(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn keeps_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let cards = cards::look(subject.node)?;
-    if !cards.doubtful.is_empty() {
+    let cards = nic_names::inspect(subject.node)?;
+    if !cards.problems.is_empty() {
         let hint = "pin the names as \"Overriding Network Device Names\" in the manual of Proxmox VE says, and reboot";
-        return Finding::failed_if_any(&cards.doubtful, hint);
+        return Finding::failed_if_any(&cards.problems, hint);
     }
-    let names: Vec<&str> = cards.loose.iter().map(|card| card.name.as_str()).collect();
+    let names: Vec<&str> = cards.pinnable.iter().map(|card| card.name.as_str()).collect();
     Finding::passed(if names.is_empty() { String::new() } else { format!("pins {}", names.join(", ")) })
 }
 

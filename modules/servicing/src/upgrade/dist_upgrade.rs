@@ -21,7 +21,7 @@ pub(super) fn unreached(
     let after = match changes.iter().find(|change| change.name == name) {
         Some(change) => change.to.clone(),
         // One whose script has failed is there, and apt will say why it is not configured.
-        None => packages::unpacked(node, name)?,
+        None => packages::unpacked_version(node, name)?,
     };
     Ok(match after {
         Some(version) if packages::major(&version) == Some(major) => None,
@@ -39,11 +39,11 @@ pub(super) fn complete(
 ) -> anyhow::Result<((), String)> {
     let limit = || run.deadline.remaining(run.node) + GRACE;
     // It fails for packages that wait for others which were not unpacked yet. apt takes those up, or fails in turn.
-    let taken_up = apt_get::configure(run.node, limit()).err().map(|error| format!("{error:#}"));
+    let taken_up = apt_get::configure_pending(run.node, limit()).err().map(|error| format!("{error:#}"));
     settle(run.node)?;
-    let faults = faults(run.node, &apt::remaining(run.node, limit())?)?;
+    let faults = faults(run.node, &apt::remaining_changes(run.node, limit())?)?;
     ensure!(faults.is_empty(), "{}", faults.join("; "));
-    let installed = apt::complete(run.node, limit());
+    let installed = apt::complete_upgrade(run.node, limit());
     let settled = settle(run.node);
     installed.and(settled).map(|()| ((), taken_up.unwrap_or_default()))
 }

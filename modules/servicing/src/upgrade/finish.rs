@@ -15,7 +15,7 @@ const LOOK: Duration = Duration::from_secs(2);
 pub fn left_on_node(node: &Node, release: &Release, limit: Duration) -> anyhow::Result<Vec<String>> {
     let mut left = Vec::new();
     for program in super::checklists(node, release)? {
-        match tools::checklist::run(node, program, false, limit) {
+        match tools::upgrade_checklist::run(node, program, false, limit) {
             Ok(messages) => {
                 let found = checklist::findings(release, program, &messages, &[]);
                 left.extend(found.iter().map(|found| format!("{program}: {}", found.finding)));

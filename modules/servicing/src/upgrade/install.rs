@@ -10,8 +10,8 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::apt::{self, Change};
-use tools::checklist::Level;
-use tools::{cards, efi, packages, restarts, systemd_boot};
+use tools::upgrade_checklist::Level;
+use tools::{nic_names, efi, packages, reboot_required, systemd_boot};
 
 use super::dist_upgrade::{complete, unreached};
 use super::record::{Record, Stage};
@@ -125,10 +125,10 @@ fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     })?;
     run.step("fetch the packages", |run| {
         apt::refresh(run.node, run.deadline.remaining(run.node))?;
-        let (changes, _) = apt::updates(run.node, TOOL_TIMEOUT)?;
+        let (changes, _) = apt::pending_updates(run.node, TOOL_TIMEOUT)?;
         let faults = faults(run.node, release, &changes)?;
         ensure!(faults.is_empty(), "{}", faults.join("; "));
-        apt::fetch(run.node, run.deadline.remaining(run.node))?;
+        apt::download_updates(run.node, run.deadline.remaining(run.node))?;
         Ok(((), format!("{} packages change", changes.len())))
     })?;
     run.step("pass the point of no return", |run| {
@@ -140,7 +140,7 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     let settle_sources = |node: &Node| {
         sources::write(node, &sources::without_newcomers(&sources::read(node)?, &record.sources)).map(drop)
     };
-    run.step("pin the names of the network cards", |run| Ok(((), cards::pin(run.node)?.join(", "))))?;
+    run.step("pin the names of the network cards", |run| Ok(((), nic_names::pin(run.node)?.join(", "))))?;
     run.step("install the packages", |run| {
         complete(run, settle_sources, |node, changes| faults(node, release, changes))
             .context("do not reboot this node. Remove the cause, then run sddc.pve.upgrade again")
@@ -148,7 +148,7 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("take the maintainers' configuration files", |run| {
         Ok(((), conffiles::adopt(run.node, release)?.join(", ")))
     })?;
-    if systemd_boot::is_needless(run.node)? {
+    if systemd_boot::is_removable(run.node)? {
         run.step("remove the package systemd-boot", |run| {
             systemd_boot::remove(run.node, TOOL_TIMEOUT).map(|()| ((), String::new()))
         })?;
@@ -174,7 +174,7 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
     let faults = faults(node, release, &[])?;
     ensure!(faults.is_empty(), "{}", faults.join("; "));
     node.run_ok(&Cmd::new("sshd", ["-t"], TOOL_TIMEOUT))?;
-    let kernel = restarts::next_kernel(node)?.context("/boot has no kernel of Proxmox VE")?;
+    let kernel = reboot_required::next_kernel(node)?.context("/boot has no kernel of Proxmox VE")?;
     ensure!(node.exists(&format!("/boot/initrd.img-{kernel}")), "kernel {kernel} has no initramfs in /boot");
     if node.exists("/etc/kernel/proxmox-boot-uuids") {
         // The firmware may boot from any of these partitions.
@@ -187,7 +187,7 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
 /// why the checklist did not run, where that is accepted.
 fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<Option<String>> {
     let program = release.checklist;
-    let listed = tools::checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
+    let listed = tools::upgrade_checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
     let mut silence =
         listed.as_ref().err().map(|error| format!("{program} did not run to its end: {error:#}"));
     let refused = silence.take_if(|_| !accepted.iter().any(|id| id == "checklist"));
@@ -200,7 +200,7 @@ fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow
     found.extend(refused.map(|text| Finding::error("checklist", text)));
     if !accepted.iter().any(|id| id == OLD_LOADER) {
         let lines =
-            match efi::outdated(node) {
+            match efi::outdated_loaders(node) {
                 Ok(places) => Vec::from_iter(places.iter().map(|place| {
                     format!("{place} is not the new GRUB: put the new one there, or remove it")
                 })),

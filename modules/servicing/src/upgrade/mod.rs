@@ -39,7 +39,7 @@ pub fn ensure_not_under_way(node: &Node) -> anyhow::Result<()> {
 }
 
 fn has_backup_server(node: &Node) -> anyhow::Result<bool> {
-    Ok(packages::unpacked(node, "proxmox-backup-server")?.is_some())
+    Ok(packages::unpacked_version(node, "proxmox-backup-server")?.is_some())
 }
 
 /// Proxmox's programs that check this node.

@@ -7,7 +7,7 @@ use ceph::release;
 use formats::apt_sources::{self, Source, host_and_path};
 use host::Node;
 use tools::apt::{self, Change};
-use tools::apt_rehearsal::Rehearsal;
+use tools::apt_dry_run::DryRun;
 
 use super::releases::Release;
 
@@ -20,7 +20,7 @@ const KEYRING: &str = "/usr/share/keyrings/proxmox-archive-keyring.gpg";
 /// All files of sources.
 pub(super) fn read(node: &Node) -> anyhow::Result<Files> {
     let mut files = Files::new();
-    for path in apt::files(node)? {
+    for path in apt::source_files(node)? {
         files.extend(node.read(&path)?.map(|text| (path, text)));
     }
     Ok(files)
@@ -113,7 +113,7 @@ pub(super) fn without_newcomers(now: &Files, before: &Files) -> Files {
         let has = |places: &[String]| places.iter().any(|place| place == host_and_path(uri));
         has(&wanted) && !has(&there)
     };
-    let is_unwanted = |source: &Source| source.uses_host(apt::ENTERPRISE) && !source.uris.iter().any(is_needed);
+    let is_unwanted = |source: &Source| source.uses_host(apt::ENTERPRISE_HOST) && !source.uris.iter().any(is_needed);
     new.into_iter().map(|(path, text)| (path.clone(), without(&path, text, is_unwanted))).collect()
 }
 
@@ -129,9 +129,9 @@ fn without(path: &str, mut text: String, is_unwanted: impl Fn(&Source) -> bool) 
 
 /// What an upgrade with these sources would change. The node's own sources and lists stay as they are.
 pub(super) fn rehearse(node: &Node, files: &Files, limit: Duration) -> anyhow::Result<Vec<Change>> {
-    let rehearsal = Rehearsal::begin(node)?;
+    let rehearsal = DryRun::begin(node)?;
     for (path, text) in files {
-        rehearsal.add(path, text.as_bytes())?;
+        rehearsal.add_source_file(path, text.as_bytes())?;
     }
     rehearsal.refresh(limit)?;
     rehearsal.simulate(&["dist-upgrade"], limit)

@@ -2,8 +2,8 @@
 
 use fake::Fake;
 use formats::finding::{Finding, fatal_lines};
-use tools::cards;
-use tools::checklist::parse;
+use tools::nic_names;
+use tools::upgrade_checklist::parse;
 
 use super::releases::{self, Release};
 use super::sources::{self, Files};
@@ -132,9 +132,9 @@ fn cards_are_pinned_unless_a_person_has_or_it_would_not_hold() {
         fake.write(&format!("/run/udev/data/n{index}"), format!("E:ID_NET_LINK_FILE={file}.link\n"));
     }
     fake.write("/etc/systemd/network/70-lan.link", "[Link]\nName=lan\n");
-    let doubtful = cards::look(&fake.node()).unwrap().doubtful;
+    let doubtful = nic_names::inspect(&fake.node()).unwrap().problems;
     assert_eq!(doubtful.iter().map(|text| &text[..4]).collect::<Vec<_>>(), ["eth0", "wan1", "wan2"]);
-    assert_eq!(cards::pin(&fake.node()).unwrap(), ["eno1"]);
+    assert_eq!(nic_names::pin(&fake.node()).unwrap(), ["eno1"]);
     let pin = fake.machine().read("/etc/systemd/network/50-sddc-pve-eno1.link");
     assert!(pin.contains("MACAddress=02:00:00:00:00:01\n") && pin.ends_with("Name=eno1\n"), "{pin}");
 }
@@ -159,8 +159,8 @@ fn a_link_file_keeps_a_name_only_if_it_gives_it() {
         fake.write("/run/udev/data/n2", "E:ID_NET_LINK_FILE=/usr/lib/systemd/network/10-own.link\n");
         fake.write("/etc/systemd/network/10-own.link", text);
         fake.write("/usr/lib/systemd/network/10-own.link.d/more.conf", drop_in);
-        let cards = cards::look(&fake.node()).unwrap();
-        assert_eq!((cards.doubtful.is_empty(), cards.loose.len()), (is_kept, 0), "{text}{drop_in}");
+        let cards = nic_names::inspect(&fake.node()).unwrap();
+        assert_eq!((cards.problems.is_empty(), cards.pinnable.len()), (is_kept, 0), "{text}{drop_in}");
     }
 }
 

@@ -27,7 +27,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     password::ensure_usable(&args.password)?;
     let cluster = &args.cluster_name;
     if is_check {

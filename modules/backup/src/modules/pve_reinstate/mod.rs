@@ -32,7 +32,7 @@ const LOCK_TIME: Duration = Duration::from_secs(135);
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let mut steps = Steps::start(node);
     let ended = ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
         Step::Plan => plan(node, &args, &mut steps),
@@ -100,7 +100,7 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
 
 /// What a node had of Ceph, and the release of the monitors.
 fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'static str)>> {
-    let daemons = tools::ceph::ever_on(node, name)?;
+    let daemons = tools::ceph::all_daemons_on(node, name)?;
     if daemons.is_empty() {
         return Ok(None);
     }

@@ -27,7 +27,7 @@ pub static MODULE: Module =
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let opened = Archive::open_encoded(&args.content, &args.password)
         .and_then(|opened| opened.0.ensure_of(&args.cluster_name).map(|()| opened));
     let (archive, of_password) = opened.map_err(|error| error.context("nothing has changed"))?;

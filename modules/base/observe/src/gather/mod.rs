@@ -303,7 +303,7 @@ fn complete_links(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) ->
     }
     links.sort_by_key(|link| link.number);
     for link in links.iter_mut().filter(|link| link.peers.is_empty()) {
-        let verdict = status.verdicts.iter().find(|(number, _)| *number == link.number);
+        let verdict = status.link_states.iter().find(|(number, _)| *number == link.number);
         if let Some((_, connected)) = verdict {
             let status_text = if *connected { "connected" } else { "disconnected" };
             let others = conf.nodes().into_iter().filter(|node| node.name != own);

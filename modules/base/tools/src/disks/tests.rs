@@ -1,4 +1,4 @@
-//! A node with one disk, which is empty or is not.
+//! Tests of the disk checks, on a fake node with one disk.
 
 use std::fs;
 use std::os::unix::fs::{FileExt, symlink};
@@ -7,11 +7,11 @@ use fake::Fake;
 
 use super::*;
 
-const LIST: &str = "pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json";
+const LIST_COMMAND: &str = "pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json";
 const BY_ID: &str = "/dev/disk/by-id/ata-Maker_Disk_S1";
-const SIZE: u64 = HEAD + 2 * TAIL;
+const SIZE: u64 = HEAD_SIZE + 2 * TAIL_SIZE;
 
-/// A node with one disk of zeros.
+/// Creates a node with one disk that contains only zeros. `entry` adds fields to the disk's entry in the API.
 fn with_disk(entry: &str) -> Fake {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fs::create_dir_all(fake.path("/dev/disk/by-id")).unwrap();
@@ -20,7 +20,7 @@ fn with_disk(entry: &str) -> Fake {
         symlink("../../sdb", fake.path("/dev/disk/by-id").join(name)).unwrap();
     }
     fake.answer(
-        LIST,
+        LIST_COMMAND,
         0,
         &format!(r#"[{{"devpath":"/dev/sdb","size":{SIZE},"type":"ssd","osdid":-1{entry}}}]"#),
     );
@@ -28,83 +28,83 @@ fn with_disk(entry: &str) -> Fake {
     fake
 }
 
-fn only(fake: &Fake) -> Disk {
+fn only_disk(fake: &Fake) -> Disk {
     let disks = list(&fake.node(), "pve1", Duration::from_secs(9)).unwrap();
     assert_eq!(disks.len(), 1);
     disks[0].clone()
 }
 
-fn put(fake: &Fake, at: u64) {
+fn write_byte(fake: &Fake, at: u64) {
     let file = fs::OpenOptions::new().write(true).open(fake.path("/dev/sdb")).unwrap();
     file.write_all_at(b"x", at).unwrap();
 }
 
 #[test]
-fn an_empty_disk_has_its_lasting_name() {
-    let disk = only(&with_disk(""));
+fn empty_disk_is_listed_under_its_persistent_name() {
+    let disk = only_disk(&with_disk(""));
     assert_eq!((disk.path.as_str(), disk.fault.as_deref(), disk.size), (BY_ID, None, SIZE));
     assert_eq!(disk.names, [BY_ID, "/dev/disk/by-id/wwn-0x5000"]);
     let found = find(std::slice::from_ref(&disk), "/dev/disk/by-id/wwn-0x5000").unwrap();
     assert_eq!(found, &disk);
     let message = find(std::slice::from_ref(&disk), "/dev/sdb").unwrap_err().to_string();
-    assert_eq!(message, format!("/dev/sdb may be another disk after a boot: name it {BY_ID}"));
+    assert_eq!(message, format!("/dev/sdb may refer to a different disk after a reboot: specify it as {BY_ID}"));
     assert!(find(&[disk], "/dev/disk/by-id/x").is_err());
 }
 
 #[test]
-fn a_disk_of_osds_is_known() {
-    let disk = only(&with_disk(r#","osdid-list":["3","4"],"used":"LVM""#));
+fn osds_on_a_disk_are_listed() {
+    let disk = only_disk(&with_disk(r#","osdid-list":["3","4"],"used":"LVM""#));
     assert_eq!((disk.osds.as_slice(), disk.fault.as_deref()), (&[3, 4][..], Some("it is used by LVM")));
 }
 
 #[test]
-fn an_osd_on_two_disks_is_of_two_cephs() {
+fn same_osd_id_on_two_disks_is_refused() {
     let disk = |path: &str, osds: &[u32]| Disk { path: path.into(), osds: osds.into(), ..Disk::default() };
-    assert!(ensure_distinct(&[disk("a", &[3, 4]), disk("b", &[5]), disk("c", &[])]).is_ok());
-    let error = ensure_distinct(&[disk("a", &[3]), disk("b", &[5]), disk("c", &[4, 3])]).unwrap_err();
-    assert!(error.to_string().starts_with("osd.3 seems to be on a and on c"), "{error}");
+    assert!(ensure_unique_osd_ids(&[disk("a", &[3, 4]), disk("b", &[5]), disk("c", &[])]).is_ok());
+    let error = ensure_unique_osd_ids(&[disk("a", &[3]), disk("b", &[5]), disk("c", &[4, 3])]).unwrap_err();
+    assert!(error.to_string().starts_with("osd.3 appears to be on both a and c"), "{error}");
 }
 
 #[test]
-fn no_command_is_reported_for_a_disk_that_somebody_uses() {
-    for (fault, is_reported) in [
-        ("there is ext4 on it", true),
+fn no_wipe_command_is_suggested_for_a_disk_in_use() {
+    for (problem, is_suggested) in [
+        ("there is a signature on it (ext4)", true),
         ("it is used by LVM", true),
         ("it is mounted", false),
-        ("the configuration of guest 100 names it", false),
+        ("the configuration of guest 100 refers to it", false),
     ] {
-        let disk = Disk { fault: Some(fault.to_owned()), ..Disk::default() };
+        let disk = Disk { fault: Some(problem.to_owned()), ..Disk::default() };
         assert_eq!(
             remedy(&disk, BY_ID, true).contains(&format!("--destroy {BY_ID} ")),
-            is_reported,
-            "{fault}"
+            is_suggested,
+            "{problem}"
         );
-        // A node that was just installed.
+        // A freshly installed node does not have ceph-volume.
         let message = remedy(&disk, BY_ID, false);
-        assert_eq!(message.contains(&format!("wipefs --all {BY_ID} ")), is_reported, "{fault}");
+        assert_eq!(message.contains(&format!("wipefs --all {BY_ID} ")), is_suggested, "{problem}");
         assert!(
-            !message.contains("ceph-volume") && message.contains("vgremove") == fault.contains("LVM"),
+            !message.contains("ceph-volume") && message.contains("vgremove") == problem.contains("LVM"),
             "{message}"
         );
     }
 }
 
 #[test]
-fn nobody_is_asked_to_wipe_what_is_in_use() {
-    for (uuid, volume, mounts, fault) in [
-        // What an old system left.
+fn wiping_is_suggested_only_for_unused_lvm_volumes() {
+    for (uuid, volume, mounts, problem) in [
+        // The leftovers of an old installation.
         ("LVM-x", "old--group-root", "", "it is used by LVM"),
         (
             "LVM-x",
             "my--vms-vm--100--disk--0",
             "",
-            "a storage of Proxmox VE is on it, in the volume group my-vms",
+            "it holds a Proxmox VE storage, in volume group my-vms",
         ),
         (
             "LVM-x",
             "old--group-root",
             "/dev/mapper/old--group-root / ext4 rw 0 0\n",
-            "old--group-root is on it, and is mounted",
+            "it holds old--group-root, which is mounted",
         ),
         ("mpath-3600", "san-1", "", "it is used by LVM"),
     ] {
@@ -115,57 +115,57 @@ fn nobody_is_asked_to_wipe_what_is_in_use() {
         fake.write("/sys/class/block/dm-1/dm/uuid", uuid);
         fake.write("/sys/class/block/dm-1/dm/name", format!("{volume}\n"));
         fake.write("/proc/mounts", mounts);
-        let disk = only(&fake);
-        assert_eq!(disk.fault.as_deref(), Some(fault), "{volume}");
-        assert_eq!(remedy(&disk, BY_ID, true).contains("dd if"), fault.starts_with("it is used"), "{volume}");
+        let disk = only_disk(&fake);
+        assert_eq!(disk.fault.as_deref(), Some(problem), "{volume}");
+        assert_eq!(remedy(&disk, BY_ID, true).contains("dd if"), problem.starts_with("it is used"), "{volume}");
     }
 }
 
 #[test]
-fn the_databases_of_osds_are_no_old_data() {
+fn osd_databases_are_not_treated_as_old_data() {
     for entry in [r#","used":"LVM","db":3"#, r#","used":"LVM","wal":"2""#] {
-        let message = remedy(&only(&with_disk(entry)), BY_ID, true);
+        let message = remedy(&only_disk(&with_disk(entry)), BY_ID, true);
         assert!(
-            message.starts_with("OSDs have their databases on it") && message.contains("name another disk"),
+            message.starts_with("it holds the databases of OSDs") && message.contains("specify another disk"),
             "{message}"
         );
     }
 }
 
 #[test]
-fn two_nodes_see_one_disk_where_all_its_names_agree() {
+fn disk_is_shared_when_all_its_names_match() {
     let disk = |names: &[&str]| Disk {
         names: names.iter().map(|name| format!("/dev/disk/by-id/{name}")).collect(),
         ..Disk::default()
     };
-    let of_san = disk(&["scsi-3600", "wwn-0x600"]);
-    assert!(is_shared(&of_san, &disk(&["wwn-0x600", "scsi-3600"])));
-    // A series with one `eui`, and virtual machines.
+    let san_disk = disk(&["scsi-3600", "wwn-0x600"]);
+    assert!(is_shared(&san_disk, &disk(&["wwn-0x600", "scsi-3600"])));
+    // Neither a series of disks with the same `eui` nor identical virtual disks count as shared.
     assert!(!is_shared(&disk(&["nvme-A_1", "nvme-eui.01"]), &disk(&["nvme-A_2", "nvme-eui.01"])));
     assert!(!is_shared(&disk(&["scsi-0QEMU_drive-scsi1"]), &disk(&["scsi-0QEMU_drive-scsi1"])));
 }
 
 #[test]
-fn a_partition_is_answered_with_its_disk() {
-    let disk = only(&with_disk(""));
+fn partition_is_refused_with_the_name_of_its_disk() {
+    let disk = only_disk(&with_disk(""));
     let message = find(&[disk], &format!("{BY_ID}-part1")).unwrap_err().to_string();
-    assert!(message.ends_with(&format!("is a partition: name the whole disk, {BY_ID}")), "{message}");
+    assert!(message.ends_with(&format!("is a partition: specify the whole disk, {BY_ID}")), "{message}");
 }
 
 #[test]
-fn a_disk_that_does_not_answer_hides_no_other() {
+fn unreadable_disk_does_not_fail_the_listing() {
     let fake = with_disk("");
     fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", 1, "Input/output error");
-    assert!(only(&fake).fault.unwrap().starts_with("it can't be read"));
+    assert!(only_disk(&fake).fault.unwrap().starts_with("it can't be read"));
 }
 
 #[test]
-fn data_without_a_signature_is_data_in_front_and_at_the_end() {
-    for at in [0, 4096, HEAD - 1, SIZE - TAIL, SIZE - 1] {
+fn data_without_a_signature_is_detected_at_both_ends() {
+    for at in [0, 4096, HEAD_SIZE - 1, SIZE - TAIL_SIZE, SIZE - 1] {
         let fake = with_disk("");
-        put(&fake, at);
-        let fault = only(&fake).fault.unwrap();
-        assert_eq!(fault, format!("there is data on it, without a known signature (at byte {at})"));
+        write_byte(&fake, at);
+        let problem = only_disk(&fake).fault.unwrap();
+        assert_eq!(problem, format!("there is data on it, without a known signature (at byte {at})"));
     }
 }
 
@@ -173,29 +173,30 @@ fn data_without_a_signature_is_data_in_front_and_at_the_end() {
 fn a_signature_or_a_holder_is_reported() {
     let fake = with_disk("");
     fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", 0, "gpt\nPMBR\n");
-    assert_eq!(only(&fake).fault.as_deref(), Some("there is gpt, PMBR on it"));
+    assert_eq!(only_disk(&fake).fault.as_deref(), Some("there is a signature on it (gpt, PMBR)"));
     fake.write("/sys/class/block/sdb/holders/dm-1", "");
-    assert_eq!(only(&fake).fault.as_deref(), Some("dm-1 is on it"));
+    assert_eq!(only_disk(&fake).fault.as_deref(), Some("it is held by dm-1"));
 }
 
 #[test]
-fn a_disk_that_a_guest_has_is_never_empty() {
-    for (path, line, is_named) in [
+fn disk_assigned_to_a_guest_is_never_empty() {
+    for (path, line, is_referenced) in [
         ("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi1: /dev/disk/by-id/wwn-0x5000,size=8G", true),
         ("/etc/pve/nodes/pve1/lxc/100.conf", "dev0: /dev/sdb,mode=0660", true),
-        // Another node's sdb is another disk; a lasting name is this one, wherever the guest is at present.
+        // On another node, sdb is a different disk. A persistent name refers to this disk wherever the guest currently
+        // is.
         ("/etc/pve/nodes/pve2/qemu-server/100.conf", "scsi1: /dev/sdb", false),
         ("/etc/pve/nodes/pve2/qemu-server/100.conf", "scsi1: file=/dev/disk/by-id/ata-Maker_Disk_S1", true),
     ] {
         let fake = with_disk("");
         fake.write(path, format!("name: web\n{line}\n"));
-        let expected = is_named.then_some("the configuration of guest 100 names it");
-        assert_eq!(only(&fake).fault.as_deref(), expected, "{line}");
+        let expected = is_referenced.then_some("the configuration of guest 100 refers to it");
+        assert_eq!(only_disk(&fake).fault.as_deref(), expected, "{line}");
     }
 }
 
 #[test]
-fn a_partition_is_part_of_its_disk_only() {
+fn partition_belongs_only_to_its_own_disk() {
     for (device, disk, is_part) in [
         ("/dev/sdb", "/dev/sdb", true),
         ("/dev/sdb1", "/dev/sdb", true),

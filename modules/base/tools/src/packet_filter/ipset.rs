@@ -1,15 +1,16 @@
-//! Reads `ipset save` (ipset(8)): which addresses a set has.
+//! Parses the output of `ipset save` (ipset(8)) into the addresses of each set.
 
 use std::collections::BTreeMap;
 
 use formats::network::Network;
 
-use super::network;
+use super::parse_network;
 
 /// Sets of addresses and networks, by name.
 pub(super) type Sets = BTreeMap<String, Vec<Network>>;
 
-/// A set that also has exceptions, ports or interfaces is left out: what it matches is not known.
+/// Parses the sets. A set that contains exceptions, ports or interfaces is omitted, because its matches cannot be
+/// modelled.
 pub(super) fn parse(text: &str) -> Sets {
     let mut sets: BTreeMap<String, Option<Vec<Network>>> = BTreeMap::new();
     for line in text.lines() {
@@ -18,7 +19,7 @@ pub(super) fn parse(text: &str) -> Sets {
                 sets.insert((*name).to_owned(), Some(Vec::new()));
             }
             ["add", name, entry, rest @ ..] => {
-                let known = network(entry).filter(|_| !rest.contains(&"nomatch"));
+                let known = parse_network(entry).filter(|_| !rest.contains(&"nomatch"));
                 let set = sets.entry((*name).to_owned()).or_default();
                 *set = set.take().zip(known).map(|(mut all, one)| {
                     all.push(one);

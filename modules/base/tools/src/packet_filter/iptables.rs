@@ -1,7 +1,7 @@
-//! Reads `iptables-save -t filter` (iptables-save(8), iptables-extensions(8)).
+//! Parses the output of `iptables-save -t filter` (iptables-save(8), iptables-extensions(8)).
 
 use super::ipset::Sets;
-use super::{Condition, Fate, Rule, Table, Verdict, network};
+use super::{Condition, Decision, Rule, Table, Verdict, parse_network};
 
 pub(super) fn parse(text: &str, is_ipv4: bool, sets: &Sets) -> Table {
     let mut table = Table { is_ipv4, is_ipv6: !is_ipv4, ..Table::default() };
@@ -11,21 +11,21 @@ pub(super) fn parse(text: &str, is_ipv4: bool, sets: &Sets) -> Table {
             let (Some(name), policy) = (words.next(), words.next()) else { continue };
             table.chain(name);
             if name == "INPUT" {
-                let policy = if policy == Some("ACCEPT") { Fate::Accepted } else { Fate::Dropped };
-                table.entries.push((name.to_owned(), policy));
+                let policy = if policy == Some("ACCEPT") { Decision::Accepted } else { Decision::Dropped };
+                table.entry_chains.push((name.to_owned(), policy));
             }
         } else if let Some(rest) = line.strip_prefix("-A ") {
             let words: Vec<&str> = rest.split_whitespace().collect();
             if let Some((chain, words)) = words.split_first() {
-                table.chain(chain).push(rule(words, sets));
+                table.chain(chain).push(parse_rule(words, sets));
             }
         }
     }
     table
 }
 
-fn rule(words: &[&str], sets: &Sets) -> Rule {
-    let (mut conditions, mut verdict) = (Vec::new(), Verdict::Nothing);
+fn parse_rule(words: &[&str], sets: &Sets) -> Rule {
+    let (mut conditions, mut verdict) = (Vec::new(), Verdict::Continue);
     let mut words = words.iter().copied();
     let mut is_negated = false;
     while let Some(word) = words.next() {
@@ -35,7 +35,7 @@ fn rule(words: &[&str], sets: &Sets) -> Rule {
         }
         let condition = match word {
             "-p" => words.next().map(|protocol| Condition::Protocol(protocol.to_owned())),
-            "-s" => words.next().map(|source| match network(source) {
+            "-s" => words.next().map(|source| match parse_network(source) {
                 Some(network) => Condition::Sources(vec![network]),
                 None => Condition::Unknown,
             }),
@@ -46,7 +46,7 @@ fn rule(words: &[&str], sets: &Sets) -> Rule {
                     _ => Condition::Unknown,
                 })
             }
-            // What is asked about comes from one address and goes to one.
+            // Only unicast packets are evaluated, so these address types never match.
             "--src-type" | "--dst-type" => words.next().map(|kind| match kind {
                 "BROADCAST" | "MULTICAST" | "ANYCAST" => Condition::Sources(Vec::new()),
                 _ => Condition::Unknown,
@@ -64,10 +64,10 @@ fn rule(words: &[&str], sets: &Sets) -> Rule {
                     ("-g", chain) => Verdict::Goto(chain.to_owned()),
                     (_, chain) => Verdict::Jump(chain.to_owned()),
                 };
-                // What follows belongs to the target.
+                // The remaining arguments are options of the target.
                 break;
             }
-            // The name of a match says nothing by itself, nor does a comment.
+            // Neither the name of a match module nor a comment is a condition.
             "-m" => {
                 words.next();
                 None

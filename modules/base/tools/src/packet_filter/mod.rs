@@ -1,6 +1,6 @@
-//! Whether the node's packet filter lets a packet in, as far as its rules can be read: `iptables-save` and
-//! `nft --json list ruleset`. What a rule asks beyond protocol, port, source, set of sources, interface and connection state is
-//! not modelled: such a rule may or may not match, and what depends on it is reported as not known.
+//! Predicts whether the node's packet filter accepts a packet, from the output of `iptables-save` and `nft --json list
+//! ruleset`. Only conditions on protocol, port, source, source set, interface and connection state are modelled. A rule
+//! with any other condition may or may not match, and an outcome that depends on it is reported as unknown.
 
 mod ipset;
 mod iptables;
@@ -12,27 +12,27 @@ use std::time::Duration;
 use formats::network::Network;
 use host::{Cmd, Node, RunError};
 
-/// What may come in.
+/// An incoming packet that opens a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
-    /// `tcp` or `udp`.
+    /// The protocol: `tcp` or `udp`.
     pub protocol: &'static str,
-    /// Where to.
+    /// The destination port.
     pub port: u16,
-    /// Where from.
+    /// The source address.
     pub source: IpAddr,
-    /// The interface it arrives at.
+    /// The interface on which the packet arrives, if known.
     pub interface: Option<String>,
 }
 
-/// What becomes of it.
+/// The filter's decision about a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It comes in.
+pub enum Decision {
+    /// The packet is accepted.
     Accepted,
-    /// It does not.
+    /// The packet is dropped or rejected.
     Dropped,
-    /// That depends on what is not modelled.
+    /// The decision depends on a condition that is not modelled.
     Unknown,
 }
 
@@ -43,9 +43,9 @@ enum Condition {
     Ports(Vec<(u16, u16)>),
     Sources(Vec<Network>),
     Interface(String),
-    /// Of packets that begin a connection, or of others only.
+    /// A condition on the connection state: `true` if it matches new connections, `false` if it matches only others.
     New(bool),
-    /// Not any of these.
+    /// The negation of a condition.
     Not(Box<Condition>),
     Unknown,
 }
@@ -58,7 +58,7 @@ enum Verdict {
     Jump(String),
     Goto(String),
     Return,
-    Nothing,
+    Continue,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -67,94 +67,95 @@ struct Rule {
     verdict: Verdict,
 }
 
-/// One table: chains by name, and those that packets for this node enter, with their policy.
+/// A table with its chains by name, and the entry chains for incoming packets with their policies.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Table {
     is_ipv4: bool,
     is_ipv6: bool,
     chains: Vec<(String, Vec<Rule>)>,
-    entries: Vec<(String, Fate)>,
+    entry_chains: Vec<(String, Decision)>,
 }
 
-/// All rules that packets for this node pass.
+/// All rules that apply to incoming packets on this node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Filter {
     tables: Vec<Table>,
 }
 
 impl Filter {
-    /// Reads the rules of this node; `None` where it has no tool for them.
+    /// Reads this node's rules. Returns `None` if neither iptables nor nft is installed.
     pub fn read(node: &Node, timeout: Duration) -> anyhow::Result<Option<Self>> {
-        let ask = |program: &str, args: &[&str]| -> anyhow::Result<Option<String>> {
+        let run_tool = |program: &str, args: &[&str]| -> anyhow::Result<Option<String>> {
             match node.run(&Cmd::new(program, args.iter().copied(), timeout)) {
                 Ok(output) if output.is_success() => Ok(Some(output.stdout)),
-                Ok(output) => anyhow::bail!("{program:?} fails: {}", output.tail()),
+                Ok(output) => anyhow::bail!("{program:?} failed: {}", output.tail()),
                 Err(RunError::NotFound { .. }) => Ok(None),
                 Err(error) => Err(error.into()),
             }
         };
         let mut filter = Self::default();
-        let mut is_known = false;
-        // What iptables keeps in nftables, nft lists again, without the matches that only iptables understands.
-        let mut seen = Vec::new();
+        let mut has_tool = false;
+        // nft also lists the tables that iptables stores in nftables, but without the iptables-specific matches. Those
+        // duplicates are skipped.
+        let mut iptables_tables = Vec::new();
         let mut sets = None;
         for (program, is_ipv4) in [("iptables-save", true), ("ip6tables-save", false)] {
-            if let Some(text) = ask(program, &["-t", "filter"])? {
+            if let Some(text) = run_tool(program, &["-t", "filter"])? {
                 if text.lines().next().is_some_and(|first| first.contains("(nf_tables)")) {
-                    seen.push(if is_ipv4 { "ip filter" } else { "ip6 filter" });
+                    iptables_tables.push(if is_ipv4 { "ip filter" } else { "ip6 filter" });
                 }
                 if sets.is_none() && text.contains(" --match-set ") {
-                    sets = Some(ask("ipset", &["save"])?.map(|text| ipset::parse(&text)).unwrap_or_default());
+                    sets = Some(run_tool("ipset", &["save"])?.map(|text| ipset::parse(&text)).unwrap_or_default());
                 }
                 let none = ipset::Sets::new();
                 filter.tables.push(iptables::parse(&text, is_ipv4, sets.as_ref().unwrap_or(&none)));
-                is_known = true;
+                has_tool = true;
             }
         }
-        if let Some(text) = ask("nft", &["--json", "list", "ruleset"])? {
-            let others = nft::parse(&text)?.into_iter().filter(|(title, _)| !seen.contains(&title.as_str()));
+        if let Some(text) = run_tool("nft", &["--json", "list", "ruleset"])? {
+            let others = nft::parse(&text)?.into_iter().filter(|(table_name, _)| !iptables_tables.contains(&table_name.as_str()));
             filter.tables.extend(others.map(|(_, table)| table));
-            is_known = true;
+            has_tool = true;
         }
-        Ok(is_known.then_some(filter))
+        Ok(has_tool.then_some(filter))
     }
 
-    /// As if a chain had no rules.
+    /// Returns a copy of the filter in which the given chain has no rules.
     #[must_use]
-    pub fn without(&self, name: &str) -> Self {
+    pub fn without_chain(&self, name: &str) -> Self {
         let mut other = self.clone();
         let chains = other.tables.iter_mut().flat_map(|table| &mut table.chains);
         chains.filter(|(known, _)| known == name).for_each(|(_, rules)| rules.clear());
         other
     }
 
-    /// Whether there is a chain of this name.
+    /// Whether any table has a chain with this name.
     pub fn has_chain(&self, name: &str) -> bool {
         self.tables.iter().any(|table| table.chains.iter().any(|(known, _)| known == name))
     }
 
-    /// What becomes of a packet: every table must let it in.
-    pub fn fate(&self, packet: &Packet) -> Fate {
-        let mut fate = Fate::Accepted;
-        let concerned = |table: &&Table| match packet.source {
+    /// Evaluates a packet. It is accepted only if every table accepts it.
+    pub fn evaluate(&self, packet: &Packet) -> Decision {
+        let mut decision = Decision::Accepted;
+        let applies = |table: &&Table| match packet.source {
             IpAddr::V4(_) => table.is_ipv4,
             IpAddr::V6(_) => table.is_ipv6,
         };
-        for table in self.tables.iter().filter(concerned) {
-            for (chain, policy) in &table.entries {
+        for table in self.tables.iter().filter(applies) {
+            for (chain, policy) in &table.entry_chains {
                 match table.walk(chain, packet, 0).unwrap_or(*policy) {
-                    Fate::Dropped => return Fate::Dropped,
-                    Fate::Unknown => fate = Fate::Unknown,
-                    Fate::Accepted => {}
+                    Decision::Dropped => return Decision::Dropped,
+                    Decision::Unknown => decision = Decision::Unknown,
+                    Decision::Accepted => {}
                 }
             }
         }
-        fate
+        decision
     }
 }
 
 impl Table {
-    /// The rules of a chain, which is made where there is none of that name.
+    /// Returns the rules of a chain, creating the chain if it does not exist.
     fn chain(&mut self, name: &str) -> &mut Vec<Rule> {
         let at = self.chains.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
             self.chains.push((name.to_owned(), Vec::new()));
@@ -163,18 +164,18 @@ impl Table {
         &mut self.chains[at].1
     }
 
-    /// `None`: the chain's end was reached, or a return.
-    fn walk(&self, chain: &str, packet: &Packet, depth: usize) -> Option<Fate> {
+    /// Evaluates a packet against a chain. Returns `None` if it reaches the end of the chain or a return rule.
+    fn walk(&self, chain: &str, packet: &Packet, depth: usize) -> Option<Decision> {
         let (mut may_accept, mut may_drop) = (false, false);
-        let unsure = |end: Option<Fate>, may_accept: bool, may_drop: bool| match end {
-            Some(Fate::Dropped) if may_accept => Some(Fate::Unknown),
-            Some(Fate::Accepted) if may_drop => Some(Fate::Unknown),
-            None if may_accept || may_drop => Some(Fate::Unknown),
+        let with_uncertainty = |outcome: Option<Decision>, may_accept: bool, may_drop: bool| match outcome {
+            Some(Decision::Dropped) if may_accept => Some(Decision::Unknown),
+            Some(Decision::Accepted) if may_drop => Some(Decision::Unknown),
+            None if may_accept || may_drop => Some(Decision::Unknown),
             other => other,
         };
-        // Chains can't form loops; what can't be is not followed forever all the same.
+        // Chains cannot form loops, but the depth is limited as a precaution.
         if depth > 16 {
-            return Some(Fate::Unknown);
+            return Some(Decision::Unknown);
         }
         let rules = self.chains.iter().find(|(name, _)| name == chain).map(|(_, rules)| rules);
         for rule in rules.into_iter().flatten() {
@@ -182,31 +183,31 @@ impl Table {
             if does_match == Some(false) {
                 continue;
             }
-            let end = match &rule.verdict {
-                Verdict::Nothing => continue,
-                Verdict::Accept => Some(Fate::Accepted),
-                Verdict::Drop => Some(Fate::Dropped),
+            let outcome = match &rule.verdict {
+                Verdict::Continue => continue,
+                Verdict::Accept => Some(Decision::Accepted),
+                Verdict::Drop => Some(Decision::Dropped),
                 Verdict::Jump(target) => match self.walk(target, packet, depth + 1) {
                     None => continue,
-                    end => end,
+                    outcome => outcome,
                 },
                 Verdict::Goto(target) => self.walk(target, packet, depth + 1),
                 Verdict::Return => None,
             };
-            match (does_match, end) {
-                (Some(_), end) => return unsure(end, may_accept, may_drop),
-                (None, Some(Fate::Accepted)) => may_accept = true,
-                (None, Some(Fate::Dropped)) => may_drop = true,
+            match (does_match, outcome) {
+                (Some(_), outcome) => return with_uncertainty(outcome, may_accept, may_drop),
+                (None, Some(Decision::Accepted)) => may_accept = true,
+                (None, Some(Decision::Dropped)) => may_drop = true,
                 (None, _) => (may_accept, may_drop) = (true, true),
             }
         }
-        // A policy that drops, after a rule that may have accepted: the caller's policy can't decide it.
-        unsure(None, may_accept, may_drop)
+        // If an earlier rule may have matched, the result is unknown and the caller's policy cannot decide it.
+        with_uncertainty(None, may_accept, may_drop)
     }
 }
 
 impl Rule {
-    /// Whether it matches; `None` where that is not known.
+    /// Whether the rule matches the packet; `None` if that cannot be determined.
     fn matches(&self, packet: &Packet) -> Option<bool> {
         let each: Vec<Option<bool>> =
             self.conditions.iter().map(|condition| condition.holds(packet)).collect();
@@ -244,8 +245,8 @@ impl Condition {
     }
 }
 
-/// A network, or a single address as one.
-pub fn network(text: &str) -> Option<Network> {
+/// Parses a network. A single address is treated as a network of one host.
+pub fn parse_network(text: &str) -> Option<Network> {
     if text.contains('/') {
         return text.parse().ok();
     }

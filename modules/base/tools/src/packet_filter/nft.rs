@@ -1,14 +1,14 @@
-//! Reads `nft --json list ruleset` (libnftables-json(5)).
+//! Parses the output of `nft --json list ruleset` (libnftables-json(5)).
 
 use anyhow::Context;
 use serde_json::Value;
 
-use super::{Condition, Fate, Rule, Table, Verdict, network};
+use super::{Condition, Decision, Rule, Table, Verdict, parse_network};
 
-/// The tables with family and name, as in `ip filter`.
+/// Returns each table with its family and name, such as `ip filter`.
 pub(super) fn parse(text: &str) -> anyhow::Result<Vec<(String, Table)>> {
-    let ruleset: Value = serde_json::from_str(text).context("nft's ruleset is not JSON")?;
-    let entries = ruleset["nftables"].as_array().context("nft's ruleset has no list")?;
+    let ruleset: Value = serde_json::from_str(text).context("the nftables ruleset is not valid JSON")?;
+    let entries = ruleset["nftables"].as_array().context("the nftables ruleset has no \"nftables\" array")?;
     let mut tables: Vec<(String, Table)> = Vec::new();
     for entry in entries {
         let (object, is_rule) = match (&entry["chain"], &entry["rule"]) {
@@ -16,30 +16,30 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Vec<(String, Table)>> {
             (Value::Null, rule) => (rule, true),
             (chain, _) => (chain, false),
         };
-        let word = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
-        let family = word("family");
-        let title = format!("{family} {}", word("table"));
-        let at = tables.iter().position(|(known, _)| *known == title).unwrap_or_else(|| {
-            tables.push((title, Table::default()));
+        let field = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
+        let family = field("family");
+        let table_name = format!("{family} {}", field("table"));
+        let at = tables.iter().position(|(known, _)| *known == table_name).unwrap_or_else(|| {
+            tables.push((table_name, Table::default()));
             tables.len() - 1
         });
         let table = &mut tables[at].1;
         table.is_ipv4 = matches!(family.as_str(), "ip" | "inet");
         table.is_ipv6 = matches!(family.as_str(), "ip6" | "inet");
-        let name = word(if is_rule { "chain" } else { "name" });
+        let name = field(if is_rule { "chain" } else { "name" });
         let chain = table.chain(&name);
         if is_rule {
-            chain.push(rule(object["expr"].as_array().map(Vec::as_slice).unwrap_or_default()));
-        } else if word("hook") == "input" && word("type") == "filter" {
-            let policy = if word("policy") == "drop" { Fate::Dropped } else { Fate::Accepted };
-            table.entries.push((name, policy));
+            chain.push(parse_rule(object["expr"].as_array().map(Vec::as_slice).unwrap_or_default()));
+        } else if field("hook") == "input" && field("type") == "filter" {
+            let policy = if field("policy") == "drop" { Decision::Dropped } else { Decision::Accepted };
+            table.entry_chains.push((name, policy));
         }
     }
     Ok(tables)
 }
 
-fn rule(expressions: &[Value]) -> Rule {
-    let (mut conditions, mut verdict) = (Vec::new(), Verdict::Nothing);
+fn parse_rule(expressions: &[Value]) -> Rule {
+    let (mut conditions, mut verdict) = (Vec::new(), Verdict::Continue);
     for expression in expressions.iter().filter_map(Value::as_object) {
         for (key, value) in expression {
             match key.as_str() {
@@ -50,7 +50,7 @@ fn rule(expressions: &[Value]) -> Rule {
                 "jump" => verdict = Verdict::Jump(target(value)),
                 "goto" => verdict = Verdict::Goto(target(value)),
                 "counter" | "log" | "comment" => {}
-                // A limit, a map of verdicts, a match of iptables: who knows.
+                // Anything else, such as a limit, a verdict map or an iptables match, is not modelled.
                 _ => conditions.push(Condition::Unknown),
             }
         }
@@ -94,7 +94,7 @@ fn condition(value: &Value) -> Vec<Condition> {
     conditions
 }
 
-/// The elements of a set, or the one value.
+/// Returns the elements of a set or list, or a single value as a list of one.
 fn elements(value: &Value) -> Vec<&Value> {
     match (&value["set"], value) {
         (Value::Array(elements), _) | (_, Value::Array(elements)) => elements.iter().collect(),
@@ -114,8 +114,8 @@ fn ports(value: &Value) -> Condition {
 
 fn sources(value: &Value) -> Condition {
     let read = |value: &Value| match (value.as_str(), &value["prefix"]) {
-        (Some(text), _) => network(text),
-        (None, prefix) => network(&format!("{}/{}", prefix["addr"].as_str()?, prefix["len"].as_u64()?)),
+        (Some(text), _) => parse_network(text),
+        (None, prefix) => parse_network(&format!("{}/{}", prefix["addr"].as_str()?, prefix["len"].as_u64()?)),
     };
     let all: Option<Vec<_>> = elements(value).into_iter().map(read).collect();
     all.map_or(Condition::Unknown, Condition::Sources)

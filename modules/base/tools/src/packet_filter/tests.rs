@@ -1,4 +1,4 @@
-//! What rules as people write them do with corosync's packets.
+//! Tests of how typical firewall rules treat the cluster's packets.
 
 use super::*;
 
@@ -6,48 +6,49 @@ fn packet(protocol: &'static str, port: u16) -> Packet {
     Packet { protocol, port, source: "10.88.0.12".parse().unwrap(), interface: Some("vmbr0".into()) }
 }
 
-fn saved(rules: &str) -> Filter {
+fn iptables_filter(rules: &str) -> Filter {
     Filter { tables: vec![iptables::parse(rules, true, &ipset::Sets::new())] }
 }
 
 #[test]
-fn an_open_node_lets_everything_in() {
-    assert_eq!(Filter::default().fate(&packet("udp", 5405)), Fate::Accepted);
-    assert_eq!(saved("*filter\n:INPUT ACCEPT [0:0]\nCOMMIT\n").fate(&packet("udp", 5405)), Fate::Accepted);
+fn filter_without_rules_accepts_everything() {
+    assert_eq!(Filter::default().evaluate(&packet("udp", 5405)), Decision::Accepted);
+    assert_eq!(iptables_filter("*filter\n:INPUT ACCEPT [0:0]\nCOMMIT\n").evaluate(&packet("udp", 5405)), Decision::Accepted);
 }
 
 #[test]
 fn iptables_rules_are_followed_into_their_chains() {
-    // As iptables-save 1.8.11 writes them.
-    let filter = saved(
+    // The rules are in the format of iptables-save 1.8.11.
+    let filter = iptables_filter(
         "*filter\n:INPUT DROP [0:0]\n:SDDC-PVE - [0:0]\n-A INPUT -j SDDC-PVE\n-A INPUT -i lo -j ACCEPT\n\
          -A INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n\
          -A SDDC-PVE -p tcp -m tcp --dport 22 -m comment --comment \"let them in\" -j ACCEPT\n\
          -A SDDC-PVE -p udp -m multiport --dports 5404,5405:5407 -j ACCEPT\n\
          -A SDDC-PVE -s 10.99.0.0/16 -p tcp -m tcp --dport 8006 -j ACCEPT\nCOMMIT\n",
     );
-    assert_eq!(filter.fate(&packet("tcp", 22)), Fate::Accepted);
-    assert_eq!(filter.fate(&packet("udp", 5406)), Fate::Accepted);
-    assert_eq!(filter.fate(&packet("udp", 5408)), Fate::Dropped);
-    assert_eq!(filter.fate(&packet("tcp", 5406)), Fate::Dropped);
-    assert_eq!(filter.fate(&packet("tcp", 8006)), Fate::Dropped);
+    assert_eq!(filter.evaluate(&packet("tcp", 22)), Decision::Accepted);
+    assert_eq!(filter.evaluate(&packet("udp", 5406)), Decision::Accepted);
+    assert_eq!(filter.evaluate(&packet("udp", 5408)), Decision::Dropped);
+    assert_eq!(filter.evaluate(&packet("tcp", 5406)), Decision::Dropped);
+    assert_eq!(filter.evaluate(&packet("tcp", 8006)), Decision::Dropped);
 }
 
 #[test]
-fn a_rule_that_is_not_understood_leaves_it_open() {
+fn unsupported_condition_makes_the_decision_unknown() {
     let with_set = "*filter\n:INPUT DROP [0:0]\n-A INPUT -m set --match-set PVEFW src -j ACCEPT\nCOMMIT\n";
-    assert_eq!(saved(with_set).fate(&packet("tcp", 22)), Fate::Unknown);
+    assert_eq!(iptables_filter(with_set).evaluate(&packet("tcp", 22)), Decision::Unknown);
     let then_drop = "*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -m set --match-set PVEFW src -j ACCEPT\n-A INPUT -j DROP\nCOMMIT\n";
-    assert_eq!(saved(then_drop).fate(&packet("tcp", 22)), Fate::Unknown);
+    assert_eq!(iptables_filter(then_drop).evaluate(&packet("tcp", 22)), Decision::Unknown);
     let limit = "*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -m recent --update --seconds 60 -j DROP\nCOMMIT\n";
-    assert_eq!(saved(limit).fate(&packet("tcp", 22)), Fate::Unknown);
+    assert_eq!(iptables_filter(limit).evaluate(&packet("tcp", 22)), Decision::Unknown);
     let negated = "*filter\n:INPUT ACCEPT [0:0]\n-A INPUT ! -s 10.99.0.0/16 -p udp -j DROP\nCOMMIT\n";
-    assert_eq!(saved(negated).fate(&packet("udp", 5405)), Fate::Dropped);
+    assert_eq!(iptables_filter(negated).evaluate(&packet("udp", 5405)), Decision::Dropped);
 }
 
 #[test]
-fn pve_firewall_lets_its_management_network_in() {
-    // As pve-firewall 6.0.4 loads them, without the ports of `management` that are let in as 22 is.
+fn pve_firewall_accepts_its_management_network() {
+    // The rules are as pve-firewall 6.0.4 loads them, except for the other `management` ports, which are accepted in
+    // the same way as 22.
     let sets = "create PVEFW-0-management-v4 hash:net family inet hashsize 64 maxelem 64 bucketsize 12 initval 0x43712973\n\
                 add PVEFW-0-management-v4 10.88.0.0/24\n\
                 create other hash:net family inet\nadd other 10.0.0.0/8\nadd other 10.1.0.0/16 nomatch\n";
@@ -71,15 +72,15 @@ fn pve_firewall_lets_its_management_network_in() {
     let sets = ipset::parse(sets);
     assert!(!sets.contains_key("other"));
     let filter = Filter { tables: vec![iptables::parse(rules, true, &sets)] };
-    let stranger = Packet { source: "203.0.113.1".parse().unwrap(), ..packet("tcp", 22) };
-    let fates = [packet("tcp", 22), packet("tcp", 111), stranger.clone()].map(|packet| filter.fate(&packet));
-    assert_eq!(fates, [Fate::Accepted, Fate::Dropped, Fate::Dropped]);
-    assert_eq!(filter.without("PVEFW-HOST-IN").fate(&stranger), Fate::Accepted);
+    let outsider = Packet { source: "203.0.113.1".parse().unwrap(), ..packet("tcp", 22) };
+    let decisions = [packet("tcp", 22), packet("tcp", 111), outsider.clone()].map(|packet| filter.evaluate(&packet));
+    assert_eq!(decisions, [Decision::Accepted, Decision::Dropped, Decision::Dropped]);
+    assert_eq!(filter.without_chain("PVEFW-HOST-IN").evaluate(&outsider), Decision::Accepted);
 }
 
 #[test]
-fn nft_rules_are_read_from_its_json() {
-    // As nft 1.1.3 lists: table inet filter with policy drop, sets, ranges and a jump.
+fn nft_rules_are_parsed_from_json() {
+    // The output of nft 1.1.3 for a table `inet filter` with policy drop, sets, ranges and a jump.
     let text = r#"{"nftables": [{"metainfo": {"version": "1.1.3"}}, {"table": {"family": "inet", "name": "filter"}},
       {"chain": {"family": "inet", "table": "filter", "name": "input", "type": "filter", "hook": "input", "prio": 0, "policy": "drop"}},
       {"chain": {"family": "inet", "table": "filter", "name": "cluster"}},
@@ -94,10 +95,10 @@ fn nft_rules_are_read_from_its_json() {
         {"match": {"op": "==", "left": {"payload": {"protocol": "udp", "field": "dport"}}, "right": {"range": [5404, 5405]}}},
         {"accept": null}]}}]}"#;
     let filter = Filter { tables: nft::parse(text).unwrap().into_iter().map(|(_, table)| table).collect() };
-    assert_eq!(filter.fate(&packet("tcp", 8006)), Fate::Accepted);
-    assert_eq!(filter.fate(&packet("udp", 5405)), Fate::Accepted);
-    assert_eq!(filter.fate(&packet("udp", 5406)), Fate::Dropped);
-    let stranger = Packet { source: "10.77.0.1".parse().unwrap(), ..packet("udp", 5405) };
-    assert_eq!(filter.fate(&stranger), Fate::Dropped);
+    assert_eq!(filter.evaluate(&packet("tcp", 8006)), Decision::Accepted);
+    assert_eq!(filter.evaluate(&packet("udp", 5405)), Decision::Accepted);
+    assert_eq!(filter.evaluate(&packet("udp", 5406)), Decision::Dropped);
+    let outsider = Packet { source: "10.77.0.1".parse().unwrap(), ..packet("udp", 5405) };
+    assert_eq!(filter.evaluate(&outsider), Decision::Dropped);
     assert!(nft::parse("no json").is_err());
 }

@@ -42,7 +42,7 @@ pub(super) fn removal(hosts: &[Host]) -> Vec<&str> {
 
 fn has_monitor(host: &Host) -> bool {
     let daemons = host.facts.as_ref().map_or(&[][..], |facts| &facts.daemons);
-    tools::ceph::id_of(daemons, "mon", &host.name).is_some()
+    tools::ceph::daemon_id(daemons, "mon", &host.name).is_some()
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ fn remove(
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let (is_there, rules) = (address::is_there(node), firewall::closed(node)?);
     if !is_there && rules.is_none() {
         return Ok(Outcome::unchanged("the API has no address of the cluster here"));

@@ -49,7 +49,7 @@ fn look_and_apply(
     wanted: &Wanted,
     steps: &mut Steps,
 ) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let there = steps.attempt(node, "read what is configured", || Config::read(node))?;
     let plan = crate::plan(&there, wanted);

@@ -38,7 +38,7 @@ fn entry(args: &Args, operation: &str, duration: f64) -> Entry {
 }
 
 fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     // A reset that was interrupted leaves pmxcfs stopped, and the task after this one finishes it.
     let is_leaving =
         !node.is_pmxcfs_mounted() && operation::unfinished(node)?.is_some_and(|journal| journal.kind == "reset");
@@ -85,7 +85,7 @@ fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::
 }
 
 fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     if is_check {
         let is_due = disarm::is_due(node);
         let text = if is_due { "high availability would be armed" } else { "it was not disarmed from here" };

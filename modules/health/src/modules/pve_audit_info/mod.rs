@@ -17,7 +17,7 @@ pub static MODULE: Module =
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let mut found = log::read(node)?;
     let msg = sentence(&found);
     let surplus = found.entries.len().saturating_sub(args.count);
@@ -34,7 +34,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 
 /// `pve audit verify`: prints the verdict; success is a trail with nothing wrong.
 pub fn verify(node: &Node) -> anyhow::Result<bool> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let found = log::read(node)?;
     println!("{}", sentence(&found));
     found.findings.iter().for_each(|finding| println!("- {finding}"));

@@ -26,7 +26,7 @@ pub static MODULE: Module =
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let limit = Duration::from_secs(args.timeout);
     let facts = gather(node, limit);
     let cluster = facts.cluster.as_ref().with_context(|| {
@@ -121,7 +121,7 @@ fn describe_ceph(
                 let used = facts.disks.iter().filter(|disk| !disk.osds.is_empty());
                 Ok(used.map(|disk| disk.names.first().cloned()).collect())
             }
-            false => disks::with_osds(node, name, limit),
+            false => disks::osd_disk_names(node, name, limit),
         };
         match listed {
             Ok(disks) => {

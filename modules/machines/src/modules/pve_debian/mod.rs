@@ -23,7 +23,7 @@ pub static MODULE: Module =
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let outcome = match debian::next_stage(node)? {
         _ if args.confirm && !is_check => confirm(node)?,
         None | Some(Stage::Done) => Outcome::unchanged("Proxmox VE is installed").with("reboot", false),

@@ -27,7 +27,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let look = || network::look(node, &args.interfaces, args.first_bridge.as_deref());
     if is_check {
         let change = look()?;

@@ -34,7 +34,7 @@ const PORTS: [u16; 2] = [22, 8006];
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = names::is_root(node).map_err(Failure::from).and_then(|()| match args.state {
+    let ended = names::ensure_root(node).map_err(Failure::from).and_then(|()| match args.state {
         State::Present => arm(node, is_check, &args, &mut steps),
         State::Absent => remove(node, is_check, &args, &mut steps),
     });

@@ -61,7 +61,7 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     let unwanted = &of_node - &retained;
     let mut keys = Keys { revoked: Vec::from_iter(&unwanted - &of_members), ..Keys::default() };
     for (path, before) in files.contents(node)? {
-        let after = root_access::without(&before, &keys.revoked);
+        let after = root_access::without_keys(&before, &keys.revoked);
         keys.files.extend((after != before).then_some(Edit { path, before, after }));
     }
     keys.unwanted =

@@ -101,11 +101,11 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
             *other != name && !standing.online.contains(*other) && !request.also_stopped.contains(other)
         });
         facts.pending = others.filter(|other| !has_been_up(other)).cloned().collect();
-        let manager = lrm::Manager::read(node)?;
+        let manager = lrm::ManagerStatus::read(node)?;
         facts.ha_placed = manager.placed_on(name);
         facts.is_ha_frozen = !is_online && !manager.frozen_on(name).is_empty();
-        facts.is_ha_recovering = manager.is_recovering(node, name);
-        facts.is_ha_silent = lrm::has_sign(node, name)?;
+        facts.is_ha_recovering = manager.will_recover(node, name);
+        facts.is_ha_silent = lrm::has_heartbeat(node, name)?;
         // "unknown" in the HA manager's record is no proof: it comes a minute before fencing begins (PVE/HA/NodeStatus.pm).
         facts.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
         if !request.is_proven_stopped {

@@ -19,7 +19,7 @@ const OF_THE_CLUSTER: [&str; 4] = [
 /// old cluster in memory, and would write it back.
 pub(super) fn hand_over(run: &Run<'_>, own: &str) -> anyhow::Result<()> {
     // A reset that was interrupted may have stopped pmxcfs, after the handover.
-    match run.node.is_pmxcfs_mounted() && lrm::Manager::read(run.node)?.is_master(own) {
+    match run.node.is_pmxcfs_mounted() && lrm::ManagerStatus::read(run.node)?.is_master(own) {
         true => services::systemctl(run.node, &["stop", UNIT], run.deadline.remaining(run.node)),
         false => Ok(()),
     }

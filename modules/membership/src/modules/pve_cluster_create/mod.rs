@@ -72,7 +72,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 /// Keeps the node for one who is about to form a cluster, or gives it free. Lies below /run: no change of the node.
 fn keep(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let owner = args.claim.as_deref().unwrap_or_default();
     match args.state {
         _ if is_check => {}

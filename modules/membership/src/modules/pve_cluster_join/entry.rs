@@ -223,7 +223,7 @@ fn ssh(
         if let Some(key) = args.ssh_key.as_ref().filter(|key| !is_check || node.exists(key)) {
             join::user_faults(node, key)?;
         }
-        Ok((join::peer_address(node, &peer)?, tools::ssh_keys::pins(&host_keys)?))
+        Ok((join::peer_address(node, &peer)?, tools::ssh_keys::parse_pins(&host_keys)?))
     })?;
     let user = Some(args.ssh_user).filter(|name| name != "root");
     let key = match (&user, given(&args.credential), args.ssh_key) {

@@ -41,7 +41,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
 
 /// Makes a key for this join. The key lies below /run and is of use for one hour: no change of the node.
 fn request(node: &Node, is_check: bool, audit: AuditPolicy) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let name = names::own_name(node)?;
     if !is_check {
         // Here, since a member admits the node before its join is begun.

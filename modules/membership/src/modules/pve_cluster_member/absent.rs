@@ -125,7 +125,7 @@ struct Observed {
 fn look_patiently(node: &Node, args: &Args, own: &str, deadline: Deadline) -> anyhow::Result<Observed> {
     let mut services = BTreeMap::new();
     for asked in args.nodes.iter().filter(|_| !args.only_pending) {
-        services.insert(asked.name.as_str(), ceph::on(node, &asked.name)?);
+        services.insert(asked.name.as_str(), ceph::daemons_on(node, &asked.name)?);
     }
     let began = node.monotonic();
     let look = || look_at_all(node, args, own, &services, node.monotonic().saturating_sub(began));

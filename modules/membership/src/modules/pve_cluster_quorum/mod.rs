@@ -28,7 +28,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 fn go_on(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let (cluster, gone) = (&args.cluster_name, comma_list::split(&args.gone));
     let refusal = |faults: Vec<String>| format!("nothing has changed:\n- {}", faults.join("\n- "));
     let own = gone::settled(node, &gone)?;

@@ -30,7 +30,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let diagnosis = recovery::diagnose(&args.cluster_name, &args.nodes);
     let (mut applied, mut failed) = (Vec::new(), Vec::new());
     if args.apply {
-        names::is_root(node)?;
+        names::ensure_root(node)?;
         let own = names::own_name(node)?;
         let mine: Vec<&Finding> = diagnosis
             .diagnoses

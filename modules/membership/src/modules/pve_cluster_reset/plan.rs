@@ -179,7 +179,7 @@ fn ceph_services(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Opt
             "[ceph-services] Ceph has {} on it, which the cluster could not manage any more: {}; or ignore this \
              ({variable} of the playbooks) where {when}",
             dependents.ceph.join(", "),
-            ceph::farewell(&facts.node)
+            ceph::removal_hint(&facts.node)
         )
     })
 }

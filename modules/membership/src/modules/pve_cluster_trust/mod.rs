@@ -36,7 +36,7 @@ fn check_and_repair(
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let facts = steps.attempt(node, "check host keys, root's keys and the certificate", || {
         trust::look(node, request, deadline)
     })?;

@@ -132,7 +132,7 @@ fn validate_args(args: &Args) -> Result<(), Failure> {
 }
 
 fn ensure_quorate_member(node: &Node, args: &Args) -> anyhow::Result<()> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     if args.r#type == Kind::TemporaryPassword && args.state != State::Present {
         // The password is local to this node, so it is restored regardless of the state of the cluster.
         return Ok(());

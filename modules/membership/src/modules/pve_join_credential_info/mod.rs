@@ -17,7 +17,7 @@ pub static MODULE: Module =
 /// Runs the module. It changes nothing, so check mode makes no difference.
 pub fn run(node: &Node, _args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let tokens = issue::list(node)?;
     let password = password::current(node)?;
     let msg = format!("{} token(s) in the registry", tokens.len());

@@ -60,7 +60,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     };
     let mut steps = Steps::start(node);
     let came = steps.attempt(node, "quorum device", || {
-        names::is_root(node)?;
+        names::ensure_root(node)?;
         match run.state {
             State::Serving => run.serve(),
             State::Forgotten => run.forget(),

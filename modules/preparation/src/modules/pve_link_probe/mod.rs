@@ -40,7 +40,7 @@ fn start_responder(
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let own = own_name(node, args.node)?;
     let key = Key::new(args.key.unwrap_or_default())?;
     let links = args.links.unwrap_or_default();
@@ -65,7 +65,7 @@ fn start_responder(
 }
 
 fn stop_responder(node: &Node, is_check: bool, deadline: Deadline, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let changed = unit::is_present(node);
     let msg = match (changed, is_check) {
         (false, _) => "no responder is running",

@@ -29,7 +29,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let ports = args.ports();
     let sources = args.sources();

@@ -21,13 +21,13 @@ const CONTROLLER_MARK: &str = "# sddc.pve.node_prepare: controller";
 /// Returns the file content with our rules replaced in place or, if there are none yet, appended after all other rules.
 pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
     let (controllers, group): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
-    let text = pve_firewall::with(text, MARK, &group.into_iter().map(line).collect::<Vec<_>>());
-    pve_firewall::with_further(&text, MARK, controllers.into_iter().map(line).collect())
+    let text = pve_firewall::with_rules_replaced(text, MARK, &group.into_iter().map(line).collect::<Vec<_>>());
+    pve_firewall::with_rules_added(&text, MARK, controllers.into_iter().map(line).collect())
 }
 
 /// Whether the file contains any of our rules.
 pub(super) fn has_managed_rules(text: &str) -> bool {
-    !pve_firewall::marked(text, MARK).is_empty()
+    !pve_firewall::marked_rules(text, MARK).is_empty()
 }
 
 /// Formats a rule, with its parts in the order in which Proxmox VE writes them.

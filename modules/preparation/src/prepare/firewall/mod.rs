@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use host::{Cmd, Deadline, FileMode, Node, Progress, RunError};
 use operation::cluster_lock::ClusterLock;
-use tools::pve_firewall::{self, LOADED_WITHIN};
+use tools::pve_firewall::{self, LOAD_TIMEOUT};
 use tools::services::{self, systemctl};
 
 use self::rule::Rule;
@@ -43,7 +43,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Whether pve-firewall filters this node and its configuration contains our rules.
 pub fn is_managed_by_pve_firewall(node: &Node) -> anyhow::Result<bool> {
-    Ok(pve_firewall::is_on(node)? && cluster_fw::has_managed_rules(&node.read(pve_firewall::PATH)?.unwrap_or_default()))
+    Ok(pve_firewall::is_enabled(node)? && cluster_fw::has_managed_rules(&node.read(pve_firewall::PATH)?.unwrap_or_default()))
 }
 
 /// Whether the unit opens a port to all sources, as units written by an earlier release do.
@@ -87,7 +87,7 @@ enum Backend {
 /// hosts.
 pub fn inspect(node: &Node, ports: &Ports, sources: &[String], timeout: Duration) -> anyhow::Result<FirewallPlan> {
     let group = rule::sources(node, sources, timeout)?;
-    let backend = if pve_firewall::is_on(node)? { Backend::PveFirewall } else { Backend::Chain };
+    let backend = if pve_firewall::is_enabled(node)? { Backend::PveFirewall } else { Backend::Chain };
     let unit = node.read(UNIT_FILE)?.unwrap_or_default();
     let others = others::inspect(node, ports, &group, &unit, backend == Backend::PveFirewall, timeout)?;
     let rules = [rule::for_group(ports, &group)?, rule::for_others(ports, &others)?].concat();
@@ -174,7 +174,7 @@ impl FirewallPlan {
     /// Moves the rules to pve-firewall. Our chain is removed last, because corosync packets would be dropped until
     /// pve-firewall has loaded the rules.
     fn move_to_pve_firewall(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
-        let deadline = Deadline::after(node, LOADED_WITHIN);
+        let deadline = Deadline::after(node, LOAD_TIMEOUT);
         if self.changes.iter().any(|change| change.path == pve_firewall::PATH) {
             let _lock = ClusterLock::acquire(node, pve_firewall::LOCK, deadline)?;
             // Edit the current content, because another member may have changed the file since the inspection.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use host::Node;
 use operation::audit;
 use tools::network;
-use tools::packet_filter::{Fate, Filter, Packet};
+use tools::packet_filter::{Decision, Filter, Packet};
 
 use super::rule::{self, Others, Source};
 use super::{Ports, chain};
@@ -67,18 +67,18 @@ pub(super) fn inspect(
         // Rules that cannot be read might drop any client, so keep the existing access.
         return Ok(Others { is_open_to_all: was_open, controllers: chain::controllers(unit) });
     };
-    let other_rules = active.without("SDDC-PVE");
+    let other_rules = active.without_chain("SDDC-PVE");
     let interface = caller.and_then(|caller| caller.interface);
     let fate = |filter: &Filter, source: IpAddr, port: u16| {
-        filter.fate(&Packet { protocol: "tcp", port, source, interface: interface.clone() })
+        filter.evaluate(&Packet { protocol: "tcp", port, source, interface: interface.clone() })
     };
     let tcp_ports = rule::port_numbers(&ports.tcp)?;
     // A client that is connected over SSH had access, even if the current rules allow only established connections.
     let is_locked_out = |from: &SocketAddr| {
         let is_lost = |port: &u16| {
-            fate(&active, from.ip(), *port) == Fate::Accepted && fate(&other_rules, from.ip(), *port) != Fate::Accepted
+            fate(&active, from.ip(), *port) == Decision::Accepted && fate(&other_rules, from.ip(), *port) != Decision::Accepted
         };
-        fate(&other_rules, from.ip(), from.port()) == Fate::Dropped || tcp_ports.iter().any(is_lost)
+        fate(&other_rules, from.ip(), from.port()) == Decision::Dropped || tcp_ports.iter().any(is_lost)
     };
     controllers.retain(is_locked_out);
     let mut outsiders = OUTSIDE_CLIENTS.iter().filter_map(|text| text.parse().ok());

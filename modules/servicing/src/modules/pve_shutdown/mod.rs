@@ -26,7 +26,7 @@ const FORCE: &str = "to go on anyway, set force (pve_shutdown_force=true)";
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     ensure_cluster(node, &args.cluster_name)?;
     match args.state {
         State::Ready => Steps::start(node).finish(node, get_ready(node, &args, is_check)),

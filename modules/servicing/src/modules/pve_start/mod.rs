@@ -23,7 +23,7 @@ pub static MODULE: Module =
 
 /// What the module does, given arguments that are within their ranges.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     let id = |word: &String| word.parse().with_context(|| format!("{word:?} is not the id of a guest"));
     let skip = comma_list::split(&args.skip).iter().map(id).collect::<anyhow::Result<Vec<u32>>>()?;
     let (own, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));

@@ -40,7 +40,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let is_out =
         session.inspect("look at the node", |node| Ok(maintenance::in_maintenance(node)?.contains(&own)))?;
     let has_monitor = session
-        .inspect("look at Ceph", |node| Ok(ceph::here(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
+        .inspect("look at Ceph", |node| Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
     for reason in &due.reboot.vain {
         session.warnings.push(format!(
             "{own} was rebooted, but the reason remains: {reason}. \"cat /proc/cmdline\" shows what it booted, and \

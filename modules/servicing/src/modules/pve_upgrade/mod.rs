@@ -30,7 +30,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let release = releases::find(args.to)?;
     let accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
-    names::is_root(node)?;
+    names::ensure_root(node)?;
     // While pmxcfs is down in the middle of an upgrade, the node's own record says that it is the right one.
     if let Some(conf) = observe::shared_conf_if_mounted(node).ok().flatten()
         && conf.cluster_name() != Some(&args.cluster_name)

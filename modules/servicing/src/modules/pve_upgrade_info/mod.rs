@@ -75,7 +75,7 @@ fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
         .with("is_due", is_due)
         .with("stage", stage)
         .with("is_in_maintenance", maintenance::out_of_service(node)?.contains(&own))
-        .with("ceph_daemons", tools::ceph::here(node)?)
+        .with("ceph_daemons", tools::ceph::local_daemons(node)?)
         .with("ceph_release", oldest)
         .with("ceph_newest", if oldest.is_some() { ceph::newest(node)? } else { None })
         .with("checks", found))

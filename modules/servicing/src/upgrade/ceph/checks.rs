@@ -198,5 +198,5 @@ fn goes_on(subject: &Subject<'_>, kinds: &[&str], remedy: &str) -> anyhow::Resul
         return Finding::skipped("the upgrade has begun");
     }
     let hint = format!("{remedy}; or accept that guests wait while these restart");
-    Finding::failed_if_any(&ceph::needs_of(node, &names::own_name(node)?, kinds)?, &hint)
+    Finding::failed_if_any(&ceph::stop_blockers_for(node, &names::own_name(node)?, kinds)?, &hint)
 }

@@ -24,7 +24,7 @@ pub(super) struct Module {
 
 /// Whether this node has a daemon.
 pub fn is_here(node: &Node) -> anyhow::Result<bool> {
-    Ok(!ceph::here(node)?.is_empty())
+    Ok(!ceph::local_daemons(node)?.is_empty())
 }
 
 /// Whether this node has Ceph's packages from a source of one release, as clients may without any daemon.
@@ -39,7 +39,7 @@ pub fn installed(node: &Node) -> anyhow::Result<Option<u32>> {
 
 /// The same, also while they are half installed.
 pub fn unpacked(node: &Node) -> anyhow::Result<Option<u32>> {
-    Ok(packages::unpacked(node, PACKAGE)?.and_then(|version| packages::major(&version)))
+    Ok(packages::unpacked_version(node, PACKAGE)?.and_then(|version| packages::major(&version)))
 }
 
 /// The oldest release that a daemon runs or that the cluster admits; `None` where no daemon is here.

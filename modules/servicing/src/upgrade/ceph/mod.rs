@@ -152,7 +152,7 @@ impl Request {
     /// Ids of this node's daemons of the turn's kind that run an older release. One that is stopped starts with the new one,
     /// but a manager that has failed to start anew by itself is due.
     fn outdated(&self, node: &Node) -> anyhow::Result<Vec<String>> {
-        let (kind, here) = (self.kind(), ceph::here(node)?);
+        let (kind, here) = (self.kind(), ceph::local_daemons(node)?);
         let mut found = Vec::new();
         for id in here.iter().filter_map(|daemon| daemon.strip_prefix(kind)?.strip_prefix('.')) {
             let unit = format!("ceph-{kind}@{id}");
@@ -217,10 +217,10 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             run.step("make Ceph wait for the node", |run| {
                 let mut changed = Changed::load(run.node)?;
                 // What somebody else has set stays.
-                if !ceph::waits_for(run.node, &request.own)? {
+                if !ceph::is_node_noout(run.node, &request.own)? {
                     changed.waits_for.insert(request.own.clone());
                     changed.save(run.node)?;
-                    ceph::set_waits_for(run.node, &request.own, true)?;
+                    ceph::set_node_noout(run.node, &request.own, true)?;
                 }
                 Ok(((), String::new()))
             })?;
@@ -228,7 +228,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             run.step("stop Ceph from waiting for the node", |run| {
                 let mut changed = Changed::load(run.node)?;
                 if changed.waits_for.remove(&request.own) {
-                    ceph::set_waits_for(run.node, &request.own, false)?;
+                    ceph::set_node_noout(run.node, &request.own, false)?;
                     changed.save(run.node)?;
                 }
                 Ok(((), String::new()))
@@ -242,7 +242,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
 /// Managers start anew whenever their modules change, as they also do with a new monitor, and then run what is installed. So modules
 /// go before any package comes, and the managers here get their three starts back. Returns the modules that were switched off.
 fn prepare_managers(run: &Run<'_>, to: u32) -> anyhow::Result<String> {
-    for id in ceph::here(run.node)?.iter().filter_map(|daemon| daemon.strip_prefix("mgr.")) {
+    for id in ceph::local_daemons(run.node)?.iter().filter_map(|daemon| daemon.strip_prefix("mgr.")) {
         let unit = format!("ceph-mgr@{id}");
         if services::query(run.node, &[&unit], ASK)?[&unit].is_active() {
             services::systemctl(run.node, &["reset-failed", &unit], ASK)?;
@@ -303,12 +303,12 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
             run.deadline.wait(run.node, &format!("Ceph to be able to do without {names}"), LOOK, || {
                 let mut reasons = ceph::risks(run.node)?;
                 if reasons.is_empty() {
-                    reasons = ceph::restarts(run.node)?;
+                    reasons = ceph::bulk_restarts(run.node)?;
                 }
                 if !request.may_pause && request.part != Part::Mgr {
                     let words: Vec<&str> =
                         [kind, "ok-to-stop"].into_iter().chain(ids.iter().map(String::as_str)).collect();
-                    reasons.extend(ceph::objection(&run.node.run(&ceph::command(&words, ASK))?));
+                    reasons.extend(ceph::stop_refusal(&run.node.run(&ceph::command(&words, ASK))?));
                 }
                 Ok(if reasons.is_empty() {
                     Progress::Done(())
@@ -384,7 +384,7 @@ fn require(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
             set_filesystem(run.node, name, *was)?;
         }
         for name in &changed.waits_for {
-            ceph::set_waits_for(run.node, name, false)?;
+            ceph::set_node_noout(run.node, name, false)?;
         }
         run.node.remove(CEPH_UPGRADE).map(|_| ((), String::new()))
     })?;

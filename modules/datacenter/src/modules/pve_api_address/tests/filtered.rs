@@ -108,7 +108,7 @@ fn every_node_of_a_large_cluster_wants_the_same_lists_which_the_web_ui_takes() {
     let wanted_by = |at: usize| {
         let (mut peers, address) = (all.clone(), Ipv4Addr::new(192, 168, 100, 20));
         let own = peers.remove(at);
-        let instance = keepalived::Instance { address, interface: "vmbr0".to_owned(), own, peers };
+        let instance = keepalived::Instance { address, interface: "vmbr0".to_owned(), own_address: own, peers };
         firewall::due(&fake.node(), &instance).unwrap().unwrap()
     };
     let text = wanted_by(0);

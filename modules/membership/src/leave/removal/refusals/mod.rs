@@ -266,7 +266,7 @@ fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
         let text = format!(
             "high availability has {resources} on node \"{name}\", and recovers none that is frozen. If the node is powered off \
              and HA is armed, {}",
-            lrm::UNFREEZE
+            lrm::UNFREEZE_HINT
         );
         return fault("ha-resources", text);
     }
@@ -304,7 +304,7 @@ fn ceph_services(facts: &Facts, request: &Request) -> Option<Finding> {
              if the node comes back at once, or is lost with them: ignore this (pve_leave_ignore of the playbooks)",
             name = request.name,
             services = facts.ceph.join(", "),
-            farewell = ceph::farewell(&request.name)
+            farewell = ceph::removal_hint(&request.name)
         ),
     )
 }

@@ -135,7 +135,7 @@ fn enable_option_is_interpreted_as_pve_firewall_does() {
         (format!("[OPTIONS]\nenable: {}\n", now - 90), false),
     ] {
         fake.write(pve_firewall::PATH, &options);
-        assert_eq!(pve_firewall::is_on(&node).unwrap(), is_on, "{options}");
+        assert_eq!(pve_firewall::is_enabled(&node).unwrap(), is_on, "{options}");
     }
 }
 

@@ -1,16 +1,18 @@
-//! What asks for a reboot: a kernel that is installed and does not run, a package that said so, services that run with files that
-//! were replaced.
+//! Determines whether a node needs a reboot: a different kernel would boot, a package has requested a reboot, or
+//! services still use files that have been replaced.
 
 use std::collections::BTreeSet;
 
 use host::Node;
 
-/// Debian's sign for it, and the packages that gave it; gone after a boot.
-const ASKED: &str = "/run/reboot-required";
-/// `proxmox-boot-tool kernel pin` keeps a node at one kernel, `--next-boot` for one boot.
-const PINS: [&str; 2] = ["/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin"];
+/// Debian's flag file for a required reboot. The `.pkgs` file next to it lists the packages that requested one. A
+/// reboot removes both.
+const FLAG_FILE: &str = "/run/reboot-required";
+/// The files in which `proxmox-boot-tool kernel pin` records a pinned kernel: for the next boot only (`--next-boot`),
+/// and permanently.
+const PIN_FILES: [&str; 2] = ["/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin"];
 
-/// Every reason for a reboot, in words; none where the node runs what it has.
+/// Returns a message for each reason to reboot. The list is empty if the node runs the software that is installed.
 pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     let running = node.read("/proc/sys/kernel/osrelease")?.unwrap_or_default();
@@ -18,15 +20,15 @@ pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     if let Some(next) = next_kernel(node)?.filter(|next| next != running) {
         found.push(format!("kernel {next} is installed, {running} runs"));
     }
-    if node.exists(ASKED) {
-        let text = node.read(&format!("{ASKED}.pkgs"))?.unwrap_or_default();
+    if node.exists(FLAG_FILE) {
+        let text = node.read(&format!("{FLAG_FILE}.pkgs"))?.unwrap_or_default();
         let mut packages: Vec<&str> = text.lines().map(str::trim).filter(|name| !name.is_empty()).collect();
         packages.sort_unstable();
         packages.dedup();
-        let by = if packages.is_empty() { "a package".to_owned() } else { packages.join(", ") };
-        found.push(format!("{by} asks for it"));
+        let requester = if packages.is_empty() { "a package".to_owned() } else { packages.join(", ") };
+        found.push(format!("{requester} asks for it"));
     }
-    let services = outdated(node)?;
+    let services = outdated_services(node)?;
     if !services.is_empty() {
         let services = services.into_iter().collect::<Vec<_>>().join(", ");
         found.push(format!("{services} run with files that were replaced"));
@@ -34,7 +36,8 @@ pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(found)
 }
 
-/// The kernel that boots next: the pinned one, else the newest of Proxmox VE's. A node with none of them boots what it wants.
+/// Returns the kernel that boots next: the pinned one, or otherwise the newest Proxmox VE kernel. Returns `None` if no
+/// Proxmox VE kernel is installed.
 pub fn next_kernel(node: &Node) -> anyhow::Result<Option<String>> {
     if let Some(pinned) = pinned_kernel(node)? {
         return Ok(Some(pinned));
@@ -45,10 +48,10 @@ pub fn next_kernel(node: &Node) -> anyhow::Result<Option<String>> {
     Ok(kernels(node)?.into_iter().max_by_key(numbers))
 }
 
-/// The kernel that is installed and pinned.
+/// Returns the pinned kernel, if it is installed.
 pub fn pinned_kernel(node: &Node) -> anyhow::Result<Option<String>> {
     let installed = kernels(node)?;
-    for path in PINS {
+    for path in PIN_FILES {
         let pinned = node.read(path)?.unwrap_or_default().trim().to_owned();
         if installed.contains(&pinned) {
             return Ok(Some(pinned));
@@ -63,14 +66,14 @@ fn kernels(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(versions.filter(|version| version.ends_with("-pve")).map(str::to_owned).collect())
 }
 
-/// Services of systemd that run with programs or libraries of which a package has brought others since (proc(5), `maps`). Consoles are left
-/// out.
-fn outdated(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+/// Lists the systemd services that still run programs or libraries that a package has since replaced (proc(5), `maps`).
+/// Consoles are excluded.
+fn outdated_services(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     let is_process = |name: &String| name.bytes().all(|byte| byte.is_ascii_digit());
     for pid in node.list("/proc")?.into_iter().filter(is_process) {
-        // One that has ended meanwhile can't be read.
-        let read = |leaf: &str| node.read(&format!("/proc/{pid}/{leaf}")).ok().flatten().unwrap_or_default();
+        // The read fails if the process has exited in the meantime.
+        let read = |file_name: &str| node.read(&format!("/proc/{pid}/{file_name}")).ok().flatten().unwrap_or_default();
         if read("maps").lines().any(is_replaced) {
             found.extend(service(&read("cgroup")).filter(|name| !name.contains("getty")));
         }
@@ -78,16 +81,18 @@ fn outdated(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(found)
 }
 
-/// `7f0c-7f0d r-xp 00000000 08:01 1234 /usr/lib/x86_64-linux-gnu/libssl.so.3 (deleted)`.
+/// Whether a line of `maps` refers to deleted code, as in `7f0c-7f0d r-xp 00000000 08:01 1234
+/// /usr/lib/x86_64-linux-gnu/libssl.so.3 (deleted)`.
 fn is_replaced(line: &str) -> bool {
     let Some(file) = line.strip_suffix(" (deleted)") else { return false };
-    let is_program = file.split_whitespace().nth(1).is_some_and(|rights| rights.contains('x'));
+    let is_program = file.split_whitespace().nth(1).is_some_and(|permissions| permissions.contains('x'));
     let path = file.find('/').map_or("", |at| &file[at..]);
-    is_program && ["/usr/", "/lib/", "/bin/", "/sbin/"].iter().any(|place| path.starts_with(place))
+    is_program && ["/usr/", "/lib/", "/bin/", "/sbin/"].iter().any(|prefix| path.starts_with(prefix))
 }
 
-/// The service of this node that a process belongs to: `0::/system.slice/system-ceph\x2dosd.slice/ceph-osd@3.service`. Beside that line
-/// there may be others, of hierarchies that systemd does not fill.
+/// Returns the host service that a process belongs to, from a cgroup line such as
+/// `0::/system.slice/system-ceph\x2dosd.slice/ceph-osd@3.service`. The file may also have lines for hierarchies that
+/// systemd does not use.
 fn service(cgroup: &str) -> Option<String> {
     let own = cgroup.lines().find_map(|line| {
         let (_, path) = line.split_once("::").or(line.split_once("name=systemd:"))?;
@@ -103,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_newer_kernel_asks_for_a_reboot_unless_another_is_pinned() {
+    fn newer_kernel_requires_a_reboot_unless_another_is_pinned() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/proc/sys/kernel/osrelease", "6.14.8-2-pve\n");
         let reasons_of = |fake: &Fake| reasons(&fake.node()).unwrap();
@@ -119,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn packages_and_services_ask_for_it_too() {
+    fn packages_and_outdated_services_require_a_reboot() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/run/reboot-required", "*** System restart required ***\n");
         fake.write("/run/reboot-required.pkgs", "dbus\nlibc6\ndbus\n");
